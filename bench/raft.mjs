@@ -17,7 +17,7 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { clusterStores } from 'holdfast/drivers/cluster'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
-import { keyOf, load, median, processorMs, value } from './raft/load.mjs'
+import { keyOf, load, median, overwriting, processorMs, value } from './raft/load.mjs'
 import { threeEtcds, threeMembers } from './raft/three.mjs'
 
 const { values: args } = parseArgs({
@@ -91,7 +91,7 @@ async function cluster() {
     {
       ...{ name: 'holdfast cluster, over the network', processorMs: cost, stop },
       run: lanesHere({
-        put: (key, text) => records.put({ space: 's', key, value: text, expected: 'any' }),
+        put: overwriting(records),
         get: async (key) => (await records.get('s', key))?.value,
       }),
     },

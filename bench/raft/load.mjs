@@ -36,3 +36,16 @@ export const median = (values) => values.toSorted((a, b) => a - b)[values.length
 export const value = 'v'.repeat(100)
 /** A hundred keys for each caller. */
 export const keyOf = (lane, count) => `k/${lane}/${count % 100}`
+
+/** Writes over a record, expecting the version that this process wrote last; it reads after a conflict only. */
+export function overwriting(records) {
+  const versions = new Map()
+  return async (key, text) => {
+    for (;;) {
+      const expected = versions.get(key) ?? 'absent'
+      const version = await records.put({ space: 's', key, value: text, expected })
+      versions.set(key, version ?? (await records.get('s', key))?.version)
+      if (version !== undefined) return
+    }
+  }
+}

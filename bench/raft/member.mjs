@@ -6,7 +6,7 @@
 import { clusterMember, clusterStores } from 'holdfast/drivers/cluster'
 import { raftHost } from 'holdfast/protocol-hosts/raft'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
-import { keyOf, load, value } from './load.mjs'
+import { keyOf, load, overwriting, value } from './load.mjs'
 
 const runtime = nodeRuntime()
 const { kind, id, addresses, folder, options = {} } = JSON.parse(process.argv[2] ?? '{}')
@@ -77,7 +77,7 @@ async function driverMember() {
   })
   return {
     status: () => member.status(),
-    put: (key, value) => records.put({ space: 's', key, value, expected: 'any' }),
+    put: overwriting(records),
     get: async (key) => (await records.get('s', key))?.value,
   }
 }

@@ -78,7 +78,7 @@ export function clients(addresses, { count = 6, seed, restMs = 10, told = () => 
 
   const add = (process, records, key) =>
     recorded(process, { type: 'add', key, by: 1n }, async () => {
-      return { sum: await records.increment('s', key, 1n) }
+      return { sum: await records.add('sums', key, { by: 1 }) }
     })
 
   async function work(number) {
@@ -90,12 +90,13 @@ export function clients(addresses, { count = 6, seed, restMs = 10, told = () => 
       const key = `${epoch}-${Math.floor(random() * keysOfEpoch)}`
       const value = `${number}:${made}`
       const kind = random()
-      if (kind < 0.4) {
-        const seen = await get(process, records, key)
-        if (seen?.version) known.set(key, seen.version)
-      } else if (kind < 0.75) await put(process, records, key, value, 'any')
-      else if (kind < 0.9) await put(process, records, key, value, known.get(key) ?? 'absent')
-      else await add(process, records, key)
+      const note = (seen) => seen?.version && known.set(key, seen.version)
+      // Most writes follow a read, so that they succeed; the others expect what may be old.
+      if (kind < 0.65) note(await get(process, records, key))
+      if (kind >= 0.8) await add(process, records, key)
+      else if (kind >= 0.25) {
+        note(await put(process, records, key, value, known.get(key) ?? 'absent'))
+      }
       await pause(random() * restMs)
     }
     await close()

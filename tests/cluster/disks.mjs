@@ -26,7 +26,7 @@ async function fill(addresses, isOver) {
   const { records, close } = clusterStores(runtime, { members: addresses, namespace: 'filling' })
   const value = 'x'.repeat(20_000)
   for (let count = 0; count < 2_000 && !isOver(); count++) {
-    await records.put({ space: 's', key: `${count % 10}`, value, expected: 'any' })
+    await records.put({ space: 's', key: `${count}`, value, expected: 'absent' })
   }
   await close()
   await runtime.close()
