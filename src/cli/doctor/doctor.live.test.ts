@@ -5,7 +5,8 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSyn
 import { join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { migrations } from '../../drivers/sqlite/migrations.ts'
 import { loadSqlite } from '../../runtime/nodejs/sqlite-library.ts'
 import type { Finding } from './finding.ts'
 
@@ -16,6 +17,7 @@ afterAll(() => rmSync(folder, { recursive: true }))
 const own = join(folder, '.holdfast')
 mkdirSync(own)
 const file = join(own, 'shop.db')
+const format = `format ${migrations.length}`
 
 interface Report {
   readonly ok: boolean
@@ -48,6 +50,7 @@ async function keeper(): Promise<{ readonly pid: number; kill(): Promise<void> }
     setInterval(() => {}, 1_000)`
   const parameters = ['--input-type=module', '-e', program, file]
   const child = spawn(process.execPath, parameters, { stdio: ['ignore', 'pipe', 'inherit'] })
+  onTestFinished(() => void child.kill('SIGKILL'))
   await once(child.stdout, 'data')
   return {
     pid: child.pid ?? 0,
@@ -72,12 +75,12 @@ describe('holdfast doctor', () => {
   it('says who has a file open, and its format, though that is only in the log', async () => {
     const { pid, kill } = await keeper()
     const open = findingOn(file, 0)
-    expect(open?.text).toContain('format 1')
+    expect(open?.text).toContain(format)
     if (process.platform === 'linux') expect(open?.text).toContain(`open in ${pid} (`)
     await kill()
     const log = readFileSync(`${file}-wal`)
     expect(log.length).toBeGreaterThan(0)
-    expect(findingOn(file, 0)?.text).toMatch(/format 1, no process has it open/)
+    expect(findingOn(file, 0)?.text).toContain(`${format}, no process has it open`)
     expect(readFileSync(`${file}-wal`).equals(log), 'the log is left as it was').toBe(true)
     expect(findingOn(file, 0, '--every-page')?.verdict).toBe('good')
   })
