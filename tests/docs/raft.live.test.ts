@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, expect, it } from 'vitest'
+import { afterAll, expect, it, vi } from 'vitest'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const page = readFileSync(join(root, 'docs', 'raft.md'), 'utf8')
@@ -27,10 +27,11 @@ function blocks(language: string): readonly string[] {
   return [...all].map(([, code = '']) => code)
 }
 
-/** A line of the shell: one that ends in & goes on in the background. */
-function run(line: string): string {
+/** A line of the shell: one that ends in & goes on in the background, and `until` repeats its command. */
+async function run(line: string): Promise<string> {
+  const [, repeated] = /^until (.+); do sleep 1; done$/.exec(line) ?? []
+  if (repeated) return vi.waitFor(() => run(repeated), { interval: 1_000, timeout: 60_000 })
   const words = line.trim().split(/\s+/)
-  if (words[0] === 'sleep') return spawnSync('sleep', words.slice(1)).stdout.toString()
   expect(words.slice(0, 2)).toEqual(['npx', 'holdfast'])
   const behind = words.at(-1) === '&'
   const rest = words.slice(2, behind ? -1 : undefined)
@@ -56,9 +57,10 @@ function program(code: string): string {
   return stdout
 }
 
-it('its cluster starts, hands over, and gives out locks', () => {
+it('its cluster starts, hands over, and gives out locks', async () => {
   const [shell = ''] = blocks('sh')
-  const told = shell.trim().split('\n').map(run)
+  const told: string[] = []
+  for (const line of shell.trim().split('\n')) told.push(await run(line))
   expect(told.at(-2)).toMatch(/^leader [abc], term \d+/)
   expect(told.at(-1)).toBe('c leads\n')
   const [locks = '', drawn = ''] = blocks('js')

@@ -13,7 +13,9 @@ import { summary } from './summary.ts'
 
 /** @returns the exit code. */
 export async function listScenarios(): Promise<number> {
-  const names = (await knownScenarios()).map(([name, about]) => `  ${name.padEnd(12)}${about}`)
+  const known = await knownScenarios()
+  const width = Math.max(...known.map(([name]) => name.length))
+  const names = known.map(([name, about]) => `  ${name.padEnd(width)}  ${about}`)
   process.stdout.write(
     `usage: holdfast simulate FILE|NAME [options], see --help\n\nbuilt-in scenarios:\n${names.join('\n')}\n`,
   )
