@@ -11,6 +11,7 @@ export { idempotency } from './idempotency/idempotency.ts'
 export type { IdempotentAnswer } from './idempotency/idempotent-keys.ts'
 export type { Applied, DatabaseParticipant } from './participant/database-participant.ts'
 export type {
+  AsyncParticipant,
   Participant,
   ParticipantOptions,
   SyncParticipant,

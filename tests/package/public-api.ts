@@ -110,12 +110,8 @@ function ofMessaging(node: HoldfastNode): { calls: Calls; objects: Record<string
   }
 }
 
-function ofTransactions(
-  node: HoldfastNode,
-  db: object,
-): { calls: Calls; objects: Record<string, object> } {
+function ofTransactions(node: HoldfastNode): { calls: Calls; objects: Record<string, object> } {
   const once = transactions.idempotency(node, 'once', { ttlMs: 1_000 })
-  const holds = transactions.participant(node, 'holds')
   const order = transactions.saga(node, 'order', { version: 1 }).step('pay', { run: () => 1 })
   const step = {
     run: only(work),
@@ -138,13 +134,6 @@ function ofTransactions(
       only(work),
       options({ signal, waitMs: optional(only(5)) }),
     ]),
-    participant: row(transactions.participant, () => [
-      only(node),
-      name(),
-      options({ retainMs: optional(only(5_000)) }),
-    ]),
-    'participant().apply': row(holds.apply, () => [only(db), text(), only(() => 1)]),
-    'participant().undo': row(holds.undo, () => [only(db), text(), only(() => 1)]),
     findTransactions: row(transactions.findTransactions, () => [only(node), text()]),
     saga: row(
       (...values: Parameters<typeof transactions.saga>) =>
@@ -173,7 +162,7 @@ function ofTransactions(
     'saga().retry': row(order.retry, () => [text()]),
     'saga().skip': row(order.skip, () => [text(), optional(text('pay'))]),
   }
-  const objects = { 'idempotency()': once, 'participant()': holds, 'saga()': order }
+  const objects = { 'idempotency()': once, 'saga()': order }
   return { calls, objects }
 }
 

@@ -10,7 +10,7 @@ import { s3 } from '../../src/drivers/s3/index.ts'
 import { inbox, inboxTables, outbox, outboxTables, queue } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncTransaction } from '../../src/ports/transaction.ts'
-import { compareAndSet } from '../../src/transactions/index.ts'
+import { compareAndSet, participant } from '../../src/transactions/index.ts'
 import { any, letters, type Made, name, only, optional, options, row, text } from './public-api.ts'
 
 export interface Connection extends SyncTransaction {
@@ -39,7 +39,21 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
   const pool = { query: async () => [[]], connect, getConnection: connect }
   const masters = Array.from({ length: 3 }, () => ({ duplicate: () => ({}) }))
   const objects = { getObject: connect, putObject: connect }
+  const holds = participant(node, 'holds')
+  const confirm = (tx: Connection, id: string, work: () => unknown): void => {
+    holds.apply(db, '__proto__', () => 1)
+    holds.confirm(tx, id, work)
+  }
+  const noted = () => [only(db), text(), only(() => 1)]
   const calls = {
+    participant: row(participant, () => [
+      only(node),
+      name(),
+      options({ retainMs: optional(only(5_000)), database: optional(only(undefined)) }),
+    ]),
+    'participant().apply': row(inTransaction(holds.apply), noted),
+    'participant().confirm': row(inTransaction(confirm), noted),
+    'participant().undo': row(inTransaction(holds.undo), noted),
     compareAndSet: row(inTransaction(compareAndSet), () => [
       only(db),
       { good: 'product', legal: [], either: ['"__proto__"'] },
@@ -68,5 +82,5 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
     s3: row(s3, () => [only(objects), options({ bucket: text() })]),
     redis: row(redis, () => [{ good: {}, legal: [], either: ['an object'] }]),
   }
-  return { calls, objects: { 'outbox()': mail, 'inbox()': billed } }
+  return { calls, objects: { 'outbox()': mail, 'inbox()': billed, 'participant()': holds } }
 }

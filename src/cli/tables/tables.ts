@@ -8,6 +8,7 @@ import { outboxTables } from '../../messaging/outbox/outbox-table.ts'
 import { halfMessageTables } from '../../messaging/transactional-message/evidence.ts'
 import type { PartTables, SqlDialect } from '../../ports/transaction.ts'
 import { answerTables } from '../../transactions/idempotency/transactional-answer.ts'
+import { participantTables } from '../../transactions/participant/effect-notes.ts'
 
 const parts: Readonly<Record<string, PartTables>> = {
   'fence(tx) of held locks': fenceTables,
@@ -16,6 +17,7 @@ const parts: Readonly<Record<string, PartTables>> = {
   'transactional messages': halfMessageTables,
   gaplessSequence: gaplessSequenceTables,
   'keep(tx) of idempotency': answerTables,
+  participant: participantTables,
 }
 
 export function tablesOf(dialect: SqlDialect): string {

@@ -31,11 +31,11 @@ export function effectTables(table: string): string {
       at_ms  BIGINT NOT NULL,
       PRIMARY KEY (scope, id)
     );
-    CREATE INDEX IF NOT EXISTS ${table}_at ON ${table} (at_ms);`
+    CREATE INDEX IF NOT EXISTS ${table}_age ON ${table} (scope, at_ms);`
 }
 
 /** `undone`: undone after it was applied, or before, and then the original is refused for ever. */
-export type EffectState = 'applied' | 'refused' | 'undone'
+export type EffectState = 'applied' | 'confirmed' | 'refused' | 'undone'
 
 export interface EffectKey {
   /** Default `holdfast_effects`. */
@@ -97,7 +97,8 @@ export async function effectOnce(
   if (first === undefined) {
     throw new CorruptDataError(`the note of "${options.id}" vanished while it was read`)
   }
-  const reason = first.state === 'applied' ? 'duplicate' : first.state
+  const reason =
+    first.state === 'applied' || first.state === 'confirmed' ? 'duplicate' : first.state
   return { applied: false, reason, result: first.result }
 }
 
@@ -141,7 +142,8 @@ export function effectNotes(db: SqlDatabase, key: EffectKey): EffectNotes {
 }
 
 function stateOf(value: unknown): EffectState {
-  if (value === 'applied' || value === 'refused' || value === 'undone') return value
+  if (value === 'applied' || value === 'confirmed' || value === 'refused' || value === 'undone')
+    return value
   throw new CorruptDataError(`an effect is noted as ${JSON.stringify(value)}`)
 }
 

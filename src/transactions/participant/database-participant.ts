@@ -4,8 +4,8 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
-import { effectOnceTables } from '../idempotency/idempotent-effect.ts'
-import { participant } from './participant.ts'
+import { effectNotes, effectOnceTables } from '../idempotency/idempotent-effect.ts'
+import { outOfOrder, participant } from './participant.ts'
 
 export type Applied = 'applied' | 'refused' | 'undone'
 
@@ -17,11 +17,13 @@ export interface DatabaseParticipant {
   apply(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<Applied>
   /** @throws {InvalidArgumentError} a statement did not meet the rows that it expects; nothing was undone. */
   undo(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<void>
+  /** @throws {InvalidArgumentError} it is not applied, or a statement did not meet the rows that it expects. */
+  confirm(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<void>
 }
 
 /** Two for each new one, so that the table cannot grow for ever. */
 const purge = `DELETE FROM holdfast_effects WHERE (scope, id) IN
-  (SELECT scope, id FROM holdfast_effects WHERE at_ms < ?1 ORDER BY at_ms LIMIT 2)`
+  (SELECT scope, id FROM holdfast_effects WHERE at_ms < ?1 AND scope = ?2 ORDER BY at_ms LIMIT 2)`
 
 export function databaseParticipant(
   scope: string,
@@ -30,12 +32,25 @@ export function databaseParticipant(
   const nowMs = (): number => Math.round(wallMs())
   const purged = (statements: readonly SqlStatement[]): readonly SqlStatement[] => [
     ...statements,
-    { sql: purge, parameters: [nowMs() - retainMs] },
+    { sql: purge, parameters: [nowMs() - retainMs, scope] },
   ]
   return {
     async apply(database, id, statements) {
       const noted = participant(database, { scope, nowMs })
       return (await withTable(database, () => noted.apply(id, purged(statements)))).status
+    },
+    async confirm(database, id, statements) {
+      const notes = effectNotes(database, { scope, id })
+      const batch = { statements: [notes.change('applied', 'confirmed'), ...statements] }
+      const { refusedAt } = await withTable(database, () => database.run(batch))
+      if (refusedAt === undefined) return
+      if (refusedAt > 0) {
+        throw new InvalidArgumentError(
+          `confirming "${id}": statement ${refusedAt - 1} did not meet the rows it expects; nothing was changed`,
+        )
+      }
+      const state = (await notes.read())?.state ?? 'new'
+      if (state !== 'confirmed') throw outOfOrder(id, 'confirmed', state)
     },
     async undo(database, id, statements) {
       const noted = participant(database, { scope, nowMs })

@@ -9,20 +9,37 @@ import {
   requireNode,
   requireOptions,
   requireText,
-  shownValue,
 } from '../../ports/arguments.ts'
+import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type {
+  AsyncTransaction,
+  SqlDialect,
+  Transaction,
+  TransactionPart,
+} from '../../ports/transaction.ts'
+import { ensureTables } from '../../primitives/join/ensure-tables.ts'
+import { join } from '../../primitives/join/join.ts'
+import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { canonicalJson } from '../idempotency/canonical-json.ts'
-import { effectOnceTables } from '../idempotency/idempotent-effect.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
+import { changeNote, lockNote, type Note, participantTables, purgeNotes } from './effect-notes.ts'
+import { outOfOrder } from './participant.ts'
 
 /** better-sqlite3 and node:sqlite, inside a transaction that the caller began. */
 export interface SyncTransaction {
   prepare(text: string): { all(...values: unknown[]): unknown[] }
 }
 
-/** In a transaction of yours that is synchronous, or on a `sqliteDatabase`: the first argument decides. */
-export type Participant = SyncParticipant & DatabaseParticipant
+/** In a transaction of yours, or on a `sqliteDatabase`: the first argument decides. */
+export type Participant = AsyncParticipant & SyncParticipant & DatabaseParticipant
+
+/** As `SyncParticipant`, in a transaction of pg, postgres.js, mysql2, Kysely or Drizzle. */
+export interface AsyncParticipant {
+  apply<Result>(tx: AsyncTransaction, id: string, work: () => Promise<Result>): Promise<Result>
+  confirm(tx: AsyncTransaction, id: string, work: () => Promise<unknown>): Promise<void>
+  undo(tx: AsyncTransaction, id: string, work: () => Promise<unknown>): Promise<void>
+}
 
 export interface SyncParticipant {
   /**
@@ -31,6 +48,8 @@ export interface SyncParticipant {
    * @throws {Refusal} it was undone before it came.
    */
   apply<Result>(tx: SyncTransaction, id: string, work: () => Result): Result
+  /** For TCC: makes final what `apply` reserved, once. @throws {InvalidArgumentError} it is not applied. */
+  confirm(tx: SyncTransaction, id: string, work: () => unknown): void
   /** Undoes what `apply` did, once. If it has not come yet, the work is left out and the late `apply` is refused. */
   undo(tx: SyncTransaction, id: string, work: () => unknown): void
 }
@@ -38,23 +57,14 @@ export interface SyncParticipant {
 export interface ParticipantOptions {
   /** How long are ids remembered? Longer than a request can be late. 1_000 to 100 years. Default: 30 days. */
   readonly retainMs?: number
-}
-
-interface Note {
-  readonly state: unknown
-  readonly result: unknown
+  /** Where `node.start()` makes the table of notes. Without it, Postgres and MariaDB need `npx holdfast tables`. */
+  readonly database?: Driver<'database'>
 }
 
 const dayMs = 86_400_000
 const resultLengthMax = 65_536
-const table = 'holdfast_effects'
-const insert = `INSERT INTO ${table} (scope, id, state, result, at_ms) VALUES (?, ?, ?, 'null', ?)
-  ON CONFLICT DO NOTHING RETURNING id`
-const read = `SELECT state, result FROM ${table} WHERE scope = ? AND id = ?`
-const change = `UPDATE ${table} SET state = ?, result = ? WHERE scope = ? AND id = ? RETURNING id`
-/** Two for each new one, so that the table cannot grow for ever. */
-const purge = `DELETE FROM ${table} WHERE (scope, id) IN
-  (SELECT scope, id FROM ${table} WHERE at_ms < ? ORDER BY at_ms LIMIT 2) RETURNING id`
+/** On a server a look for old notes is a round trip, so only one call in so many makes it. */
+const purgeEvery = 16
 
 /** Defines who remembers: `holds`. Ids of different names never meet. */
 export function participant(
@@ -65,67 +75,113 @@ export function participant(
   requireNode(node)
   requireText('name of the participant', name, 99)
   requireOptions(`options of the participant "${name}"`, options)
-  const { retainMs = 30 * dayMs } = options
+  const { retainMs = 30 * dayMs, database } = options
+  if (database !== undefined)
+    requireFunction(`database.open of the participant "${name}"`, database?.open)
   requireInteger(`retainMs of the participant "${name}"`, retainMs, 1_000, 100 * 365 * dayMs)
-  return node.part('participant', name, options, () => participantPart(node, name, retainMs))
+  return node.part('participant', name, options, () =>
+    participantPart(node, name, retainMs, database),
+  )
 }
 
-function participantPart(node: HoldfastNode, name: string, retainMs: number): Participant & Part {
-  const scope = `${node.namespace}/${name}`
+function participantPart(
+  node: HoldfastNode,
+  name: string,
+  retainMs: number,
+  database: ParticipantOptions['database'],
+): Participant & Part {
+  const { runtime, namespace, observer } = node
+  const scope = `${namespace}/${name}`
   const over = new AbortController()
+  const onDatabase = databaseParticipant(scope, { retainMs, wallMs: runtime.clock.wallMs })
+  let calls = 0
 
-  /** @returns what is noted already, or `undefined`: it is noted now, as `state`. */
-  function note(tx: SyncTransaction, id: string, state: 'applied' | 'undone'): Note | undefined {
+  /** Purges two notes for each new one, so that the table cannot grow for ever. */
+  function* lock(dialect: SqlDialect, id: string): TransactionPart<Note> {
+    const nowMs = Math.round(runtime.clock.wallMs())
+    const every = dialect === 'sqlite' ? 1 : purgeEvery
+    if (calls++ % every === 0) yield* purgeNotes(scope, nowMs - retainMs, 2 * every)
+    return yield* lockNote(dialect, { scope, id }, nowMs)
+  }
+
+  function inTransaction(verb: Verb, tx: Transaction, id: string, work: () => unknown): unknown {
     requireText('id', id, 400)
-    if (typeof tx?.prepare !== 'function') {
-      throw new InvalidArgumentError(
-        `tx is ${shownValue(tx)}; expected the database in whose transaction this runs`,
-      )
+    requireFunction(`work of participant "${name}"`, work)
+    const locked = () => join(tx, (dialect) => lock(dialect, id))
+    const change = (note: Note) => join(tx, () => changeNote({ scope, id }, note))
+    if (statementRunner(tx).sync) {
+      const steps = verbs[verb](id, withTable(tx as SyncTransaction, locked) as Note, work, change)
+      for (let step = steps.next(); ; step = steps.next(step.value)) {
+        if (step.done) return step.value
+        requireSynchronous(name, step.value)
+      }
     }
-    const nowMs = Math.round(node.runtime.clock.wallMs())
-    withTable(tx, () => tx.prepare(purge).all(nowMs - retainMs))
-    if (tx.prepare(insert).all(scope, id, state, nowMs).length > 0) return undefined
-    return tx.prepare(read).all(scope, id)[0] as Note
+    return Promise.resolve(locked()).then(async (before) => {
+      const steps = verbs[verb](id, before, work, change)
+      let step = steps.next()
+      while (!step.done) step = steps.next(await step.value)
+      return step.value
+    })
   }
 
-  const { wallMs } = node.runtime.clock
-  const onDatabase = databaseParticipant(scope, { retainMs, wallMs })
-  const inTransaction: Pick<SyncParticipant, 'apply' | 'undo'> = {
-    apply<Result>(tx: SyncTransaction, id: string, work: () => Result): Result {
-      requireFunction(`work of participant "${name}"`, work)
-      const before = note(tx, id, 'applied')
-      if (before !== undefined) return repeated<Result>(id, before)
-      const result = work()
-      requireSynchronous(name, result)
-      const state = isRefusal(result) ? 'refused' : 'applied'
-      const kept = isRefusal(result) ? result.message : result
-      const text = canonicalJson(`result of "${id}"`, kept, resultLengthMax)
-      tx.prepare(change).all(state, text, scope, id)
-      return state === 'refused' || result === undefined ? result : JSON.parse(text)
-    },
-    undo(tx, id, work) {
-      requireFunction(`work of participant "${name}"`, work)
-      const before = note(tx, id, 'undone')
-      if (before?.state !== 'applied') return
-      requireSynchronous(name, work())
-      tx.prepare(change).all('undone', 'null', scope, id)
-    },
-  }
-  /** Which way it goes is known by the first argument; the compiler cannot follow. */
+  /** The first argument says which way it goes; the compiler cannot follow. Drizzle has a `dialect`, too. */
   const either =
-    (verb: 'apply' | 'undo') =>
-    (place: { readonly dialect?: string }, id: never, work: never): unknown =>
-      (place?.dialect === undefined ? inTransaction : onDatabase)[verb](place as never, id, work)
+    (verb: Verb) =>
+    (place: { readonly dialect?: unknown }, id: string, work: never): unknown =>
+      typeof place?.dialect === 'string'
+        ? onDatabase[verb](place as never, id, work)
+        : inTransaction(verb, place as never, id, work)
 
   return {
     apply: either('apply') as Participant['apply'],
+    confirm: either('confirm') as Participant['confirm'],
     undo: either('undo') as Participant['undo'],
     signal: over.signal,
+    async start() {
+      const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })
+      if (opened === undefined) return
+      await ensureTables(opened.database, 'holdfast_effects', participantTables).finally(() =>
+        opened.close(),
+      )
+    },
     async stop() {
       over.abort()
     },
     [Symbol.asyncDispose]: async () => over.abort(),
   }
+}
+
+type Verb = 'apply' | 'confirm' | 'undo'
+/** Yields what may be a promise and hears its value, so that one text serves all clients. */
+type Transition = (
+  id: string,
+  before: Note,
+  work: () => unknown,
+  change: (note: Note) => unknown,
+) => Generator<unknown, unknown, unknown>
+
+const verbs: Readonly<Record<Verb, Transition>> = {
+  *apply(id, before, work, change) {
+    if (before.state !== 'new') return repeated(id, before)
+    const result = yield work()
+    const state = isRefusal(result) ? 'refused' : 'applied'
+    const kept = isRefusal(result) ? result.message : result
+    const text = canonicalJson(`result of "${id}"`, kept, resultLengthMax)
+    yield change({ state, result: text })
+    return state === 'refused' || result === undefined ? result : JSON.parse(text)
+  },
+  *confirm(id, { state, result }, work, change) {
+    if (state === 'confirmed') return
+    if (state !== 'applied') throw outOfOrder(id, 'confirmed', state)
+    yield work()
+    yield change({ state: 'confirmed', result })
+  },
+  *undo(id, { state }, work, change) {
+    if (state === 'confirmed') throw outOfOrder(id, 'undone', state)
+    if (state === 'undone' || state === 'refused') return
+    if (state === 'applied') yield work()
+    yield change({ state: 'undone', result: 'null' })
+  },
 }
 
 function repeated<Result>(id: string, { state, result }: Note): Result {
@@ -135,14 +191,15 @@ function repeated<Result>(id: string, { state, result }: Note): Result {
 }
 
 /** The first use makes the table, in the caller's transaction. */
-function withTable(tx: SyncTransaction, work: () => void): void {
+function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
   try {
-    work()
+    return work()
   } catch (error) {
-    if (!String(error).includes(`no such table: ${table}`)) throw error
-    for (const statement of effectOnceTables.split(';')) {
-      if (statement.trim() !== '') tx.prepare(statement).all()
-    }
+    if (!String(error).includes('no such table: holdfast_effects')) throw error
+    join(tx, function* () {
+      for (const text of participantTables.sqlite) yield { text, values: [] }
+    })
+    return work()
   }
 }
 

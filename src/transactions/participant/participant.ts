@@ -3,7 +3,7 @@
  * twice and in the wrong order. A note per key decides: applied once, undone once, and what is undone
  * before it ever came leaves a tombstone, at which the late original fails.
  */
-import { OutcomeUnknownError } from '../../errors.ts'
+import { InvalidArgumentError, OutcomeUnknownError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
 import { type EffectKey, effectNotes, effectOnce } from '../idempotency/idempotent-effect.ts'
@@ -69,10 +69,19 @@ export function participant(
         const tombstone = await db.run({ statements: [notes.insert('undone', null)] })
         if (tombstone.refusedAt === undefined) return { status: 'undone', was: 'nothing' }
         const noted = await notes.read()
+        if (noted?.state === 'confirmed') throw outOfOrder(id, 'undone', 'confirmed')
         if (noted?.state === 'undone') return { status: 'undone', was: 'undone' }
         if (noted?.state === 'refused') return { status: 'undone', was: 'nothing' }
       }
       throw new OutcomeUnknownError(`"${id}" changed ${racesMax} times while it was undone`)
     },
   }
+}
+
+/** No coordinator asks for both a confirm and a cancel, nor for a confirm without its try. */
+export function outOfOrder(id: string, asked: string, state: string): InvalidArgumentError {
+  const found = state === 'new' ? 'was never applied' : `is ${state}`
+  return new InvalidArgumentError(`"${id}" ${found}, so it cannot be ${asked}`, {
+    details: { id, state },
+  })
 }

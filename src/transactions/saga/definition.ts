@@ -145,16 +145,26 @@ export function sagaDefinition<Input = unknown>(
   name: string,
   options: TransactionOptions<Input>,
 ): SagaDefinition<Input, Record<never, never>> {
-  requireName('name of the saga', name)
+  requireTransaction('saga', name, options)
+  const { version, timeoutMs, concurrency, ttlMs, input } = options
+  const schema = input === undefined ? {} : { input }
+  return extended({ name, version, timeoutMs, concurrency, ttlMs, ...schema, steps: [] })
+}
+
+/** Name and options, as all ways to commit take them. @throws {InvalidArgumentError} */
+export function requireTransaction(
+  way: string,
+  name: string,
+  options: TransactionOptions<unknown>,
+): void {
+  requireName(`name of the ${way}`, name)
   const { version, timeoutMs, concurrency, ttlMs, input } = optionsOf(options)
-  const of = `of the saga "${name}"`
+  const of = `of the ${way} "${name}"`
   requireInteger(`version ${of}`, version, 1, 1_000_000)
   if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 365 * dayMs)
   if (concurrency !== undefined) requireInteger(`concurrency ${of}`, concurrency, 1, 1_000)
   if (ttlMs !== undefined) requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
   requireSchema(`input ${of}`, input)
-  const schema = input === undefined ? {} : { input }
-  return extended({ name, version, timeoutMs, concurrency, ttlMs, ...schema, steps: [] })
 }
 
 /** Whatever comes in, even what the types forbid, is no TypeError. */
@@ -227,7 +237,8 @@ function checkedRetry(subject: string, retry: StepRetry, kind: StepKind): Requir
   return { attemptsMax, parkAfter, baseMs, capMs }
 }
 
-function requireName(subject: string, name: string): void {
+/** @throws {InvalidArgumentError} */
+export function requireName(subject: string, name: string): void {
   requireText(subject, name, 100)
   if (!namePattern.test(name)) {
     refuseOrder(`${subject} is "${name}"; expected letters, digits, ".", "_" and "-"`)

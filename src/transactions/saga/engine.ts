@@ -8,6 +8,7 @@ import { requireInteger, requireLength, requireText } from '../../ports/argument
 import type { StopOptions } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { parseWith } from '../../ports/schema.ts'
+import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions, retainMsDefault } from '../../primitives/decision/decision.ts'
 import {
   type Begun,
@@ -16,7 +17,6 @@ import {
 } from '../../primitives/decision/decision-runner.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { completionWaiters } from './completion-waiters.ts'
 import type {
   RunOptions,
   SagaEngine,

@@ -1,5 +1,5 @@
 /**
- * Callers that wait for a saga to complete. One that runs in this process tells its waiters
+ * Callers that wait for a decision to complete. One that runs in this process tells its waiters
  * directly; one that runs elsewhere is read now and then, at a pace that slows down, since hints
  * may be lost.
  */
@@ -7,23 +7,20 @@ import { CancelledError, ClosedError, LimitExceededError } from '../../errors.ts
 import { spreadMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { SagaOutcome } from './contract.ts'
 
 const waitersMax = 10_000
 const paceMinMs = 250
 const paceMaxMs = 5_000
 
-type Outcome = SagaOutcome<unknown>
-
-export interface CompletionWaitersOptions {
+export interface CompletionWaitersOptions<Outcome> {
   readonly runtime: Runtime
   /** The outcome as it is stored, or `undefined` while there is none. */
   read(key: string): Promise<Outcome | undefined>
-  /** Does the saga run in this process? Then there is no need to read. */
+  /** Does it run in this process? Then there is no need to read. */
   isHere(key: string): boolean
 }
 
-export interface CompletionWaiters {
+export interface CompletionWaiters<Outcome> {
   /** @throws {CancelledError} @throws {ClosedError} @throws {LimitExceededError} */
   wait(key: string, signal?: AbortSignal): Promise<Outcome>
   /** It does not run here any more. `outcome`: since it has ended; else it is time to read. */
@@ -31,10 +28,11 @@ export interface CompletionWaiters {
   close(): void
 }
 
-/** Hears the outcome, or `undefined`: look for yourself. */
-type Waiter = (outcome: Outcome | undefined) => void
-
-export function completionWaiters(options: CompletionWaitersOptions): CompletionWaiters {
+export function completionWaiters<Outcome>(
+  options: CompletionWaitersOptions<Outcome>,
+): CompletionWaiters<Outcome> {
+  /** Hears the outcome, or `undefined`: look for yourself. */
+  type Waiter = (outcome: Outcome | undefined) => void
   const { runtime, read, isHere } = options
   /** Emptied when they are told: what a Map has forgotten outlives the next collection of garbage. */
   const waiters = new Map<string, { list: Waiter[] }>()
@@ -62,9 +60,9 @@ export function completionWaiters(options: CompletionWaitersOptions): Completion
         const jitteredMs = spreadMs(paceMs, 0.25, runtime.random, 'saga-wait')
         await changes.wait({ timeoutMs: jitteredMs, signal })
         if (told) return told
-        if (closed) throw new ClosedError('the saga engine was closed')
+        if (closed) throw new ClosedError('the node was stopped')
         if (signal?.aborted) {
-          throw new CancelledError('the wait was aborted; the saga goes on', {
+          throw new CancelledError('the wait was aborted; the work goes on', {
             cause: signal.reason,
           })
         }
@@ -87,7 +85,7 @@ export function completionWaiters(options: CompletionWaitersOptions): Completion
 
   return {
     async wait(key, signal) {
-      if (closed) throw new ClosedError('the saga engine is closed')
+      if (closed) throw new ClosedError('the node was stopped')
       if (count >= waitersMax) throw new LimitExceededError(`${waitersMax} calls already wait`)
       count += 1
       try {
@@ -95,7 +93,7 @@ export function completionWaiters(options: CompletionWaitersOptions): Completion
           // The short way: no timer, and nothing to clean up.
           const outcome = await new Promise<Outcome | undefined>((resolve) => add(key, resolve))
           if (outcome !== undefined) return outcome
-          if (closed) throw new ClosedError('the saga engine was closed')
+          if (closed) throw new ClosedError('the node was stopped')
         }
         return await poll(key, signal)
       } finally {

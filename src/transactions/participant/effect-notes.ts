@@ -1,0 +1,76 @@
+/**
+ * The TCC fence: one row for each id, in the participant's own transaction, that says how far its effect is. The row is
+ * inserted first and stays locked, so a cancel that meets a running try waits for it.
+ */
+import type { PartTables, SqlDialect, TransactionPart } from '../../ports/transaction.ts'
+import { type EffectState, effectOnceTables } from '../idempotency/idempotent-effect.ts'
+
+export interface Note {
+  /** `new`: nothing has happened under this id. */
+  readonly state: EffectState | 'new'
+  /** JSON. */
+  readonly result: string
+}
+
+export interface NoteKey {
+  readonly scope: string
+  readonly id: string
+}
+
+const standard = effectOnceTables.split(';').filter((text) => text.trim() !== '')
+
+/** Ids are compared exactly, so they are bytes in MariaDB. */
+export const participantTables: PartTables = {
+  postgres: standard,
+  sqlite: standard,
+  mysql: [
+    `
+CREATE TABLE IF NOT EXISTS holdfast_effects (
+  scope VARBINARY(600) NOT NULL,
+  id VARBINARY(1200) NOT NULL,
+  state VARCHAR(10) NOT NULL,
+  result MEDIUMTEXT NOT NULL,
+  at_ms BIGINT NOT NULL,
+  PRIMARY KEY (scope, id),
+  KEY holdfast_effects_age (scope, at_ms)
+) ENGINE=InnoDB CHARACTER SET utf8mb4`,
+  ],
+}
+
+const insert = `INSERT INTO holdfast_effects (scope, id, state, result, at_ms)
+  VALUES (?, ?, 'new', 'null', ?)`
+
+/** Locks the note of this id until the transaction ends, and makes it if there is none. */
+export function* lockNote(
+  dialect: SqlDialect,
+  { scope, id }: NoteKey,
+  nowMs: number,
+): TransactionPart<Note> {
+  const values = [scope, id, nowMs]
+  if (dialect !== 'mysql') {
+    const text = `${insert} ON CONFLICT (scope, id)
+      DO UPDATE SET state = holdfast_effects.state RETURNING state, result`
+    return (yield { text, values }).rows[0] as unknown as Note
+  }
+  // INSERT IGNORE takes a shared lock, and two repeats that both have one deadlock.
+  yield { text: `${insert} ON DUPLICATE KEY UPDATE state = state`, values }
+  const text = 'SELECT state, result FROM holdfast_effects WHERE scope = ? AND id = ? FOR UPDATE'
+  return (yield { text, values: [scope, id] }).rows[0] as unknown as Note
+}
+
+export function* changeNote({ scope, id }: NoteKey, note: Note): TransactionPart<void> {
+  yield {
+    text: 'UPDATE holdfast_effects SET state = ?, result = ? WHERE scope = ? AND id = ?',
+    values: [note.state, note.result, scope, id],
+  }
+}
+
+/** Deletes old notes in any state. It finds them first: deleting a range would lock its gaps in MariaDB. */
+export function* purgeNotes(scope: string, beforeMs: number, count: number): TransactionPart<void> {
+  const old = 'FROM holdfast_effects WHERE scope = ? AND at_ms < ?'
+  const values = [scope, beforeMs]
+  const { rows } = yield { text: `SELECT id ${old} ORDER BY at_ms LIMIT ${count}`, values }
+  for (const { id } of rows) {
+    yield { text: `DELETE ${old} AND id = ?`, values: [...values, String(id)] }
+  }
+}
