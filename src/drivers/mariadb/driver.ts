@@ -8,8 +8,11 @@ import { type Mysql2Pool, mariadbConnection } from './client.ts'
 import { mariadbDatabase } from './database.ts'
 import { leaseTables } from './lease-tables.ts'
 import { mariadbLeases } from './leases.ts'
+import { logTables, mariadbLogs } from './logs/logs.ts'
 import { queueTables } from './queue/procedures.ts'
 import { mariadbQueues } from './queues.ts'
+import { mariadbRates } from './rates/rates.ts'
+import { rateTables } from './rates/tables.ts'
 import { recordTables } from './record-tables.ts'
 import { mariadbRecords } from './records.ts'
 
@@ -18,14 +21,14 @@ export interface Mysql2CallbackPool {
 }
 
 /**
- * Leases, records and queues in your MariaDB (10.6 or later), and the database itself for what joins your transactions, also in
+ * Leases, records, queues, logs and rates in your MariaDB (10.6 or later), and the database itself for what joins your transactions, also in
  * MySQL. Tables and procedures begin with `holdfast_` and are made when first needed. There are no notifications between
  * processes: others find a change when they look.
  * @param pool of mysql2, with promises or with callbacks. It stays open when the node stops.
  */
 export function mariadb(
   pool: Mysql2Pool | Mysql2CallbackPool,
-): Driver<'leases' | 'records' | 'queues' | 'database'> {
+): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> {
   requireGiven('pool of mariadb()', pool)
   const promised = 'promise' in pool ? pool.promise() : pool
   if (typeof promised.query !== 'function' || typeof promised.getConnection !== 'function') {
@@ -33,20 +36,23 @@ export function mariadb(
   }
   return {
     name: 'mariadb',
-    offers: { leases: true, records: true, queues: true, database: true },
+    offers: { leases: true, records: true, queues: true, logs: true, rates: true, database: true },
     async open({ runtime, namespace }) {
       const { timers } = runtime
-      const tables = [...leaseTables, ...recordTables, ...queueTables]
+      const tables = [...leaseTables, ...recordTables, ...queueTables, ...logTables, ...rateTables]
       const connection = mariadbConnection(promised, { timers, tables })
       const records = mariadbRecords(connection, { timers, namespace })
       const queues = mariadbQueues(connection, { runtime, namespace })
+      const logs = mariadbLogs(connection, { runtime, namespace })
       return {
         leases: mariadbLeases(connection, { runtime, namespace }),
         records,
         queues,
+        logs,
+        rates: mariadbRates(connection, { timers, namespace }),
         database: mariadbDatabase(promised),
         async close() {
-          await queues.close()
+          await Promise.all([queues.close(), logs.close()])
           records.close()
           connection.close()
         },

@@ -6,6 +6,7 @@ import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Clock, Timers } from '../../../runtime/clock.ts'
 import { turnBatch } from '../../shared/turn-batch.ts'
 import type { MariadbConnection } from '../client.ts'
+import { packetsOf } from '../packets.ts'
 
 export interface MariadbPublisherOptions {
   readonly connection: MariadbConnection
@@ -18,8 +19,6 @@ export interface MariadbPublisherOptions {
 
 /** A full queue is noticed this late. */
 const lookEveryMs = 100
-/** Of text in one call; a character has up to four bytes, and a packet of the server's default 16 million. */
-const lettersMax = 2_000_000
 
 const isFullStatement = `select 1 as found from holdfast_queue_message m where m.queue = ? and m.state = 'r'
   limit 1 offset ?`
@@ -68,7 +67,7 @@ export function mariadbPublisher(
       await look(queue)
       if (isFull) return messages.map(() => 'full')
       const answers: Answer[] = []
-      for (const part of partsOf(messages)) {
+      for (const part of packetsOf(messages)) {
         const failed = (failure: unknown): Answer[] => part.map(() => ({ failure }))
         answers.push(...(await store(queue, part).catch(failed)))
       }
@@ -80,20 +79,6 @@ export function mariadbPublisher(
     if (typeof answer === 'object') throw answer.failure
     return answer
   }
-}
-
-function partsOf(messages: readonly QueueMessage[]): readonly QueueMessage[][] {
-  const parts: QueueMessage[][] = []
-  let letters = lettersMax
-  for (const message of messages) {
-    letters += message.body.length + 1_000
-    if (letters > lettersMax) {
-      parts.push([])
-      letters = message.body.length
-    }
-    parts.at(-1)?.push(message)
-  }
-  return parts
 }
 
 function rowOf(message: QueueMessage, index: number, wallMs: number): object {

@@ -1,0 +1,124 @@
+/**
+ * The entries of logs in MariaDB. All that one turn of the event loop appends is one commit, as far as it fits into a
+ * packet. A position is the number of the entry in its partition.
+ */
+import { OutcomeUnknownError } from '../../../errors.ts'
+import type { LogEntry, Position, StoredEntry } from '../../../ports/log-store.ts'
+import type { LogEntries, PageAnswer } from '../../shared/logs/log-engine.ts'
+import type { MariadbConnection } from '../client.ts'
+import { packetsOf } from '../packets.ts'
+import { numberBefore } from './tables.ts'
+
+export interface LogAccess {
+  readonly connection: MariadbConnection
+  idOf(log: string): Promise<number>
+  /** Readers of this process need not wait for their next look. */
+  notify(log: string): void
+}
+
+/** A `bigint` column: the settings of the user's pool decide its type. */
+export type Counted = number | string
+
+export const positionOf = (number: Counted): Position => String(number).padStart(16, '0')
+
+interface EntryRow {
+  readonly seq: Counted
+  readonly appended: Counted
+  readonly id: string
+  readonly lane: string | null
+  readonly headers: string | null
+  readonly body: string
+}
+
+const ofPartition = 'from holdfast_log_partition where log = ? and part = ?'
+const newestStatement = `select newest as seq ${ofPartition}`
+const atStatement = `select ${numberBefore('?', '?', 'cast(? as signed)', 'newest')} as seq ${ofPartition}`
+
+export function mariadbLogEntries({
+  connection,
+  idOf,
+  notify,
+}: LogAccess): Omit<LogEntries, 'declare' | 'listen'> {
+  async function appendPacket(
+    log: string,
+    entries: readonly (LogEntry & { readonly partition: number })[],
+  ): Promise<readonly Position[]> {
+    const counts = new Map<number, number>()
+    const rows = entries.map(({ partition, id, key, headers, body }) => {
+      const n = (counts.get(partition) ?? 0) + 1
+      counts.set(partition, n)
+      return { p: partition, n, i: id, k: key, h: headers && JSON.stringify(headers), b: body }
+    })
+    const values = [await idOf(log), JSON.stringify(rows), JSON.stringify([...counts])]
+    const [found] = await connection.call('holdfast_log_append', values)
+    const ends = found as readonly { part: number; newest: Counted }[]
+    const before = new Map(ends.map(({ part, newest }) => [part, newest]))
+    notify(log)
+    return rows.map(({ p, n }) => positionOf(Number(before.get(p)) + n))
+  }
+
+  async function position(statement: string, values: readonly number[]): Promise<Position> {
+    const [row] = await connection.query<{ seq: Counted }>(statement, values)
+    return positionOf(row?.seq ?? 0)
+  }
+
+  return {
+    positionPattern: /^\d{16}$/,
+    appendsInFlight: 1, // each may have another connection
+    async append(log, placed) {
+      const positions: Position[] = []
+      const entries = placed.map(({ entry, partition }) => ({ ...entry, partition }))
+      try {
+        for (const packet of packetsOf(entries))
+          positions.push(...(await appendPacket(log, packet)))
+      } catch (cause) {
+        if (positions.length === 0) throw cause
+        throw new OutcomeUnknownError(`MariaDB stored a part of the entries: ${cause}`, { cause })
+      }
+      return positions
+    },
+    async read(log, questions) {
+      const asked = questions.map(({ partition, after, limit }) => [
+        partition,
+        Number(after),
+        limit,
+      ])
+      const found = await connection.call('holdfast_log_read', [
+        await idOf(log),
+        JSON.stringify(asked),
+      ])
+      const pages = new Map<number, readonly EntryRow[]>()
+      for (let at = 0; at < found.length; at += 2) {
+        const [{ question }] = found[at] as [{ question: Counted }]
+        pages.set(Number(question), found[at + 1] as readonly EntryRow[])
+      }
+      return questions.map(({ after }, index) => pageOf(after, pages.get(index)))
+    },
+    newest: async (log, partition) => position(newestStatement, [await idOf(log), partition]),
+    async at(log, partition, timeMs) {
+      const id = await idOf(log)
+      return position(atStatement, [id, partition, timeMs * 1_000, id, partition])
+    },
+    async sweep(log) {
+      await connection.call('holdfast_log_sweep', [await idOf(log)])
+    },
+  }
+}
+
+/** @param rows absent: nothing was appended after this position. */
+function pageOf(after: Position, rows: readonly EntryRow[] | undefined): PageAnswer {
+  const entries = rows?.map(entryOf) ?? []
+  const missed = rows !== undefined && Number(rows[0]?.seq) !== Number(after) + 1
+  return { entries, next: entries.at(-1)?.position ?? after, missed }
+}
+
+function entryOf({ seq, appended, id, lane, headers, body }: EntryRow): StoredEntry {
+  return {
+    id,
+    body,
+    ...(lane === null ? {} : { key: lane }),
+    ...(headers === null ? {} : { headers: JSON.parse(headers) as Record<string, string> }),
+    position: positionOf(seq),
+    appendedAtMs: Math.floor(Number(appended) / 1_000),
+  }
+}
