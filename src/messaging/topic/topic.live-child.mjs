@@ -1,10 +1,10 @@
-// A process of a group for the tests to kill and to stop. It runs the built package, as a user's would.
+// A process of a group for the tests to stop. It runs the built package, as a user's would.
 import { writeSync } from 'node:fs'
 import { setTimeout as passMs } from 'node:timers/promises'
 import { holdfast } from '../../../dist/index.js'
 import { topic } from '../../../dist/messaging/index.js'
 
-const [engine, url, deadly] = process.argv.slice(2)
+const [engine, url] = process.argv.slice(2)
 const say = (text) => writeSync(1, `${text}\n`)
 
 async function driver() {
@@ -25,19 +25,14 @@ async function driver() {
 const node = holdfast({ namespace: 'live', otherwise: await driver(), observe: [] })
 const events = topic(node, 'events', { partitions: 4 })
 events.group('ledger').consume(
-  async (event, { id, attempt, signal }) => {
-    if (event === deadly) {
-      say(`deadly ${attempt}`)
-      process.kill(process.pid, 'SIGKILL')
-    }
+  async (_event, { id, signal }) => {
     say(`begun ${id}`)
-    await passMs(event === 'slow' ? 700 : 5)
+    await passMs(700)
     await passMs(20) // after a stop, all timers are due at once
     say(`${signal.aborted ? 'aborted' : 'done'} ${id}`)
   },
   { concurrency: 4, ttlMs: 1_000, attemptsMax: 2 },
 )
-node.on('messageDeadLettered', ({ id, reason }) => say(`dead ${id} ${reason}`))
 await node.start()
 say('started')
 process.once('SIGTERM', () => node.stop())

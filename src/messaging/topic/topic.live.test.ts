@@ -1,12 +1,11 @@
 /**
- * Topics on real engines, with the processes of a group killed and stopped at work.
+ * Topics on real engines, with a process of a group stopped at work. `tests/delivery` kills them.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { setTimeout as passMs } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Redis } from 'ioredis'
 import { Pool } from 'pg'
@@ -66,37 +65,6 @@ async function openTopic({ driver }: Engine): Promise<Topic<string>> {
 }
 
 function suite(name: keyof typeof engines): void {
-  test('KO-1, QU-1: processes killed at work lose nothing, and keep the order of each key', async () => {
-    const engine = await engines[name]()
-    const events = await openTopic(engine)
-    const done: string[] = []
-    const start = (): ChildProcess =>
-      member([name, engine.url], (line) => {
-        if (line.startsWith('done ')) done.push(line.slice(5))
-      })
-    const members = [start(), start()]
-    const ids: string[] = []
-    for (let round = 0; round < 6; round += 1) {
-      const messages = Array.from({ length: 60 }, (_, index) => {
-        const key = `k${index % 8}`
-        return { payload: 'fast', key, id: `${key}:${String(round * 60 + index).padStart(4, '0')}` }
-      })
-      await events.sendAll(messages)
-      ids.push(...messages.map(({ id }) => id))
-      await passMs(400)
-      members.shift()?.kill('SIGKILL')
-      members.push(start())
-    }
-    await expect.poll(() => new Set(done).size, patience).toBe(ids.length)
-    const first = [...new Set(done)]
-    for (let key = 0; key < 8; key += 1) {
-      const own = first.filter((id) => id.startsWith(`k${key}:`))
-      expect(own).toEqual(own.toSorted())
-    }
-    // Each of the killed had a few whose checkpoint was not stored yet.
-    expect(done.length - ids.length).toBeLessThan(6 * 4 * 10)
-  })
-
   test('KO-2: a process stopped past its time is told, and another has gone on', async () => {
     const engine = await engines[name]()
     const events = await openTopic(engine)
@@ -115,22 +83,6 @@ function suite(name: keyof typeof engines): void {
     expect(old).not.toContain('done contested')
     const group = events.group('ledger')
     await expect.poll(async () => (await group.stats()).waiting, patience).toBe(0)
-  })
-
-  test('QU-3: a message that kills its process each time is given up after attemptsMax', async () => {
-    const engine = await engines[name]()
-    const events = await openTopic(engine)
-    await events.send('bomb', { id: 'bomb', key: 'k' })
-    await events.send('fast', { id: 'next', key: 'k' })
-    const lines: string[] = []
-    for (let process = 0; process < 3; process += 1) {
-      const child = member([name, engine.url, 'bomb'], (line) => lines.push(line))
-      const isOver = (): boolean => child.signalCode !== null || lines.includes('done next')
-      await expect.poll(isOver, patience).toBe(true)
-    }
-    expect(lines.filter((line) => line.startsWith('deadly'))).toEqual(['deadly 1', 'deadly 2'])
-    await expect.poll(() => lines.some((line) => line.startsWith('dead bomb')), patience).toBe(true)
-    expect(lines.find((line) => line.startsWith('dead bomb'))).toContain('without an answer')
   })
 }
 

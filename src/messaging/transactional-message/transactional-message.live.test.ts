@@ -1,14 +1,10 @@
 /**
- * HM-2 on Postgres: shops are killed between their commit and its answer. Another process reads what is beside the
- * payments, and sends exactly those messages.
+ * Check-backs on Postgres and MariaDB that meet a transaction at work. `tests/delivery` kills the producers.
  */
-import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout as passMs } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import mysql from 'mysql2/promise'
 import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -22,31 +18,16 @@ import { queue } from '../queue/queue.ts'
 import { type HalfMessage, transactionalMessage } from './transactional-message.ts'
 
 const engineSuite = engineSuiteWith(describe)
-const program = fileURLToPath(new URL('transactional-message.live-child.mjs', import.meta.url))
 const patience = { timeout: 60_000, interval: 200 }
 
-/** Runs a shop and kills it at work. */
-async function killedShop(url: string): Promise<void> {
-  const child = spawn(process.execPath, [program, url], { stdio: ['ignore', 'pipe', 'inherit'] })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  let payments = 0
-  createInterface({ input: child.stdout }).on('line', () => {
-    payments += 1
-  })
-  await expect.poll(() => payments, patience).toBeGreaterThan(20)
-  await passMs(Math.random() * 30)
-  child.kill('SIGKILL')
-}
-
 engineSuite('postgres', 'transactional messages in Postgres', () => {
-  test('HM-2, HM-3: what arrives is what was committed, though its senders are killed', async () => {
+  test('HM-3: the check-back waits for a transaction that has written its evidence', async () => {
     const server = await postgresServer()
     onTestFinished(() => server.stop())
     const pool = new Pool({ connectionString: server.url, max: 12 })
     pool.on('error', () => {}) // the server stops before the pool
     onTestFinished(() => pool.end())
     await pool.query('create table payment (id text primary key)')
-    for (let shops = 0; shops < 4; shops += 1) await killedShop(server.url)
 
     const node = holdfast({ namespace: 'live', otherwise: postgres(pool), observe: [] })
     onTestFinished(() => node.stop())
@@ -55,20 +36,7 @@ engineSuite('postgres', 'transactional messages in Postgres', () => {
     orders.consume((id) => void received.add(id), { concurrency: 16 })
     const paid = transactionalMessage(node, 'paid', { to: orders, timeoutMs: 1_000 })
     await node.start()
-    const left = async (): Promise<unknown[]> => {
-      const { rows } = await pool.query(
-        "select 1 from holdfast_half_message where outcome = 'committed'",
-      )
-      return rows
-    }
-    // Else nobody died between commit and answer, and this tests nothing.
-    expect(await left()).not.toEqual([])
-    // Who was killed after the message had left may leave its evidence behind, until that is forgotten.
-    const { rows } = await pool.query('select id from payment')
-    await expect.poll(() => received.size, patience).toBe(rows.length)
-    expect([...received].sort()).toEqual(rows.map(({ id }) => id).sort())
 
-    // HM-3: the check-back waits for a transaction that has written its evidence, and hears what becomes of it.
     const client = await pool.connect()
     const slow = async (message: { commit(tx: typeof client): unknown }): Promise<void> => {
       await client.query('begin')
