@@ -5,10 +5,12 @@
  * A broker cannot be asked whether a message is there whose confirmation was lost. So each publication is a copy with a
  * name of its own. Of the copies that may be there the first to come is delivered, and the others are dropped.
  */
+import { OutcomeUnknownError } from '../../errors.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { sleep } from '../../runtime/index.ts'
+import { tombstones } from './tombstones.ts'
 
 export type Once = NonNullable<QueueMessage['once']>
 
@@ -37,6 +39,8 @@ interface Note {
   /** Any of them may be there; one, once it was delivered. */
   readonly copies: readonly string[]
   readonly dropped: readonly string[]
+  /** The life of the note, which covers the delay of its copies. */
+  readonly keptMs?: number
 }
 
 const space = 'queue-ids'
@@ -46,6 +50,7 @@ const lookEveryMs = 20
 const droppedMax = 50
 
 export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNotes {
+  const cancelled = tombstones(records)
   /** Changes the note until nobody else has been faster. `undefined` from `change`: it stays as it is. */
   async function update(
     key: string,
@@ -71,10 +76,19 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
       note.copies.includes(copy) && from.includes(note.state) ? { ...note, state } : undefined,
     )
 
+  /** A copy meets its note or its tombstone, if the note is still there when the tombstone is written. */
+  async function bury(key: string, { copies, keptMs = 0 }: Note): Promise<void> {
+    await Promise.all(copies.map((copy) => cancelled.add(`${key}:${copy}`, keptMs)))
+    const found = await records.get(space, key)
+    const note = found && (JSON.parse(found.value) as Note)
+    const known = note ? [...note.copies, ...note.dropped] : []
+    if (!copies.every((copy) => known.includes(copy))) throw new Error('its note expired meanwhile')
+  }
+
   return {
     async claim(key, copy, once, expiresInMs) {
       const write = { space, key, expiresInMs }
-      const first = JSON.stringify(next(undefined, copy))
+      const first = JSON.stringify({ ...next(undefined, copy), keptMs: expiresInMs })
       if (await records.put({ ...write, expected: 'absent', value: first })) return true
       let seen: bigint | undefined
       let sinceMs = clock.monotonicMs()
@@ -88,7 +102,8 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
           continue
         }
         if (note !== undefined && isTaken(note, once)) return false
-        const value = JSON.stringify(next(note, copy))
+        const keptMs = Math.max(expiresInMs, note?.keptMs ?? 0)
+        const value = JSON.stringify({ ...next(note, copy), keptMs })
         if (await records.put({ ...write, expected: found?.version ?? 'absent', value }))
           return true
       }
@@ -110,26 +125,38 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
     },
     async admit(key, copy) {
       let isWanted = true
-      await update(key, (note) => {
+      const isFirst = await update(key, (note) => {
         const { copies, dropped, state } = note
         const counts = copies.includes(copy)
         isWanted = !dropped.includes(copy) && !(counts && state === 'cancelled')
         // Not on the list: it was delivered before the next one of its id was stored, and comes again.
         if (!isWanted || !counts || state === 'taken') return undefined
         const others = copies.filter((other) => other !== copy)
-        return { state: 'taken', copies: [copy], dropped: bounded([...dropped, ...others]) }
+        return {
+          ...note,
+          state: 'taken',
+          copies: [copy],
+          dropped: bounded([...dropped, ...others]),
+        }
       })
-      return isWanted
+      return isFirst || (!(await cancelled.arrived(`${key}:${copy}`)) && isWanted)
     },
     async returned(key, copy) {
       await move(key, copy, ['taken'], 'waiting')
     },
-    cancel: (key) =>
-      update(key, (note) =>
-        ['waiting', 'storing', 'unknown'].includes(note.state)
-          ? { ...note, state: 'cancelled' }
-          : undefined,
-      ),
+    async cancel(key) {
+      let last: Note | undefined
+      const isCancelled = await update(key, (note) => {
+        last = note
+        const waits = ['waiting', 'storing', 'unknown'].includes(note.state)
+        return waits ? { ...note, state: 'cancelled' } : undefined
+      })
+      if (!isCancelled || last === undefined) return false
+      await bury(key, last).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(`the message is perhaps not cancelled: ${cause}`, { cause })
+      })
+      return true
+    },
   }
 }
 

@@ -208,3 +208,29 @@ test(
     expect(got.map(({ attempt }) => attempt)).toEqual([1, 2])
   }),
 )
+
+test(
+  'QD-3: a cancelled message stays away behind a backlog that outlasts retainMs, and its id is free again',
+  withBroker(async ({ store, runtime, got, consume }) => {
+    await store.publish('orders', order)
+    expect(await store.cancel('orders', 'a')).toBe(true)
+    await sleep(runtime.timers, 700_000)
+    expect(await store.publish('orders', { ...order, body: '2' })).toBe('stored')
+    consume()
+    await sleep(runtime.timers, 5_000)
+    expect(got.map(({ message }) => message.body)).toEqual(['2'])
+  }),
+)
+
+test(
+  'QD-3: an id that is cancelled more often than its note can list never comes',
+  withBroker(async ({ store, runtime, got, consume }) => {
+    for (let round = 0; round < 60; round += 1) {
+      await store.publish('orders', { ...order, once: 'while-waiting' })
+      expect(await store.cancel('orders', 'a')).toBe(true)
+    }
+    consume()
+    await sleep(runtime.timers, 5_000)
+    expect(got).toEqual([])
+  }),
+)

@@ -3,7 +3,7 @@
  * cancelling stand on notes in records; a delay that is too long for the broker is waited for in several parts.
  *
  * It costs those who use it: three small writes for a message with `once`, and nothing for others. Only messages with
- * `once` can be taken back; until they would have come, `stats` still counts them.
+ * `once` can be taken back, as long as their note is kept; until they would have come, `stats` still counts them.
  */
 import { outcomeOf } from '../../errors.ts'
 import type {

@@ -40,7 +40,6 @@ const oneMachine: readonly FaultKind[] = [
   'slow-disk',
   'wall-clock-step',
 ]
-const steadyClock = oneMachine.filter((kind) => kind !== 'wall-clock-step')
 const betweenMachines: readonly FaultKind[] = [
   'kill',
   'pause',
@@ -61,8 +60,7 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
   composed: {
     about:
       'a broker without ids: each message stored once, none lost, what is taken back stays away',
-    // Known and open: when the wall clock steps, a message that was taken back can come all the same.
-    options: { faults: steadyClock, durationMs: 5_000, livenessMs: 300_000 },
+    options: { faults: oneMachine, durationMs: 5_000, livenessMs: 300_000 },
     scenario: composedQueueTrial(),
   },
   decision: {

@@ -7,7 +7,14 @@ import { composedQueueTrial } from './composed.sim.ts'
 
 const seeds = seedBudget({ short: 15, long: 60 })
 const firstSeed = Number(env.HOLDFAST_FIRST_SEED ?? 1)
-const faults: readonly FaultKind[] = ['kill', 'pause', 'machine-crash', 'hint-loss', 'slow-disk']
+const faults: readonly FaultKind[] = [
+  'kill',
+  'pause',
+  'machine-crash',
+  'hint-loss',
+  'slow-disk',
+  'wall-clock-step',
+]
 
 it(
   'QU-1, QU-6: a broker without ids stores each message once, loses none, and gives back what is taken back',
@@ -20,3 +27,12 @@ it(
   },
   120_000 + seeds * 1_000,
 )
+
+it('QD-3: a tombstone that expires with its id is found when the wall clock steps', async () => {
+  const options = { faults: ['wall-clock-step'], durationMs: 5_000, livenessMs: 300_000 } as const
+  const report = await simulate(
+    { ...options, seeds: 8 },
+    composedQueueTrial('tombstone-expires-with-id'),
+  )
+  expect(() => expectClean(report)).toThrow('came all the same')
+})

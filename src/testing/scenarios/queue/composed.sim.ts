@@ -1,7 +1,11 @@
 /**
  * The composed queue store on trial, over an engine that knows no ids. Producers send each message until they hear that it
  * is stored, though confirmations get lost and some sendings fail, and take some of them back. Processes are killed and
- * stopped, the machine loses power, hints get lost.
+ * stopped, the machine loses power, hints get lost, the wall clock steps.
+ *
+ * A step forward shortens `retainMs`, and an id that is sent after it is a new message. So the queue whose messages are
+ * sent again remembers ids for longer than any step. A second queue forgets them soon: its messages are sent once, with
+ * a delay, and are all taken back.
  *
  * The judges, the first two at once and the last one after healing:
  *   doubled     no message comes as new twice, however often it was sent
@@ -16,8 +20,11 @@ import type { QueueStore } from '../../../ports/queue-store.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
 
+export type ComposedBug = 'tombstone-expires-with-id'
+
 interface Trial {
   readonly world: World
+  readonly bug: ComposedBug | undefined
   readonly stored: Set<string>
   readonly takenBack: Set<string>
   /** Perhaps: the answer has not come. */
@@ -32,12 +39,14 @@ interface Trial {
 const producers = ['a', 'b', 'c'] as const
 const perProducer = 12
 const queue = 'orders'
+const retainMs = { orders: 604_800_000, reminders: 30_000 } as const
 
-export function composedQueueTrial(): (world: World) => void {
+export function composedQueueTrial(bug?: ComposedBug): (world: World) => void {
   return (world) => {
     const machine = world.machine('m')
     const trial: Trial = {
       world,
+      bug,
       ...{ stored: new Set(), takenBack: new Set(), doubtful: new Set() },
       ...{ handled: new Set(), fresh: new Set(), progress: new Map() },
     }
@@ -45,8 +54,10 @@ export function composedQueueTrial(): (world: World) => void {
       machine.process(`producer-${name}`, (runtime) => produce(runtime, name, trial))
     }
     for (const name of ['consumer-1', 'consumer-2']) {
-      machine.process(name, (runtime) => consume(runtime, trial))
+      machine.process(name, (runtime) => consume(runtime, queue, trial))
     }
+    machine.process('reminder', (runtime) => remind(runtime, trial))
+    machine.process('reminded', (runtime) => consume(runtime, 'reminders', trial))
     const verify = async ({ timers }: Runtime): Promise<void> => {
       const { progress, stored, handled, doubtful } = trial
       const isSent = () => producers.every((name) => (progress.get(name) ?? 0) >= perProducer)
@@ -62,7 +73,7 @@ export function composedQueueTrial(): (world: World) => void {
 
 async function produce(runtime: Runtime, name: string, trial: Trial): Promise<void> {
   const { progress, stored, takenBack, doubtful, handled, world } = trial
-  const store = await openStore(runtime)
+  const store = await openStore(runtime, trial)
   const { timers, random } = runtime
   for (;;) {
     // Kept outside the process: a restarted producer goes on with the same message.
@@ -88,11 +99,28 @@ async function produce(runtime: Runtime, name: string, trial: Trial): Promise<vo
   }
 }
 
-async function consume(runtime: Runtime, trial: Trial): Promise<void> {
+async function remind(runtime: Runtime, trial: Trial): Promise<void> {
+  const store = await openStore(runtime, trial)
+  for (let number = 0; number < perProducer; number += 1) {
+    const id = runtime.random.id('reminder')
+    try {
+      await store.publish('reminders', { id, body: '', once: 'remembered', delayMs: 2_000 })
+      if (await store.cancel('reminders', id)) {
+        if (trial.handled.has(id)) trial.world.fail('taken-back', `${id} had come already`)
+        trial.takenBack.add(id)
+      }
+    } catch (error) {
+      if (outcomeOf(error) === 'invalid') throw error
+    }
+    await sleep(runtime.timers, 300)
+  }
+}
+
+async function consume(runtime: Runtime, name: string, trial: Trial): Promise<void> {
   const { world, handled, takenBack, fresh } = trial
-  const store = await openStore(runtime)
+  const store = await openStore(runtime, trial)
   const inflow = store.receive(
-    queue,
+    name,
     { inFlightMax: 4, ttlMs: 1_500 },
     {
       delivered({ receipt, attempt, message: { id } }) {
@@ -110,10 +138,26 @@ async function consume(runtime: Runtime, trial: Trial): Promise<void> {
   await new Promise<never>(() => {}) // it works until it is killed
 }
 
-async function openStore(runtime: Runtime): Promise<QueueStore> {
+async function openStore(runtime: Runtime, { bug }: Trial): Promise<QueueStore> {
   const context = { runtime, namespace: 'trial', observer: silentObserver }
   const { queues, records } = await sqlite('/composed.db').open(context)
-  return composedQueues(withoutIds(queues, runtime), records, runtime)
+  const put: typeof records.put = (write) =>
+    records.put(
+      bug && write.space === 'queue-cancelled'
+        ? { ...write, expiresInMs: retainMs.reminders }
+        : write,
+    )
+  const store = composedQueues(withoutIds(queues, runtime), { ...records, put }, runtime)
+  for (;;) {
+    try {
+      await store.declare(queue, { retainMs: retainMs.orders })
+      await store.declare('reminders', { retainMs: retainMs.reminders })
+      return store
+    } catch (error) {
+      if (outcomeOf(error) === 'invalid') throw error
+      await sleep(runtime.timers, 100)
+    }
+  }
 }
 
 /** Some messages are stored and their sender does not hear of it; some are not stored. */
