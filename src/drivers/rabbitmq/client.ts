@@ -212,7 +212,8 @@ const refusals = new Set<unknown>([403, 405, 406, 530, 540])
 export function amqpError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause)) return cause as HoldfastError
   const { code, message } = Object(cause) as { code?: unknown; message?: unknown }
-  return refusals.has(code)
+  // amqplib gives no code for a refused login.
+  return refusals.has(code) || String(message).includes('403 (ACCESS-REFUSED)')
     ? new ConfigurationError(`RabbitMQ refuses: ${message}`, { cause })
     : new UnavailableError(`RabbitMQ cannot be used: ${message ?? cause}`, { cause })
 }

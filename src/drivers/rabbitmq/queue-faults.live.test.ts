@@ -1,6 +1,6 @@
 /**
  * Queues in RabbitMQ under real faults: consumers killed and stopped, connections cut in the middle of an answer, the
- * server killed and restarted. Nothing that was stored may be lost.
+ * server paused. Nothing that was stored may be lost. `tests/delivery` restarts the server.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -173,20 +173,6 @@ engineSuite('rabbitmq', 'queues in RabbitMQ under faults', () => {
     await expect.poll(async () => (await store.stats('cut')).ready, patience).toBe(0)
     await inflow.stop()
     expect(got.length, 'deliveries').toBe(sent)
-  })
-
-  test('QU-1: a server killed and restarted under load loses nothing that was stored', async () => {
-    const store = open(server.url)
-    await store.declare('restarted', {})
-    const { got, inflow } = collect(store, 'restarted', true)
-    const sending = sendFor(store, 'restarted', 4_000)
-    await passMs(1_000)
-    await server.kill()
-    await server.restart()
-    const sent = await sending
-    await expect.poll(() => different(got), patience).toBe(sent)
-    await expect.poll(async () => (await store.stats('restarted')).ready, patience).toBe(0)
-    await inflow.stop()
   })
 
   test('QU-1: a server that stands still leaves a sender in doubt, and holds up nobody who closes', async () => {
