@@ -19,16 +19,15 @@ for (const change of [1, 2, 3]) {
 console.log('to reindex:', (await reindexing.stats()).waiting)
 
 let mailServer = 'down'
-reminders.consume(
-  ({ order }) =>
-    mailServer === 'down' ? refuse('no mail server') : console.log('reminded of', order),
-  { concurrency: 4 },
-)
+const reminded = new Promise((resolve) => {
+  const remind = ({ order }) => (mailServer === 'down' ? refuse('no mail server') : resolve(order))
+  reminders.consume(remind, { concurrency: 4 })
+})
 await node.start()
 while ((await reminders.stats()).dead === 0) await passMs(50)
 for await (const { id, reason } of reminders.deadLetters()) console.log('given up:', id, reason)
 
 mailServer = 'up'
 console.log('put back:', await reminders.redrive('all', { count: 10, everyMs: 1_000 }))
-while ((await reminders.stats()).waiting > 0) await passMs(50)
+console.log('reminded of', await reminded)
 await node.stop()

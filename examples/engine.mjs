@@ -2,7 +2,7 @@
  * Driver by name: the engine that an example runs on. `--otherwise sqlite` is a new file, `sqlite:shop.db` that file,
  * `redis` and `postgres` a server of their own, which ends with the program. `redis://…`, `postgres://…`, `mysql://…`,
  * `etcd:http://…` and `zookeeper:HOST:PORT` are yours. `cluster` is a Raft cluster of one member inside this program. The last three have
- * no queues.
+ * no queues. `amqp://…` is your RabbitMQ for queues, with a new file for the rest.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -49,6 +49,16 @@ async function urlOf(engine, address) {
   return (await kit[`${engine}Server`]()).url
 }
 
+/** A broker with a new file for all that it lacks. In real life: `holdfast({ queues: broker, otherwise: database })`. */
+function besideFile(broker) {
+  const file = engines.sqlite()
+  async function open(context) {
+    const [rest, own] = await Promise.all([file.open(context), broker.open(context)])
+    return { ...rest, ...own, close: () => own.close().then(() => rest.close()) }
+  }
+  return { name: broker.name, offers: file.offers, open }
+}
+
 const engines = {
   sqlite: (file = join(temporaryFolder(), 'example.db')) => sqlite(file),
   cluster: clusterOfOne,
@@ -62,6 +72,10 @@ const engines = {
     const { postgres } = await import('holdfast/drivers/postgres')
     const connectionString = await urlOf('postgres', address)
     return postgres(new pg.Pool({ connectionString, allowExitOnIdle: true }))
+  },
+  async amqp(address) {
+    const { rabbitmq } = await import('holdfast/drivers/rabbitmq')
+    return besideFile(rabbitmq(`amqp:${address}`))
   },
   etcd: (url) => etcd([url]),
   zookeeper: (server) => zookeeper([server]),

@@ -20,7 +20,9 @@ await orders.send({ sku: 'soap' }, { id: 'order-1' })
 await orders.send({ sku: 'soap' }, { id: 'order-1' }) // the same id: stored once
 await orders.send({ sku: 'unicorn' })
 await orders.send({ sku: 'glass' }, { delayMs: 200 })
-while (packed.length < 2) await new Promise((resolve) => setTimeout(resolve, 50))
+while (packed.length < 2 || (await orders.stats()).dead === 0) {
+  await new Promise((resolve) => setTimeout(resolve, 50))
+}
 
 for await (const { reason, attempts } of orders.deadLetters()) {
   console.log('given up after', attempts, 'attempt:', reason)

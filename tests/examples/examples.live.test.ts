@@ -9,6 +9,7 @@ import {
   mariadbServer,
   pgbouncer,
   postgresServer,
+  rabbitmqServer,
   redisServer,
   valkeyServer,
   zookeeperServer,
@@ -158,7 +159,7 @@ beforeAll(() => {
   for (const name of [...programs, ...shared]) {
     cpSync(join(source, name), join(installed.folder, name))
   }
-  for (const name of ['ioredis', 'kysely', 'mysql2', 'pg']) {
+  for (const name of ['amqplib', 'ioredis', 'kysely', 'mysql2', 'pg']) {
     // The reader's own.
     symlinkSync(join(root, 'node_modules', name), join(installed.folder, 'node_modules', name))
   }
@@ -284,9 +285,28 @@ engineSuite(['mariadb', 'redis'], 'on MariaDB and Redis', () => {
   })
 })
 
+/** What every queue carries. */
+const sending = ['queue', 'delayed-message', 'outbox', 'transactional-message', 'webhook']
+
 engineSuite('mariadb', 'on MariaDB', () => {
-  it.each(['lock.mjs', 'queue.mjs', 'saga.mjs'])('%s', async (name) => {
-    await using server = await mariadbServer()
-    expectPrinted(name, server.url)
+  it.each([...sending, 'ordered-requests', 'topic', 'limiter', 'lock', 'saga'])(
+    '%s.mjs',
+    async (name) => {
+      await using server = await mariadbServer()
+      expectPrinted(`${name}.mjs`, server.url, '--database', server.url)
+    },
+  )
+})
+
+engineSuite('rabbitmq', 'on RabbitMQ', () => {
+  // One server for all, because its start is slow.
+  let server: EngineServer
+  beforeAll(async () => {
+    server = await rabbitmqServer()
   })
+  afterAll(() => server.stop())
+  it.each(sending)('%s.mjs', (name) => expectPrinted(`${name}.mjs`, server.url))
+
+  it('order by key is refused by name', () =>
+    expectRefused('ordered-requests.mjs', server.url, 'orderByKey'))
 })
