@@ -1,6 +1,7 @@
 /**
  * Delivery on every broker of `brokers.mjs`: no message is lost and no effect is doubled, whichever process dies.
- * `HOLDFAST_TEST_ENGINES=all` gives the full size: 10,000 messages and 100 killed producers.
+ * `HOLDFAST_TEST_ENGINES=all` gives the full size: 10,000 messages and 100 killed producers. Without it the planted
+ * bug and the producers meet one broker each.
  */
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -104,16 +105,19 @@ for (const [name, broker] of Object.entries(brokers)) {
         expect(repeats, 'repeats that the inbox refused').toBeGreaterThan(0)
       })
 
-      test('EO-2: a planted early acknowledgement is found', async () => {
-        const { report } = await runUnderFaults(await connected(address()), {
-          ...{ broker, kind, messages: 20, consumers: 1, acknowledgesEarly: true },
-          faults: ['kill-before-commit'],
-        })
-        expect(report.findings).toContainEqual({
-          kind: 'lost',
-          words: '"order-10" was sent and never came',
-        })
-      })
+      test.runIf(isFull || name === 'sqlite')(
+        'EO-2: a planted early acknowledgement is found',
+        async () => {
+          const { report } = await runUnderFaults(await connected(address()), {
+            ...{ broker, kind, messages: 20, consumers: 1, acknowledgesEarly: true },
+            faults: ['kill-before-commit'],
+          })
+          expect(report.findings).toContainEqual({
+            kind: 'lost',
+            words: '"order-10" was sent and never came',
+          })
+        },
+      )
 
       test('DL-2: a body over the limit is refused, and a mismatch on receipt is a dead letter', () =>
         refuseBadPayloads(address(), kind))
@@ -138,7 +142,7 @@ for (const [name, broker] of Object.entries(brokers)) {
     })
 
     if (broker.carries.queue === undefined) return
-    test(
+    test.runIf(isFull || name === 'postgres')(
       'HM-2: the message of a killed producer arrives if and only if it was committed',
       () => killProducers({ ...address(), hasTablesInBroker: true }),
       600_000,

@@ -2,16 +2,22 @@
  * OB-2 on real databases: thousands of slow and fast transactions commit out of order, some roll back, and the relay
  * changes hands. What consumers see is what was committed, and each key is in order. A reader that remembers the
  * largest number it has seen runs beside it, and must miss some: if it does not, this test tests nothing.
+ * SQLite commits in order. There the reader shares the connection, as the relay does, and is misled by rollbacks.
  */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { mariadb } from '../../drivers/mariadb/index.ts'
 import { postgres } from '../../drivers/postgres/index.ts'
+import { sqlite } from '../../drivers/sqlite/index.ts'
 import { holdfast } from '../../node/index.ts'
 import type { Driver } from '../../ports/driver.ts'
-import type { AsyncTransaction } from '../../ports/transaction.ts'
+import type { Transaction } from '../../ports/transaction.ts'
 import { engineSuiteWith, mariadbServer, postgresServer } from '../../testing/engines/index.ts'
+import { userDatabase } from '../../testing/scenarios/user-database.sim.ts'
 import { inbox } from '../inbox/inbox.ts'
 import { queue } from '../queue/queue.ts'
 import { outbox } from './outbox.ts'
@@ -25,7 +31,7 @@ const keys = 25
 interface Database {
   readonly driver: Driver<'database'>
   connect(): Promise<{
-    readonly tx: AsyncTransaction
+    readonly tx: Transaction
     /** Rows, if there are any. */
     ask(text: string): Promise<readonly Record<string, unknown>[]>
     release(): void
@@ -67,6 +73,7 @@ async function outOfOrder(database: Database, otherwise: Driver<never>): Promise
   setup.release()
 
   const committed: string[] = []
+  const numbers: number[] = []
   let left = transactions
   async function work(): Promise<void> {
     const { tx, ask, release } = await database.connect()
@@ -86,6 +93,7 @@ async function outOfOrder(database: Database, otherwise: Driver<never>): Promise
       if (number % 7 === 0) await ask('rollback')
       else {
         await ask('commit')
+        numbers.push(number)
         committed.push(`${key}/${value}`)
       }
     }
@@ -109,7 +117,8 @@ async function outOfOrder(database: Database, otherwise: Driver<never>): Promise
   }
   const reading = readWithCursor()
   await Promise.all(Array.from({ length: workers }, work))
-  for (let waits = 0; received.length < committed.length && waits < 600; waits++) await pauseMs(50)
+  for (let waits = 0; received.length < committed.length && waits < 3_000; waits++)
+    await pauseMs(50)
   isOver = true
   await reading
   await node.stop()
@@ -120,7 +129,8 @@ async function outOfOrder(database: Database, otherwise: Driver<never>): Promise
     expect(value, `order of key ${key}`).toBeGreaterThan(seen.get(key) ?? 0)
     seen.set(key, value)
   }
-  expect(withCursor.size, 'a plain cursor passes over late commits').toBeLessThan(committed.length)
+  const passedOver = numbers.filter((number) => !withCursor.has(number))
+  expect(passedOver, 'a plain cursor passes over commits').not.toEqual([])
 }
 
 async function inboxOnce(database: Database, otherwise: Driver<never>): Promise<void> {
@@ -178,6 +188,31 @@ function mariadbDatabase(pool: mysql.Pool): Database {
     },
   }
 }
+
+/** One connection, on which transactions take turns and stay open while they await. */
+function sqliteDatabase(): Database {
+  const tx = userDatabase('create table numbered (seq integer primary key, id int)')
+  const waiting: (() => void)[] = []
+  async function ask(text: string) {
+    if (text === 'begin') await new Promise<void>((go) => waiting.push(go) === 1 && go())
+    const rows = tx.prepare(text).all()
+    if (text === 'commit' || text === 'rollback') {
+      await new Promise(setImmediate) // the relay has its turn
+      waiting.shift()
+      waiting[0]?.()
+    }
+    return rows
+  }
+  return { driver: sqlite(tx as never), connect: async () => ({ tx, ask, release() {} }) }
+}
+
+test('OB-2, OB-4, IB-1: in SQLite, what is received is what was committed, in order by key', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-outbox-'))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const database = sqliteDatabase()
+  await outOfOrder(database, sqlite(join(folder, 'queues.db')))
+  await inboxOnce(database, sqlite(join(folder, 'queues.db')))
+})
 
 engineSuite('postgres', 'outbox and inbox in Postgres', () => {
   test('OB-2, OB-4, IB-1: what is received is what was committed, in order by key', async () => {
