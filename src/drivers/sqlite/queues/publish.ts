@@ -56,10 +56,11 @@ const LINE_UP = `
   INSERT INTO holdfast_queue_lane (queue, key, number)
   SELECT m.queue, m.key, m.number FROM ${arrived} WHERE m.key IS NOT NULL AND NOT ${isParked}`
 
+// Without the plus sign SQLite builds an index of `due_ms` over all messages, for each batch.
 const READY = `
   INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
   SELECT m.queue, m.class, m.number, c.clock_ms FROM ${arrived}
-  WHERE m.due_ms = 0 AND (m.key IS NULL OR m.number = (
+  WHERE +m.due_ms = 0 AND (m.key IS NULL OR m.number = (
     SELECT min(l.number) FROM holdfast_queue_lane l WHERE l.queue = m.queue AND l.key = m.key))`
 
 const DELAY = `
