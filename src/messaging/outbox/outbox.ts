@@ -7,6 +7,7 @@
  * Not promised: an order between transactions that do not wait for each other; and a message can be stored twice if its
  * relay is interrupted for longer than the queue remembers ids. Handlers that must not repeat have an inbox.
  */
+
 import { ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import {
   drainMsOf,
@@ -24,7 +25,7 @@ import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { checkMessage } from '../queue/message-options.ts'
+import { checkMessage, messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { commitWakes } from './commit-wakes.ts'
 import { identityOf } from './database-identity.ts'
@@ -131,7 +132,7 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
       const target = addressOf(node, to)
       requireOptions('options', options)
       checkMessage(to.name, options)
-      const { id = runtime.random.id('outbox'), ...others } = options
+      const { id = messageId(runtime), ...others } = options
       const message = storedText({ payload, options: others })
       const at = Math.round(runtime.clock.wallMs())
       return join(tx, function* (): TransactionPart<void> {

@@ -5,6 +5,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireBoolean, requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface MessageOptions {
   /** Messages of one key are handled one at a time, in the order sent. 1 to 200 characters. */
@@ -91,3 +92,15 @@ export function storedAs(id: string, body: string, options: MessageOptions): Sto
   if (options.urgent) stored.urgent = true
   return stored
 }
+
+/**
+ * The id of a message that was sent without one: the time, then 80 random bits, as 32 hex digits. Ids of one moment are
+ * neighbours in an index. Purely random ids would cost a page of the disk each, once many messages wait.
+ */
+export function messageId({ clock, random }: Pick<Runtime, 'clock' | 'random'>): string {
+  const ms = Math.abs(Math.floor(clock.wallMs()))
+  // In two halves: small integers become text much faster.
+  return sixDigits(ms / 2 ** 24) + sixDigits(ms) + random.id('message').slice(0, 20)
+}
+
+const sixDigits = (value: number): string => (value & 0xff_ffff).toString(16).padStart(6, '0')

@@ -2,6 +2,7 @@
  * The sending side of a queue: messages leave in the order of the calls, those of one turn of the event loop
  * together, and wait for room in a full queue if asked to.
  */
+
 import {
   CancelledError,
   type HoldfastError,
@@ -14,7 +15,13 @@ import { requireInteger, requireList, requireOptions } from '../../ports/argumen
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
-import { checkMessage, type MessageOptions, type RoomOptions, storedAs } from './message-options.ts'
+import {
+  checkMessage,
+  type MessageOptions,
+  messageId,
+  type RoomOptions,
+  storedAs,
+} from './message-options.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import { type Payloads, versionHeader } from './payloads.ts'
 import { requireMessageSupport } from './support.ts'
@@ -116,7 +123,7 @@ export function sender<Payload>(
     async send(payload, options = {}) {
       checkRoom(options)
       checkMessage(name, options)
-      const { id = runtime.random.id('message') } = options
+      const { id = messageId(runtime) } = options
       try {
         await sendOne(id, payload, options)
       } catch (error) {
@@ -132,7 +139,7 @@ export function sender<Payload>(
       // All are checked before the first is stored.
       for (const one of list) requireOptions(`a message for queue "${name}"`, one ?? null)
       for (const one of list) checkMessage(name, one)
-      const ids = list.map(({ id }) => id ?? runtime.random.id('message'))
+      const ids = list.map(({ id }) => id ?? messageId(runtime))
       const bodies = list.map(({ payload }) => payloads.encode(payload))
       const isSoon = bodies.some((body) => typeof body !== 'string')
       const checked = isSoon ? Promise.all(bodies) : (bodies as readonly string[])

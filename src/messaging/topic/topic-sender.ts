@@ -2,9 +2,11 @@
  * The sending side of a topic: messages reach the log in the order of the calls, those of one turn of the event loop
  * together.
  */
+
 import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { requireList, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
+import { messageId } from '../queue/message-options.ts'
 import { type Payloads, versionHeader } from '../queue/payloads.ts'
 import type { OpenedLog } from './opened-log.ts'
 
@@ -74,7 +76,7 @@ export function topicSender<Payload>(
       requireOptions('options', options)
       check(options ?? {})
       if (over.aborted) throw over.reason
-      const { key, id = runtime.random.id('message') } = options ?? {}
+      const { key, id = messageId(runtime) } = options ?? {}
       const body = payloads.encode(payload)
       const attributes = {
         'messaging.system': 'holdfast',
@@ -99,7 +101,7 @@ export function topicSender<Payload>(
       for (const one of messages) check(one)
       if (over.aborted) throw over.reason
       const bodies = await Promise.all(messages.map(({ payload }) => payloads.encode(payload)))
-      const ids = messages.map(({ id }) => id ?? runtime.random.id('message'))
+      const ids = messages.map(({ id }) => id ?? messageId(runtime))
       const attributes = {
         'messaging.system': 'holdfast',
         'messaging.destination.name': name,
