@@ -13,6 +13,8 @@ import {
   timeout,
   wrap,
 } from 'cockatiel'
+import { holdfast as open } from 'holdfast'
+import { timeout as limit, policy, retry as retrying } from 'holdfast/resilience'
 import CircuitBreaker from 'opossum'
 import { bench, check, now, version } from './lib.mjs'
 
@@ -44,6 +46,32 @@ const opossum = async () => {
   const breaker = new CircuitBreaker(noop, { timeout: 1000, capacity: 1000, resetTimeout: 1000 })
   return { call: () => breaker.fire(), close: () => breaker.shutdown() }
 }
+const node = open({ namespace: 'bench' })
+const holdfast =
+  (...rules) =>
+  async () => {
+    const rulesOf = policy(node, rules.map(({ rule }) => rule).join(' and '), rules)
+    return { call: () => rulesOf.run(noop) }
+  }
+const hfRetry = retrying({ attemptsMax: 3 })
+const hfTimeout = limit({ timeoutMs: 1_000 })
+const handBoth = async () => ({
+  call: () =>
+    new Promise((resolve, reject) => {
+      const timer = setTimeout(() => reject(new Error('late')), 1_000)
+      ;(async () => {
+        for (let n = 1; ; n++)
+          try {
+            return await noop()
+          } catch (e) {
+            if (n === 3) throw e
+          }
+      })().then(
+        (v) => (clearTimeout(timer), resolve(v)),
+        (e) => (clearTimeout(timer), reject(e)),
+      )
+    }),
+})
 // The least that keeps the four promises: a counter, a state, a timer that is armed once, a loop.
 const byHand = async () => {
   let [inside, failures, armed] = [0, 0, false]
@@ -116,6 +144,20 @@ await bench({
       floor: true,
       open: async () => ({ call: noop }),
     },
+    { name: 'retry+timeout by hand', version: process.version, open: handBoth },
+    {
+      name: 'holdfast timeout+retry+budget',
+      version: '0.2.0',
+      open: holdfast(hfTimeout, hfRetry),
+    },
+    { name: 'holdfast retry only', version: '0.2.0', open: holdfast(hfRetry) },
+    { name: 'holdfast timeout only', version: '0.2.0', open: holdfast(hfTimeout) },
+    {
+      name: 'cockatiel timeout+retry noAbort',
+      version: v,
+      open: cockatiel('timeoutNoAbort', 'retry'),
+    },
+    { name: 'cockatiel timeout+retry', version: v, open: cockatiel('timeout', 'retry') },
     { name: 'four policies by hand', version: process.version, open: byHand },
     {
       name: 'cockatiel retry+breaker+bulkhead+timeout',
@@ -123,7 +165,7 @@ await bench({
       open: cockatiel('retry', 'breaker', 'bulkhead', 'timeout'),
     },
     {
-      name: 'the same, abortOnReturn: false',
+      name: 'the same noAbort',
       version: v,
       open: cockatiel('retry', 'breaker', 'bulkhead', 'timeoutNoAbort'),
     },
@@ -141,11 +183,7 @@ await bench({
     { name: 'cockatiel breaker only', version: v, open: cockatiel('breaker') },
     { name: 'cockatiel bulkhead only', version: v, open: cockatiel('bulkhead') },
     { name: 'cockatiel timeout only', version: v, open: cockatiel('timeout') },
-    {
-      name: 'cockatiel timeout only, abortOnReturn: false',
-      version: v,
-      open: cockatiel('timeoutNoAbort'),
-    },
+    { name: 'cockatiel timeout only noAbort', version: v, open: cockatiel('timeoutNoAbort') },
   ],
   measures: [
     { metric: 'serial', unit: 'ns/call', better: 'lower', run: serial },

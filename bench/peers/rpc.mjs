@@ -3,6 +3,8 @@
 import http from 'node:http'
 import http2 from 'node:http2'
 import net from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { create, createFileRegistry } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
@@ -14,6 +16,9 @@ import {
 } from '@connectrpc/connect-node'
 import grpc from '@grpc/grpc-js'
 import { fromJSON } from '@grpc/proto-loader'
+import { holdfast as open } from 'holdfast'
+import { sqlite } from 'holdfast/drivers/sqlite'
+import { client, procedure, serve, service } from 'holdfast/services'
 import { ServiceBroker } from 'moleculer'
 import { Packr } from 'msgpackr'
 import { Pool } from 'undici'
@@ -215,7 +220,24 @@ const moleculer = {
   },
 }
 
+const echoService = service('echo', { version: 1, procedures: { echo: procedure() } })
+/** Where the two processes find each other. */
+const registry = (port) => ({ otherwise: sqlite(join(tmpdir(), `holdfast-rpc-${port}.db`)) })
+const holdfast = {
+  serve: async (port) => {
+    const node = open({ namespace: 'bench', listen: `${host}:${port}`, ...registry(port) })
+    serve(node, echoService, { echo: (message) => message })
+    await node.start()
+  },
+  connect: async (port) => {
+    const node = open({ namespace: 'bench', ...registry(port) })
+    const echoes = client(node, echoService, { timeoutMs: 5_000 })
+    return { call: (message) => echoes.echo(message), close: () => node.stop() }
+  },
+}
+
 const kinds = {
+  holdfast: { version: '0.2.0', kind: holdfast },
   'raw TCP + msgpackr': { version: version('msgpackr'), floor: true, kind: rawTcp },
   'raw node:http2 + JSON': { version: process.version, floor: true, kind: rawHttp2 },
   'raw node:http + undici + JSON': { version: version('undici'), floor: true, kind: rawHttp },

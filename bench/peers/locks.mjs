@@ -1,13 +1,33 @@
-// Locks on Redis: what one acquire + release costs, and how a lock travels along a line of waiters.
+// Locks on Redis, Postgres and SQLite: what one acquire + release costs, and how a lock travels along a line of
+// waiters of one process. Holdfast runs as a user calls it, with tokens and renewals.
 // Instance: lock(key, retryMs) => Promise<release: () => Promise>. `retryMs` undefined = the default.
 import { randomUUID } from 'node:crypto'
+import path from 'node:path'
 import { LockFactory } from '@verrou/core'
 import { RedisStore } from '@verrou/core/drivers/redis'
+import { holdfast as open } from 'holdfast'
+import { lock as locks } from 'holdfast/coordination'
+import { postgres } from 'holdfast/drivers/postgres'
+import { redis as redisDriver } from 'holdfast/drivers/redis'
+import { sqlite } from 'holdfast/drivers/sqlite'
 import { Redis } from 'ioredis'
+import pg from 'pg'
 import { createClient } from 'redis'
 import { Mutex } from 'redis-semaphore'
 import Redlock from 'redlock'
-import { bench, check, load, now, quantiles, redisServer, sleep, version } from './lib.mjs'
+import {
+  bench,
+  check,
+  load,
+  now,
+  postgresServer,
+  quantiles,
+  redisServer,
+  root,
+  sleep,
+  version,
+} from './lib.mjs'
+import { sqliteLocks } from './sqlite-floor.mjs'
 
 const TTL = 30_000
 const RELEASE = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end`
@@ -92,7 +112,32 @@ const verrou = async ({ port }) => {
   return { lock, close: () => redis.quit() }
 }
 
+async function rawPostgres() {
+  await pool.query('create table floor (name text primary key, id text)')
+  const insert = { name: 'take', text: 'insert into floor values ($1, $2) on conflict do nothing' }
+  const remove = { name: 'free', text: 'delete from floor where name = $1 and id = $2' }
+  const lock = async (key) => {
+    const values = [key, randomUUID()]
+    await pool.query({ ...insert, values })
+    return () => pool.query({ ...remove, values })
+  }
+  return { lock }
+}
+
+const holdfast = (leases) => async () => {
+  const node = open({ namespace: 'bench', leases, observe: [] })
+  const benchLock = locks(node, 'bench', { ttlMs: TTL })
+  const lock = async (key) => {
+    const held = await benchLock.acquire(key)
+    return () => held.release()
+  }
+  return { lock, close: () => node.stop() }
+}
+
 const server = await redisServer()
+const database = await postgresServer()
+const pool = new pg.Pool({ connectionString: database.url, max: 10 })
+const client = new Redis(server.port)
 const admin = new Redis(server.port)
 const handled = async () =>
   [...(await admin.info('commandstats')).matchAll(/cmdstat_(\S+):calls=(\d+)/g)]
@@ -135,13 +180,28 @@ const cycle =
   async ({ lock }, ms) =>
     load(ms, width, async (lane, i) => (await lock(`k:${lane}:${i % 100}`))())
 
+const handovers = ['handover-32-retry-10ms', 'handover-32-default']
 const ours = { unit: 'ops/s', better: 'higher' }
 await bench({
-  subject: 'locks-redis',
+  subject: 'locks',
   env: server,
   seconds: 1.5,
   rounds: 5,
   contestants: [
+    { name: 'raw SQLite', floor: true, group: 'sqlite', open: sqliteLocks('normal') },
+    {
+      name: 'holdfast on SQLite',
+      group: 'sqlite',
+      open: holdfast(sqlite(path.join(root, 'h.db'))),
+    },
+    { name: 'raw pg', floor: true, group: 'postgres', open: rawPostgres, skip: handovers },
+    {
+      name: 'holdfast on Postgres',
+      group: 'postgres',
+      open: holdfast(postgres(pool)),
+      skip: handovers,
+    },
+    { name: 'holdfast on Redis', open: holdfast(redisDriver(client)) },
     {
       name: 'raw ioredis',
       version: version('ioredis'),
@@ -194,5 +254,5 @@ await bench({
     },
   ],
 })
-await admin.quit()
-await server.stop()
+await Promise.all([admin.quit(), client.quit(), pool.end()])
+await Promise.all([server.stop(), database.stop()])

@@ -1,0 +1,33 @@
+// Start, one lock, exit: the whole life of a process, with its resident memory. The programs are in `startup/`.
+import { execFileSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import path from 'node:path'
+import { bench, now, redisServer, root } from './lib.mjs'
+
+const server = await redisServer()
+const newFile = () => path.join(root, `${randomUUID()}.db`)
+const program = (name, file, argument = () => '') => ({
+  name,
+  open: () => ({ file: path.join(import.meta.dirname, 'startup', file), argument }),
+})
+
+function run({ file, argument }) {
+  const start = now()
+  const rssMb = Number(execFileSync(process.execPath, [file, argument()]))
+  return { value: now() - start, rssMb }
+}
+
+await bench({
+  subject: 'startup',
+  rounds: 11,
+  contestants: [
+    { ...program('node alone', 'empty.mjs'), floor: true },
+    program('import holdfast', 'import.mjs'),
+    program('raw SQLite', 'sqlite.mjs', newFile),
+    program('holdfast on a new file', 'holdfast.mjs', newFile),
+    program('holdfast', 'holdfast.mjs', () => path.join(root, 'kept.db')),
+    program('ioredis with redlock', 'redlock.mjs', () => server.port),
+  ],
+  measures: [{ metric: 'one-lock', unit: 'ms', better: 'lower', run }],
+})
+await server.stop()
