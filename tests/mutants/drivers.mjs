@@ -116,8 +116,8 @@ export const drivers = [
     'follower-overtakes-leased',
     'sqlite',
     `${embedded}/queues/publish.ts`,
-    'WHERE m.due_ms = 0 AND (m.key IS NULL OR m.number = (',
-    'WHERE m.due_ms = 0 AND (TRUE OR m.number = (',
+    'WHERE +m.due_ms = 0 AND (m.key IS NULL OR m.number = (',
+    'WHERE +m.due_ms = 0 AND (TRUE OR m.number = (',
     'a message is delivered while an older one of its key is in flight',
   ),
   mutant(

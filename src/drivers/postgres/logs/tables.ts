@@ -113,7 +113,7 @@ begin
       union
       (select e.xid, e.number from holdfast_log_entry e
         where e.log = in_log and e.partition = part.partition and e.xid < seen
-          and e.appended < clock_timestamp() - shape.retain_ms * interval '1 ms'
+          and e.appended < statement_timestamp() - shape.retain_ms * interval '1 ms'
         order by e.appended limit 10000)
     ), removed as (
       delete from holdfast_log_entry e using old

@@ -7,6 +7,9 @@
  */
 import { planned, publishFunctions } from './tables.ts'
 
+/** With old statistics Postgres would read and sort all messages that wait, to find the first. */
+const inIndexOrder = 'set enable_bitmapscan = off set enable_sort = off'
+
 const keys = `
 -- The message of this key that was on its way is gone: the next one may go. The key's row is locked.
 create or replace function holdfast_queue_release(in_queue int, in_key text) returns void
@@ -75,10 +78,11 @@ create or replace function holdfast_queue_tick(in_queue int) returns void
 language plpgsql ${planned} as $tick$
 declare
   silent bigint;
+  began timestamptz := clock_timestamp(); -- an index cannot be searched for a clock that runs
 begin
   update holdfast_queue_message m set state = 'r' where m.row_id = any(array(
     select l.row_id from holdfast_queue_message l
-    where l.queue = in_queue and l.state = 'l' and l.since <= clock_timestamp()
+    where l.queue = in_queue and l.state = 'l' and l.since <= began
     order by l.since limit 1000 for update skip locked));
   for silent in
     delete from holdfast_queue_consumer c where c.id = any(array(
@@ -99,7 +103,7 @@ create or replace function holdfast_queue_exchange(
 ) returns table (
   row_id text, id text, key text, headers text, body text, published_ms float8, attempts int,
   look_in_ms float8, has_more boolean
-) language plpgsql ${planned} as $exchange$
+) language plpgsql ${planned} ${inIndexOrder} as $exchange$
 declare
   was_idle boolean;
   taken int := 0;

@@ -55,7 +55,7 @@ declare
 begin
   perform set_config('synchronous_commit', 'off', true);
   delete from holdfast_rate r where r.key in (
-    select o.key from holdfast_rate o where o.ends <= clock_timestamp() and o.key <> all(keys)
+    select o.key from holdfast_rate o where o.ends <= statement_timestamp() and o.key <> all(keys)
     order by o.ends limit 2 * cardinality(keys) for update skip locked);
   while locked <> cardinality(keys) loop
     insert into holdfast_rate (key) select k from unnest(keys) k on conflict do nothing;
