@@ -115,6 +115,7 @@ export const packagesOf = {
   'src/protocol-hosts/seal/': /^@noble\//, // docs/decisions/0008-noble-cryptography.md
   'src/compute/schedule/': /^croner$/,
   'src/transactions/idempotency/': /^@noble\/hashes\//,
+  'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
   'src/testing/scenarios/': /^(zod|fast-check|vitest|@photostructure\/sqlite)$/,
 }
 

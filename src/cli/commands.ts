@@ -1,6 +1,7 @@
 /**
  * The table of all commands. Help, hints for typing errors, completion and `docs/command-line.md` come from it.
  */
+
 import process from 'node:process'
 import { check } from './check/command-line.ts'
 import { clusterCommands } from './cluster/command-line.ts'
@@ -10,6 +11,7 @@ import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
 import { tables } from './tables/command-line.ts'
+import { transactionCommands } from './transactions/command-line.ts'
 import { up } from './up/command-line.ts'
 
 const completion = command({
@@ -26,6 +28,7 @@ const completion = command({
 export const commands: readonly Command[] = [
   ...[up, doctor, simulate, check, dns],
   ...clusterCommands,
+  ...transactionCommands,
   tables,
   completion,
 ]

@@ -2,12 +2,14 @@
  * One process under `holdfast up`: it reports ready, answers what it publishes, and when asked to leave
  * (SIGTERM, or the supervisor is gone) closes what it opened, in reverse order, and exits.
  */
+
 import process from 'node:process'
-import { ConfigurationError } from '../errors.ts'
+import { ConfigurationError, isHoldfastError, outcomeOf, refuse } from '../errors.ts'
 import { type Observer, silentObserver } from '../observability/index.ts'
+import type { HoldfastNode } from '../ports/node.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'
 import { processUsage } from './process-usage.ts'
-import type { FromChild, ToChild } from './up/ipc-messages.ts'
+import type { FromChild, Operated, ToChild } from './up/ipc-messages.ts'
 import { type DriverNames, defaultDriver } from './up/plan.ts'
 
 export interface ServiceContext {
@@ -20,6 +22,8 @@ export interface ServiceContext {
   readonly drivers: DriverNames
   /** Give it to what you open: its snapshots go to the console, its events to the log. */
   readonly observer: Observer
+  /** Lets the console retry, skip and force the parked transactions of this node. */
+  allowOperator(node: HoldfastNode): void
   /** Runs at the end, the last one registered first. */
   onStop(close: () => Promise<void> | void): void
 }
@@ -41,6 +45,7 @@ export async function serviceProcess(
 ): Promise<void> {
   const closers: (() => Promise<void> | void)[] = []
   const sections = new Map<string, () => unknown | Promise<unknown>>([['process', processUsage()]])
+  let operable: HoldfastNode | undefined
   const leave = leaving(closers)
   process.once('SIGTERM', () => leave('SIGTERM'))
   process.once('disconnect', () => leave('the supervisor is gone'))
@@ -49,7 +54,12 @@ export async function serviceProcess(
   // When the supervisor is gone nobody reads: that must not cut the drain short.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   process.on('message', (message: ToChild) => {
-    void answer(message, sections)
+    const { type, request } = message
+    if (type !== 'operate') void answer(message, sections)
+    else
+      void operated(operable, message.body).then((result) =>
+        send({ type: 'operated', request, result }),
+      )
   })
   const ready = await start({
     instance: variable('HOLDFAST_INSTANCE'),
@@ -64,6 +74,9 @@ export async function serviceProcess(
       otherwise: variable('HOLDFAST_OTHERWISE', defaultDriver),
     },
     observer: publishing(sections),
+    allowOperator(node) {
+      operable = node
+    },
     onStop: (close) => closers.push(close),
   })
   send({ type: 'ready', ...ready })
@@ -115,6 +128,24 @@ async function answer(
     return [section, value] as const
   })
   send({ type: 'snapshots', request, sections: Object.fromEntries(await Promise.all(read)) })
+}
+
+async function operated(node: HoldfastNode | undefined, body: unknown): Promise<Operated> {
+  try {
+    if (node === undefined) {
+      throw new ConfigurationError(
+        'this service has not called allowOperator(node); use "npx holdfast transactions"',
+      )
+    }
+    const { operate } = await import('../transactions/find-transactions/stored-transactions.ts')
+    if (await operate(node, body as never)) return {}
+    throw refuse('it is not parked at this step; nothing was changed')
+  } catch (error) {
+    const { code, message } = isHoldfastError(error)
+      ? error
+      : { code: 'error', message: String(error) }
+    return { error: { code, message, outcome: outcomeOf(error) } }
+  }
 }
 
 function send(message: FromChild): void {

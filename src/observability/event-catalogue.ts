@@ -152,6 +152,24 @@ const notifications: Section = {
   ),
 }
 
+const commits: Section = {
+  transactionEnded: debug('{name}: {id} ended[: {status}]'),
+  transactionStepFailed: warn('{name}: step {step} of {id} failed[ to {phase}][: {error}]'),
+  commitParked: error(
+    '{name}: {id} is parked[ at step {step}][: {error}]; it waits for an operator',
+  ),
+  transactionMixed: error('{name}: {id} ended half done[: {reason}]; somebody must put that right'),
+  transactionUnclaimable: warn(
+    '{definition}: {waiting} transactions wait for a process that has this version of the definition',
+  ),
+  branchRecovered: info(
+    '{name}: the prepared branch {branch} was left behind[, and is {status} now]',
+  ),
+  branchRecoveryFailed: warn(
+    '{name}: could not look after prepared branches[: {error}]; tries again soon',
+  ),
+}
+
 const sagas: Section = {
   sagaBegun: debug('{saga}: {id} begun[, version {version}]'),
   sagaEnded: debug('{saga}: {id} ended[: {status}]'),
@@ -269,6 +287,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'Outboxes and inboxes': outboxes,
   'Transactional messages and webhooks': notifications,
   'Sagas and idempotency': sagas,
+  'TCC, two-phase and three-phase commit': commits,
   'Services and discovery': services,
   Engines: engines,
   'Raft groups': raft,

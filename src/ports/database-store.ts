@@ -9,6 +9,7 @@
  * `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (the database refused the statement) or
  * `ClosedError`.
  */
+import type { Runtime } from '../runtime/runtime.ts'
 import type { PartAnswer, PartStatement, SqlDialect } from './transaction.ts'
 
 export interface DatabaseStore {
@@ -23,4 +24,63 @@ export interface DatabaseStore {
   listen(topic: string, wake: () => void): () => void
   /** Never fails: who listens looks by itself now and then. */
   notify(topic: string): void
+}
+
+/** A database that can take part in a two-phase commit: `postgres(pool)`, `mariadb(pool)`, `sqlite(connection)`. */
+export interface BranchDatabase<Tx> {
+  /** Opens nothing. @throws {CapabilityMissingError} its client cannot do it. */
+  branches(runtime: Runtime): BranchStore<Tx> | LastResource<Tx>
+}
+
+export type BranchOutcome = 'committed' | 'rolled-back'
+
+/** Names one branch, the part of a global transaction in one database. Letters, digits, `.`, `_` and `-`. */
+export interface BranchId {
+  /** Unique. At most 63 characters. */
+  readonly key: string
+  /** For people and for recovery. At most 64 characters; may be empty. */
+  readonly label: string
+}
+
+/** Write-once notes beside the user's data. Errors as in `DatabaseStore`; every call ends in bounded time. */
+export interface BranchNotes {
+  /** Checks the server and makes the table, once. @throws {ConfigurationError} names the setting. */
+  check(): Promise<void>
+  /** Writes the value unless the key has one. @returns the first value. */
+  note(key: string, value: string): Promise<string>
+  /** Deletes notes that were written before this wall time, but never the one named `identity`. */
+  forget(beforeMs: number): Promise<void>
+}
+
+/**
+ * A resource manager in the sense of XA. Guaranteed: a prepared branch survives its connection and its server, and keeps
+ * its locks until somebody finishes it. After `finish` has returned, nobody can prepare that branch.
+ */
+export interface BranchStore<Tx> extends BranchNotes {
+  readonly prepares: true
+  /** Waits for a connection of the pool, and leaves some for other statements. */
+  begin(id: BranchId): Promise<Branch<Tx>>
+  /**
+   * Ends a branch from any process, and closes a connection that still has it. Safe to repeat.
+   * @returns how it really ended: somebody may have ended it the other way.
+   */
+  finish(id: BranchId, outcome: BranchOutcome): Promise<BranchOutcome>
+  /** The branches of this database that are prepared now. */
+  prepared(): Promise<readonly BranchId[]>
+}
+
+export interface Branch<Tx> {
+  readonly tx: Tx
+  prepare(): Promise<void>
+  /** Ends it and returns the connection. Only a prepared branch commits. */
+  finish(outcome: BranchOutcome): Promise<void>
+  /** Closes the connection, unless it was returned: a prepared branch stays, any other is rolled back. */
+  abandon(): void
+}
+
+/** A database that cannot prepare. It commits last, and its commit is the decision. */
+export interface LastResource<Tx> extends BranchNotes {
+  readonly prepares: false
+  /** Commits the synchronous work together with the note that it returns. Fails if the key has a note. */
+  commit(key: string, work: (tx: Tx) => string): Promise<void>
 }

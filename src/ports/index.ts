@@ -11,7 +11,16 @@ export {
   StoreBusyError,
   UnavailableError,
 } from '../errors.ts'
-export type { DatabaseStore } from './database-store.ts'
+export type {
+  Branch,
+  BranchDatabase,
+  BranchId,
+  BranchNotes,
+  BranchOutcome,
+  BranchStore,
+  DatabaseStore,
+  LastResource,
+} from './database-store.ts'
 export type { Driver, DriverContext, DriverStores, Port, PortDrivers, Stores } from './driver.ts'
 export type {
   Lease,

@@ -1,5 +1,6 @@
 export type { VersionedRow } from './compare-and-set/compare-and-set.ts'
 export { compareAndSet } from './compare-and-set/compare-and-set.ts'
+export type { OperatorActions } from './coordinator/operator.ts'
 export { findTransactions } from './find-transactions/find-transactions.ts'
 export type {
   Idempotency,
@@ -28,3 +29,10 @@ export type {
   With,
 } from './saga/saga.ts'
 export { saga } from './saga/saga.ts'
+export type { Tcc, TccStep } from './tcc/tcc.ts'
+export { tcc } from './tcc/tcc.ts'
+export type { ThreePhaseOptions } from './three-phase-commit/three-phase-commit.ts'
+export { threePhaseCommit } from './three-phase-commit/three-phase-commit.ts'
+export type { AtomicStep } from './two-phase-commit/resources.ts'
+export type { Atomic } from './two-phase-commit/two-phase-commit.ts'
+export { twoPhaseCommit } from './two-phase-commit/two-phase-commit.ts'

@@ -2,6 +2,7 @@
  * The public API as a table, for tests: each function that users can reach, with good arguments and what else is legal in
  * their places.
  */
+
 import * as clusterDriver from '../../src/drivers/cluster/index.ts'
 import * as etcdDriver from '../../src/drivers/etcd/index.ts'
 import { sqlite, sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
@@ -12,6 +13,7 @@ import { logger, openTelemetry, span, tellAll } from '../../src/observability/in
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { policy, retry, timeout } from '../../src/resilience/index.ts'
 import * as transactions from '../../src/transactions/index.ts'
+import { ofCommits } from './public-commits.ts'
 import { ofCoordination } from './public-coordination.ts'
 import { ofIds } from './public-ids.ts'
 import { type Connection, ofJoined } from './public-joined.ts'
@@ -296,6 +298,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofDrivers(node),
     ofServers(node),
     ofLimits(node),
+    ofCommits(node),
     ofJoined(node, db as Connection),
   ]
   return {

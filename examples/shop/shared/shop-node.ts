@@ -10,7 +10,11 @@ import type { ServeOptions } from 'holdfast/services'
 import type { DatabasePlace } from './databases.ts'
 
 /** What an instance is given. A process of this machine and one of the simulator are started alike. */
-export interface ShopContext extends Omit<ServiceContext, 'service' | 'drivers'>, DatabasePlace {
+export interface ShopContext
+  extends Omit<ServiceContext, 'service' | 'drivers' | 'allowOperator'>,
+    DatabasePlace {
+  /** The simulator has no console. */
+  readonly allowOperator?: ServiceContext['allowOperator']
   /** Where the platform is kept, where it is not in the shop's own files. */
   readonly drivers?: PortDrivers
   /** How the services are served, if the registry asks for it. */
@@ -28,7 +32,7 @@ export interface ShopNodeOptions extends Pick<HoldfastOptions, 'listen'> {
 
 /** The registry, the locks and the queues of the shop live in one file; each service has its own besides. */
 export function shopNode(
-  { instance, dataFolder, observer, runtime, drivers, onStop }: ShopContext,
+  { instance, dataFolder, observer, runtime, drivers, onStop, allowOperator }: ShopContext,
   { recordsOf, ...options }: ShopNodeOptions = {},
 ): HoldfastNode {
   const node = holdfast({
@@ -42,6 +46,7 @@ export function shopNode(
     ...(runtime ? { runtime } : {}),
   })
   onStop(() => node.stop())
+  allowOperator?.(node)
   return node
 }
 

@@ -1,22 +1,16 @@
 /**
  * `holdfast dns`: a node that does nothing but answer DNS questions, until it is told to leave.
  */
-import { resolve } from 'node:path'
 import process from 'node:process'
-import { pathToFileURL } from 'node:url'
-import { sqlite } from '../../drivers/sqlite/index.ts'
-import { InvalidArgumentError } from '../../errors.ts'
-import { type HoldfastOptions, holdfast } from '../../node/index.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { holdfast } from '../../node/index.ts'
 import { dnsServer } from '../../services/index.ts'
+import { type EngineChoice, engineOf } from '../engine-choice.ts'
 
-export interface NamesRequest {
+export interface NamesRequest extends EngineChoice {
   readonly zone: string
   readonly namespace: string
   readonly listen: string
   readonly ttlMs: number
-  readonly file: string | undefined
-  readonly engine: string | undefined
 }
 
 /** @returns the exit code. */
@@ -35,19 +29,4 @@ export async function serveNames(request: NamesRequest): Promise<number> {
     await node.stop()
   }
   return 0
-}
-
-async function engineOf({
-  file,
-  engine,
-}: NamesRequest): Promise<Pick<HoldfastOptions, 'otherwise'>> {
-  if (engine === undefined) return file === undefined ? {} : { otherwise: sqlite(file) }
-  if (file !== undefined) {
-    throw new InvalidArgumentError('--file and --engine were given; expected one of them')
-  }
-  const { otherwise } = await import(pathToFileURL(resolve(engine)).href)
-  if (typeof otherwise?.open === 'function') return { otherwise }
-  throw new InvalidArgumentError(
-    `"otherwise" of ${shownValue(engine)} is ${shownValue(otherwise)}; expected a driver`,
-  )
 }

@@ -1,8 +1,10 @@
 /**
  * The tables of all parts that join the user's transactions, as one SQL script.
  */
+
 import { gaplessSequenceTables } from '../../coordination/ids/gapless-sequence.ts'
 import { fenceTables } from '../../coordination/lock/fence.ts'
+import { branchTables } from '../../drivers/shared/branches/branch-notes.ts'
 import { inboxTables } from '../../messaging/inbox/inbox.ts'
 import { outboxTables } from '../../messaging/outbox/outbox-table.ts'
 import { halfMessageTables } from '../../messaging/transactional-message/evidence.ts'
@@ -18,6 +20,7 @@ const parts: Readonly<Record<string, PartTables>> = {
   gaplessSequence: gaplessSequenceTables,
   'keep(tx) of idempotency': answerTables,
   participant: participantTables,
+  'two-phase and three-phase commit': branchTables,
 }
 
 export function tablesOf(dialect: SqlDialect): string {

@@ -3,13 +3,14 @@
  * every question ends with an answer or, if the child is dead or slow, with nothing.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import type { FromChild, Sections, ToChild } from './ipc-messages.ts'
+import type { FromChild, Operated, Question, Sections } from './ipc-messages.ts'
 
 export interface ChildIpc {
   readonly pid: number | null
   kill(signal: NodeJS.Signals): boolean
   /** What the process publishes now; `undefined` if it does not answer within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections | undefined>
+  operate(body: unknown, timeoutMs: number): Promise<Operated | undefined>
   readonly gone: Promise<void>
 }
 
@@ -27,7 +28,7 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     serialization: 'json',
   })
-  const waiting = new Map<number, (sections: Sections | undefined) => void>()
+  const waiting = new Map<number, (reply: unknown) => void>()
   let nextRequest = 1
 
   for (const stream of [child.stdout, child.stderr]) {
@@ -37,7 +38,7 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
   }
   child.on('message', (message: FromChild) => {
     if (message.type === 'ready') return ready(message.httpAddress)
-    waiting.get(message.request)?.(message.sections)
+    waiting.get(message.request)?.(message.type === 'snapshots' ? message.sections : message.result)
   })
   const gone = new Promise<void>((resolve) => {
     const end = (how: string): void => {
@@ -57,26 +58,28 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
     pid: child.pid ?? null,
     kill: (signal) => child.kill(signal),
     gone,
-    snapshots: (timeoutMs) => ask(child, waiting, nextRequest++, timeoutMs),
+    snapshots: (timeoutMs) => ask(child, waiting, nextRequest++, timeoutMs, { type: 'snapshot' }),
+    operate: (body, timeoutMs) =>
+      ask(child, waiting, nextRequest++, timeoutMs, { type: 'operate', body }),
   }
 }
 
-function ask(
+function ask<Reply>(
   child: ChildProcess,
-  waiting: Map<number, (sections: Sections | undefined) => void>,
+  waiting: Map<number, (reply: unknown) => void>,
   request: number,
   timeoutMs: number,
-): Promise<Sections | undefined> {
+  question: Question,
+): Promise<Reply | undefined> {
   if (!child.connected) return Promise.resolve(undefined)
   return new Promise((resolve) => {
-    const answer = (sections: Sections | undefined): void => {
+    const answer = (reply: unknown): void => {
       clearTimeout(timer)
       waiting.delete(request)
-      resolve(sections)
+      resolve(reply as Reply | undefined)
     }
     const timer = setTimeout(() => answer(undefined), timeoutMs)
     waiting.set(request, answer)
-    const question: ToChild = { type: 'snapshot', request }
-    child.send(question, () => {})
+    child.send({ ...question, request }, () => {})
   })
 }

@@ -3,11 +3,24 @@
  * between parent and child. If the channel closes, the supervisor is dead and the child drains and
  * leaves.
  */
+import type { Outcome } from '../../errors.ts'
+
 export type FromChild =
   | { readonly type: 'ready'; readonly httpAddress?: string }
   | { readonly type: 'snapshots'; readonly request: number; readonly sections: Sections }
+  | { readonly type: 'operated'; readonly request: number; readonly result: Operated }
 
-export type ToChild = { readonly type: 'snapshot'; readonly request: number }
+export type Question =
+  | { readonly type: 'snapshot' }
+  /** An operator's request about a transaction, unchecked. */
+  | { readonly type: 'operate'; readonly body: unknown }
+
+export type ToChild = Question & { readonly request: number }
+
+export interface Operated {
+  /** Absent: the request is stored. */
+  readonly error?: { readonly code: string; readonly message: string; readonly outcome: Outcome }
+}
 
 /** Snapshots by section, as observability published them. */
 export type Sections = Readonly<Record<string, unknown>>

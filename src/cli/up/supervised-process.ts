@@ -50,6 +50,7 @@ export interface Instance {
   stop(drainMs: number): Promise<void>
   /** What the process publishes, or did when it last answered within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections>
+  readonly operate: ChildIpc['operate']
 }
 
 export function supervisedInstance(options: InstanceOptions): Instance {
@@ -153,5 +154,6 @@ export function supervisedInstance(options: InstanceOptions): Instance {
     if (answer !== undefined) last = { atMs: Date.now(), sections: answer }
     return last.sections
   }
-  return { start, stop, status, signal, snapshots }
+  const operate: Instance['operate'] = async (...values) => child?.operate(...values)
+  return { start, stop, status, signal, snapshots, operate }
 }

@@ -1,9 +1,12 @@
 /**
  * MariaDB as a driver for `holdfast()`: `otherwise: mariadb(pool)`.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven } from '../../ports/arguments.ts'
+import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { type Mysql2Branch, mariadbBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
 import { mariadbDatabase } from './database.ts'
 import { leaseTables } from './lease-tables.ts'
@@ -28,7 +31,8 @@ export interface Mysql2CallbackPool {
  */
 export function mariadb(
   pool: Mysql2Pool | Mysql2CallbackPool,
-): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> {
+): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
+  BranchDatabase<Mysql2Branch> {
   requireGiven('pool of mariadb()', pool)
   const promised = 'promise' in pool ? pool.promise() : pool
   if (typeof promised.query !== 'function' || typeof promised.getConnection !== 'function') {
@@ -37,6 +41,7 @@ export function mariadb(
   return {
     name: 'mariadb',
     offers: { leases: true, records: true, queues: true, logs: true, rates: true, database: true },
+    branches: (runtime) => mariadbBranches(promised, runtime),
     async open({ runtime, namespace }) {
       const { timers } = runtime
       const tables = [...leaseTables, ...recordTables, ...queueTables, ...logTables, ...rateTables]

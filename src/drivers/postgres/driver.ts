@@ -1,11 +1,14 @@
 /**
  * Postgres as a driver for `holdfast()`: `otherwise: postgres(pool)`.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
+import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { type AdvisoryLeasesOptions, advisoryLeases } from './advisory/leases.ts'
 import { advisoryTables } from './advisory/tables.ts'
+import { type PgBranch, postgresBranches } from './branches/branches.ts'
 import {
   type PgPool,
   type PostgresClient,
@@ -59,7 +62,8 @@ export interface PostgresOptions {
 export function postgres(
   client: PostgresClient,
   options: PostgresOptions = {},
-): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> {
+): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
+  BranchDatabase<PgBranch> {
   // postgres.js is a function.
   const known = client as Partial<PgPool & PostgresJs> | null | undefined
   if (typeof (known?.unsafe ?? known?.connect) !== 'function') {
@@ -81,6 +85,7 @@ export function postgres(
       rates: true,
       database: true,
     },
+    branches: (runtime) => postgresBranches(client, runtime),
     async open({ runtime, namespace, ports }) {
       const { timers } = runtime
       // What joins the user's transactions has tables of its own, and looks by itself where nothing is notified.

@@ -1,11 +1,14 @@
 /**
  * SQLite as a driver for `holdfast()`: `otherwise: sqlite('data/shop.db')`.
  */
+
 import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
+import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SyncSqlite } from '../../runtime/sqlite.ts'
 import { databaseOfConnection } from './database.ts'
+import { sqliteLastResource } from './last-resource.ts'
 import { openSqliteStores } from './stores.ts'
 
 export interface SqliteOptions {
@@ -28,7 +31,7 @@ export function sqlite(
  * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
  * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
  */
-export function sqlite(connection: SyncSqlite): Driver<'database'>
+export function sqlite(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite>
 export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions = {},
@@ -58,11 +61,12 @@ export function sqlite(
   }
 }
 
-function connectionDriver(connection: SyncSqlite): Driver<'database'> {
+function connectionDriver(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite> {
   const topics = topicSubscribers()
   return {
     name: 'sqlite',
     offers: { database: true },
+    branches: (runtime) => sqliteLastResource(connection, runtime),
     async open({ runtime }) {
       const database = databaseOfConnection(connection, topics, runtime.timers)
       return { database, close: database.close }

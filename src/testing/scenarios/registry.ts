@@ -2,9 +2,11 @@
  * The trials that Holdfast puts itself through, by name, for `holdfast simulate NAME`: the very scenarios
  * of its test suite, with the faults each must survive.
  */
+
 import type { FaultKind, SimulateOptions } from '../simulator/world.ts'
 import type { Scenario } from '../world.ts'
 import { clusterFaults, clusterTrial } from './cluster/cluster.sim.ts'
+import { commitTrial } from './commit/commit.sim.ts'
 import { decisionTrial } from './decision/decision.sim.ts'
 import { idempotencyTrial } from './idempotency/idempotency.sim.ts'
 import { idsTrial } from './ids/ids.sim.ts'
@@ -56,6 +58,11 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
     about: 'members and their clients: one holder, no stolen entry, linearizable records',
     options: { faults: clusterFaults, durationMs: 10_000, livenessMs: 300_000 },
     scenario: clusterTrial(),
+  },
+  commit: {
+    about: 'TCC, two-phase and three-phase commit: money is conserved, every transfer ends',
+    options: { faults: 'all', durationMs: 6_000, livenessMs: 300_000 },
+    scenario: commitTrial(),
   },
   composed: {
     about:

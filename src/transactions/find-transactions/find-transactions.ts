@@ -5,8 +5,7 @@ import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { storedSagas } from '../saga/sagas.ts'
-import type { SagaEnd, SagaState } from '../saga/state.ts'
-import { durableViewOf, keyOf, nameOf, sagaPrefix } from '../saga/view.ts'
+import { storedKinds } from './stored-transactions.ts'
 
 /**
  * All global transactions of this id, with their steps: two sagas may have the same one. It finds those that this
@@ -20,12 +19,15 @@ export async function findTransactions(
   requireText('id', id, 200)
   const stored = await storedSagas(node)
   const views: DurableView<End<unknown>>[] = []
-  for (let after = sagaPrefix; ; ) {
-    const [next] = await stored.list({ prefix: sagaPrefix, after, limit: 1 })
-    if (next === undefined) return views
-    const name = nameOf(next.key)
-    const found = await stored.find<SagaState | null, SagaEnd>(keyOf(name, id))
-    if (found !== undefined) views.push(durableViewOf(found))
-    after = `${sagaPrefix}${name}0` // the character after "/": behind all ids of this name
+  for (const { prefix, viewOf } of storedKinds) {
+    for (let after = prefix; ; ) {
+      const [next] = await stored.list({ prefix, after, limit: 1 })
+      if (next === undefined) break
+      const [, name] = next.key.split('/')
+      const found = await stored.find<never, never>(`${prefix}${name}/${id}`)
+      if (found !== undefined) views.push(viewOf(found))
+      after = `${prefix}${name}0` // the character after "/": behind all ids of this name
+    }
   }
+  return views
 }

@@ -1,11 +1,13 @@
 /**
  * The sagas of a node: one engine for all of them, opened when it is first needed, started and stopped with the node.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { claimName } from '../coordinator/transaction-name.ts'
 import type { SagaEngine, SagaHandle } from './contract.ts'
 import type { SagaDefinition } from './definition.ts'
 import { sagaEngine } from './engine.ts'
@@ -93,8 +95,9 @@ function sagasPart(node: HoldfastNode): Sagas {
     signal: over.signal,
     engine,
     define(current) {
-      const own = add(current)
       const { name } = current()
+      claimName(node, name, 'saga')
+      const own = add(current)
       // A module that was loaded after the start: its steps follow in the same turn.
       if (started) node.runtime.tasks.spawn('saga-defined-late', () => work(name))
       return {

@@ -1,5 +1,5 @@
 /**
- * Sagas, merged from what all processes publish: what is stuck, then what is under way, then what ended last.
+ * Transactions, merged from what all processes publish: what is stuck, then what is under way, then what ended last.
  */
 import { perView, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
@@ -7,6 +7,8 @@ import type { ConsoleView } from '../data/view.ts'
 export interface Transaction {
   readonly name: string
   readonly id: string
+  /** Absent: a saga. */
+  readonly way?: string
   readonly version?: number
   /** `forward`, `back`, `parked`, or how it ended. */
   readonly status: string
@@ -58,11 +60,14 @@ interface SagasPart {
   readonly unclaimable?: Readonly<Record<string, number>>
 }
 
+const partsOf = (view: ConsoleView) =>
+  ['sagas', 'commits'].flatMap((section) => published<SagasPart>(view, section))
+
 const order: readonly Group[] = ['stuck', 'open', 'ended']
 
 export const transactionsOf: (view: ConsoleView) => readonly Listed[] = perView((view) => {
   const found = new Map<string, Listed>()
-  for (const { part, instance, old, atMs } of published<SagasPart>(view, 'sagas')) {
+  for (const { part, instance, old, atMs } of partsOf(view)) {
     for (const saga of [...(part.recent ?? []), ...(part.running ?? [])]) {
       const key = `${saga.name}/${saga.id}`
       const before = found.get(key)
@@ -91,7 +96,7 @@ function groupOf({ status, endedAtMs }: Transaction): Group {
 
 /** Sagas that are due and that no process knows how to go on with: `name@version`, and how many. */
 export function unclaimableOf(view: ConsoleView): ReadonlyMap<string, number> {
-  const parts = published<SagasPart>(view, 'sagas')
+  const parts = partsOf(view)
   return new Map(parts.flatMap(({ part }) => Object.entries(part.unclaimable ?? {})))
 }
 

@@ -1,6 +1,7 @@
 /**
  * One transaction: what is done, what failed, what waits, and why it turned back.
  */
+
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
@@ -9,6 +10,7 @@ import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { Head, Panel } from '../parts/panel.tsx'
 import { clock, spoken } from '../parts/quantity.tsx'
+import { OperatorActions } from './operator-actions.tsx'
 import { Progress } from './progress.tsx'
 import {
   type Listed,
@@ -31,7 +33,8 @@ export function TransactionPage(props: {
   if (found !== undefined) last.current = found
   const saga = last.current?.key === id ? last.current : undefined
   if (saga === undefined) return <NotFound up={up} id={id} what="transaction" />
-  const { parked, startedAtMs = view.nowMs, endedAtMs } = saga
+  const { startedAtMs = view.nowMs, endedAtMs } = saga
+  const parked = endedAtMs === undefined ? saga.parked : undefined
   const stuck = parked === undefined ? '' : ` is stuck at ${parked.step}`
   const began = `Began at ${clock(startedAtMs)}`
   const ended = endedAtMs === undefined ? '' : `, ended after ${spoken(lengthMs(saga, view.nowMs))}`
@@ -47,6 +50,7 @@ export function TransactionPage(props: {
           </div>
         </div>
       )}
+      {parked && <OperatorActions of={saga} step={parked.step} />}
       <Panel id="steps" title="Steps" size="c8">
         <ol class="steps">
           {saga.steps.map((step) => (
@@ -61,7 +65,7 @@ export function TransactionPage(props: {
             <Progress of={saga} />
           </dd>
           <Why cause={saga.cause} />
-          <dt>saga</dt>
+          <dt>{saga.way ?? 'saga'}</dt>
           <dd>
             {saga.name}, version {saga.version ?? '?'}
           </dd>
@@ -94,6 +98,7 @@ function Why({ cause }: { readonly cause: Transaction['cause'] }): JSX.Element |
 const faces: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
   done: ['ok', '', 'done'],
   running: ['run', 'acc', 'runs'],
+  prepared: ['wait', 'acc', 'voted yes'],
   failed: ['bad', 'bad', 'failed'],
   undoing: ['back', '', 'is undone now'],
   undone: ['back', '', 'undone'],

@@ -30,7 +30,7 @@ export function Transactions({ view }: { readonly view: ConsoleView }): JSX.Elem
     <>
       <Head
         title={stuck === 0 ? 'Transactions' : `${counted(stuck, 'transaction')} cannot go on`}
-        say="Sagas: what is stuck, then what is under way, then what ended last."
+        say="What is stuck, then what is under way, then what ended last."
       >
         <Search label="Id or name" text={search} change={setSearch} />
         <Pick label="Show" choices={choices} chosen={filter} choose={(key) => setFilter(key)} />

@@ -1,0 +1,67 @@
+/**
+ * The command lines of `holdfast transactions …`.
+ */
+import { type Command, command, type Operand } from '../command-line/command.ts'
+import { flag, optional, required, withDefault } from '../command-line/option.ts'
+import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
+
+const place = {
+  namespace: required(text('NAME', 100), 'as in holdfast({ namespace })'),
+  file: optional(
+    text('FILE'),
+    'the SQLite file with the records; else the one that a node takes by itself',
+  ),
+  engine: optional(
+    text('MODULE'),
+    'for other engines: a JavaScript module that exports the driver as "otherwise"',
+  ),
+}
+const json = flag('one line of JSON for each')
+const idOperand: Operand = { name: 'ID', about: 'as in run(input, { id })' }
+const operands = [{ name: 'NAME', about: 'of the saga, TCC or commit' }, idOperand]
+const notes =
+  'It acts only on what is parked. The request is stored, and a process that has the definition carries it out.'
+const load = () => import('./transactions.ts')
+
+export const transactionCommands: readonly Command[] = [
+  command({
+    name: 'transactions list',
+    about: 'Lists sagas, TCC, two-phase and three-phase commits.',
+    options: {
+      ...place,
+      name: optional(text('NAME', 100), 'only those of this name'),
+      status: optional(oneOf(['running', 'parked', 'ended']), 'only these'),
+      limit: withDefault(wholeNumber(1), '100', 'at most so many'),
+      json,
+    },
+    run: async (values) => (await load()).list(values),
+  }),
+  command({
+    name: 'transactions show',
+    about: 'Shows the transactions of one id, with their steps and times.',
+    operands: [idOperand],
+    options: { ...place, json },
+    run: async (values, [id = '']) => (await load()).show(values, id),
+  }),
+  command({
+    ...{ name: 'transactions retry', notes, operands },
+    about: 'Lets a parked transaction try its step again.',
+    options: place,
+    run: async (values, [name = '', id = '']) =>
+      (await load()).act({ ...values, action: 'retry', name, id }),
+  }),
+  command({
+    ...{ name: 'transactions skip', notes, operands },
+    about: 'Lets a parked transaction go on as if its step were settled.',
+    options: { ...place, step: required(text('STEP', 100), 'the step that you have put right') },
+    run: async (values, [name = '', id = '']) =>
+      (await load()).act({ ...values, action: 'skip', name, id }),
+  }),
+  command({
+    ...{ name: 'transactions force', notes, operands },
+    about: 'Ends a parked transaction as it is, as mixed.',
+    options: { ...place, reason: required(text('TEXT', 500), 'is kept with its end') },
+    run: async (values, [name = '', id = '']) =>
+      (await load()).act({ ...values, action: 'force', name, id }),
+  }),
+]

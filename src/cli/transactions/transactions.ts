@@ -1,0 +1,107 @@
+/**
+ * `holdfast transactions`: a node that reads the records of others and leaves requests there. It runs no step.
+ */
+import { existsSync } from 'node:fs'
+import process from 'node:process'
+import { InvalidArgumentError } from '../../errors.ts'
+import { holdfast } from '../../node/index.ts'
+import { shownValue } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { findTransactions } from '../../transactions/find-transactions/find-transactions.ts'
+import {
+  type OperatorRequest,
+  operate,
+  storedTransactions,
+  type TransactionView,
+} from '../../transactions/find-transactions/stored-transactions.ts'
+import { type EngineChoice, engineOf } from '../engine-choice.ts'
+
+interface Place extends EngineChoice {
+  readonly namespace: string
+}
+
+interface ListRequest extends Place {
+  readonly name: string | undefined
+  readonly status: string | undefined
+  readonly limit: number
+  readonly json: boolean
+}
+
+export function list({ name, status, limit, json, ...place }: ListRequest): Promise<number> {
+  return withNode(place, async (node) => {
+    let count = 0
+    for await (const view of storedTransactions(node, name)) {
+      if (view.status !== (status ?? view.status)) continue
+      if (count++ === limit) return remark(`there are more than ${limit}; raise --limit`, 0)
+      print(json ? JSON.stringify(view) : headline(view))
+    }
+    return count === 0 ? remark('there is none', 0) : 0
+  })
+}
+
+export function show(place: Place & { readonly json: boolean }, id: string): Promise<number> {
+  return withNode(place, async (node) => {
+    const views = await findTransactions(node, id)
+    for (const view of views) {
+      const lines = place.json
+        ? [JSON.stringify(view)]
+        : [headline(view), ...view.steps.map(stepLine)]
+      for (const line of lines) print(line)
+    }
+    return views.length > 0 ? 0 : remark(`no transaction has the id ${shownValue(id)}`, 1)
+  })
+}
+
+export function act(request: Place & OperatorRequest): Promise<number> {
+  const { action, name, id, step } = request
+  return withNode(request, async (node) => {
+    if (!(await operate(node, request))) {
+      const where = step === undefined ? '' : ` at step ${step}`
+      return remark(`${name} ${id} is not parked${where}; nothing was changed`, 1)
+    }
+    print(`${name} ${id}: ${action} is requested; "holdfast transactions show" tells the result`)
+    return 0
+  })
+}
+
+async function withNode(
+  place: Place,
+  work: (node: HoldfastNode) => Promise<number>,
+): Promise<number> {
+  const { namespace, file } = place
+  // A typing error would make an empty file, and report that all is well.
+  if (file !== undefined && !existsSync(file)) {
+    throw new InvalidArgumentError(`--file is ${shownValue(file)}; expected a file that exists`)
+  }
+  const node = holdfast({ namespace, ...(await engineOf(place)) })
+  return work(node).finally(() => node.stop())
+}
+
+function headline({ name, id, status, end }: TransactionView): string {
+  const reason = end === undefined || end.status === 'committed' ? '' : `: ${end.reason}`
+  return `${name}  ${id}  ${end?.status ?? status}${reason}`
+}
+
+function stepLine({
+  name,
+  status,
+  attempts,
+  startedAtMs,
+  endedAtMs,
+  error,
+}: TransactionView['steps'][number]): string {
+  const times = [startedAtMs, endedAtMs].flatMap((ms) =>
+    ms === undefined ? [] : new Date(ms).toISOString(),
+  )
+  return `  ${name}  ${status}  attempts: ${attempts}  ${times.join(' to ')}  ${error ?? ''}`.trimEnd()
+}
+
+/** Ids and reasons come from customers: they must not steer the terminal. */
+function print(line: string): void {
+  process.stdout.write(`${line.replaceAll(/\p{Cc}/gu, ' ')}\n`)
+}
+
+function remark(text: string, exitCode: number): number {
+  process.stderr.write(`${text}\n`)
+  return exitCode
+}

@@ -1,0 +1,61 @@
+/**
+ * An operator's actions on a parked transaction: retry, skip and force. What cannot be taken back asks first.
+ */
+import type { JSX } from 'preact'
+import { ask, notify, type Question } from '../parts/dialog.tsx'
+import type { Listed } from './transaction-list.ts'
+
+export function OperatorActions(props: {
+  readonly of: Listed
+  readonly step: string
+}): JSX.Element {
+  const {
+    of: { instance, name, id },
+    step,
+  } = props
+  async function send(action: string, question?: Question): Promise<void> {
+    if (question !== undefined && !(await ask({ ...question, hard: true }))) return
+    const answer = await fetch(`/api/processes/${encodeURIComponent(instance)}/transactions`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({
+        action,
+        name,
+        id,
+        step,
+        reason: 'an operator ended it in the console',
+      }),
+    }).catch(() => undefined)
+    const body: { error?: { message?: string } } | undefined = await answer
+      ?.json()
+      .catch(() => undefined)
+    const failure = body?.error?.message ?? 'The server did not answer; it may have happened.'
+    notify(answer?.ok ? `${id}: ${action} is requested.` : failure)
+  }
+  const skip = {
+    title: `Skip ${step} of ${id}?`,
+    say: `The transaction goes on as if ${step} were settled. Do it only when you have put that right by hand.`,
+    verb: 'Skip',
+  }
+  const force = {
+    title: `End ${id} by force?`,
+    say: 'It ends as it is, as mixed. What is half done is yours to put right. This cannot be taken back.',
+    verb: 'Force',
+    word: name,
+  }
+  return (
+    <section class="panel" aria-label="Actions">
+      <div class="row">
+        <button type="button" class="go" onClick={() => void send('retry')}>
+          Retry
+        </button>
+        <button type="button" class="danger" onClick={() => void send('skip', skip)}>
+          Skip …
+        </button>
+        <button type="button" class="danger" onClick={() => void send('force', force)}>
+          Force …
+        </button>
+      </div>
+    </section>
+  )
+}

@@ -1,0 +1,97 @@
+/**
+ * Branches of two-phase commits on MariaDB: XA transactions, and recovery by `XA RECOVER`.
+ */
+import { ConfigurationError } from '../../errors.ts'
+import type { BranchId, BranchStore } from '../../ports/database-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { Ask } from '../shared/branches/branch-notes.ts'
+import { type BranchConnection, sqlBranches } from '../shared/branches/sql-branches.ts'
+import { type Mysql2Pool, mariadbError } from './client.ts'
+
+/** A connection of mysql2, with promises, on which the branch is open. */
+export interface Mysql2Branch {
+  query(text: string, values?: unknown[]): Promise<readonly [unknown, ...unknown[]]>
+}
+
+const unknownXid = 1397
+
+export function mariadbBranches(pool: Mysql2Pool, runtime: Runtime): BranchStore<Mysql2Branch> {
+  /** `XA RECOVER` lists the whole server, so the format of an xid names the database. `check` sets it. */
+  let format = 0
+  const xid = ({ key, label }: BranchId): string => `'${key}', '${label}', ${format}`
+  const inner = (pool as { pool?: { config?: { connectionLimit?: number } } }).pool
+  return sqlBranches(runtime, {
+    dialect: 'mysql',
+    pool: inner ?? pool,
+    // 0 means no limit.
+    poolSize: (inner?.config?.connectionLimit ?? 10) || Number.POSITIVE_INFINITY,
+    connect: () => connect(pool),
+    error: (cause) => mariadbError(cause, 'sent'),
+    async check(ask) {
+      format = await checkedFormat(ask)
+    },
+    async begin(ask, id) {
+      // Nobody else can end a branch while its connection lives. The named lock tells which one that is.
+      await ask('DO GET_LOCK(?, 0)', id.key)
+      await ask(`XA START ${xid(id)}`)
+    },
+    async prepare(ask, id, last) {
+      await ask(last)
+      await ask(`XA END ${xid(id)}`)
+      await ask(`XA PREPARE ${xid(id)}`)
+    },
+    async rollback(ask, id) {
+      await ask(`XA END ${xid(id)}`)
+      await ask(`XA ROLLBACK ${xid(id)}`)
+      await ask('DO RELEASE_LOCK(?)', id.key)
+    },
+    async finish(ask, id, outcome) {
+      await ask(`XA ${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} ${xid(id)}`)
+      await ask('DO RELEASE_LOCK(?)', id.key)
+    },
+    isAbsent: (cause) => (cause as { errno?: number } | undefined)?.errno === unknownXid,
+    async evict(ask, { key }) {
+      const [found] = await ask('SELECT IS_USED_LOCK(?) AS holder', key)
+      if (!found?.holder) return false
+      await ask(`KILL CONNECTION ${Number(found.holder)}`)
+      return true
+    },
+    async prepared(ask) {
+      const own = (await ask('XA RECOVER')).filter((row) => Number(row.formatID) === format)
+      return own.map((row) => {
+        const [both, length] = [String(row.data), Number(row.gtrid_length)]
+        return { key: both.slice(0, length), label: both.slice(length) }
+      })
+    },
+  })
+}
+
+async function connect(pool: Mysql2Pool): Promise<BranchConnection<Mysql2Branch>> {
+  const connection = await pool.getConnection()
+  return {
+    tx: connection as unknown as Mysql2Branch,
+    async ask(sql, ...values) {
+      const [found] = await connection.query({ sql, values, rowsAsArray: false })
+      return Array.isArray(found) ? found : []
+    },
+    release: (isClean) => (isClean ? connection.release() : connection.destroy()),
+  }
+}
+
+/** @throws {ConfigurationError} */
+async function checkedFormat(ask: Ask): Promise<number> {
+  const [facts] = await ask(
+    'SELECT VERSION() AS version, @@autocommit AS autocommit, CRC32(DATABASE()) & 2147483647 AS format',
+  )
+  const [, major = 0, minor = 0] =
+    /(\d+)\.(\d+)\.\d+-MariaDB/i.exec(String(facts?.version))?.map(Number) ?? []
+  if (major * 100 + minor < 1006) {
+    throw new ConfigurationError(
+      `the server is ${facts?.version}; expected MariaDB 10.6 or later for a two-phase commit: a prepared transaction must outlive its connection`,
+    )
+  }
+  if (Number(facts?.autocommit) !== 1) {
+    throw new ConfigurationError('the pool has autocommit off; expected a pool with it on')
+  }
+  return Number(facts?.format)
+}

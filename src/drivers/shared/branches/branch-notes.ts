@@ -1,0 +1,91 @@
+/**
+ * Write-once notes of atomic commits, in the user's database. A branch inserts its note before it prepares, and a
+ * rollback inserts the contrary. So the note tells how a branch ended, and refuses a prepare that comes late.
+ */
+import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
+import type { BranchNotes } from '../../../ports/database-store.ts'
+import type { PartAnswer, PartTables, SqlDialect } from '../../../ports/transaction.ts'
+import type { Clock } from '../../../runtime/clock.ts'
+
+/** One statement, with `?` for each value. */
+export type Ask = (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
+
+const standard = [
+  `
+CREATE TABLE IF NOT EXISTS holdfast_branch (
+  id VARCHAR(64) PRIMARY KEY,
+  note TEXT NOT NULL,
+  at_ms BIGINT NOT NULL
+)`,
+  'CREATE INDEX IF NOT EXISTS holdfast_branch_age ON holdfast_branch (at_ms)',
+]
+
+export const branchTables: PartTables = {
+  postgres: standard,
+  sqlite: standard,
+  mysql: [
+    `
+CREATE TABLE IF NOT EXISTS holdfast_branch (
+  id VARBINARY(64) PRIMARY KEY,
+  note TEXT NOT NULL,
+  at_ms BIGINT NOT NULL,
+  KEY holdfast_branch_age (at_ms)
+) ENGINE=InnoDB`,
+  ],
+}
+
+export const insertNote: string = 'INSERT INTO holdfast_branch (id, note, at_ms) VALUES'
+const forgottenMax = 500
+/** What is left waits for the next call. */
+const batchesMax = 100
+
+export function branchNotes(
+  dialect: SqlDialect,
+  ask: Ask,
+  clock: Clock,
+  checkServer?: () => Promise<void>,
+): BranchNotes {
+  const once = dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE id = id' : 'ON CONFLICT DO NOTHING'
+  const probe = () => ask('SELECT 1 FROM holdfast_branch WHERE 1 = 0')
+  let checking: Promise<void> | undefined
+
+  /** Looks first: making an index waits for every prepared branch. */
+  async function prepareTable(): Promise<void> {
+    await checkServer?.()
+    await probe().catch(async (missing: unknown) => {
+      if (outcomeOf(missing) !== 'invalid') throw missing
+      for (const text of branchTables[dialect]) {
+        // Another process may make it at this moment.
+        await ask(text).catch((error: unknown) => probe().catch(() => Promise.reject(error)))
+      }
+    })
+  }
+
+  function check(): Promise<void> {
+    checking ??= prepareTable().catch((error: unknown) => {
+      checking = undefined
+      throw error
+    })
+    return checking
+  }
+
+  return {
+    check,
+    async note(key, value) {
+      await check()
+      await ask(`${insertNote} (?, ?, ?) ${once}`, key, value, Math.round(clock.wallMs()))
+      const [first] = await ask('SELECT note FROM holdfast_branch WHERE id = ?', key)
+      if (first !== undefined) return String(first.note)
+      throw new OutcomeUnknownError(`the note "${key}" went while it was read`)
+    },
+    async forget(beforeMs) {
+      await check()
+      const old = `SELECT id FROM holdfast_branch WHERE at_ms < ? AND id <> 'identity' LIMIT ${forgottenMax}`
+      for (let batch = 0; batch < batchesMax; batch += 1) {
+        const ids = (await ask(old, Math.round(beforeMs))).map(({ id }) => String(id))
+        if (ids.length === 0) return
+        await ask(`DELETE FROM holdfast_branch WHERE id IN (${ids.map(() => '?').join()})`, ...ids)
+      }
+    },
+  }
+}

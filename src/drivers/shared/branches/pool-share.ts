@@ -1,0 +1,25 @@
+/**
+ * A semaphore for the branches on one pool. A branch keeps its connection until the decision is written. If branches
+ * took all connections, neither that write nor a recovery could use the pool, and all would wait for ever.
+ */
+import { LimitExceededError } from '../../../errors.ts'
+
+const spareConnections = 2
+const waitersMax = 10_000
+const shares = new WeakMap<object, { free: number; readonly waiters: (() => void)[] }>()
+
+/** First come, first served. @returns gives the permit back; call it once. */
+export async function poolPermit(pool: object, size: number): Promise<() => void> {
+  const share = shares.get(pool) ?? { free: Math.max(1, size - spareConnections), waiters: [] }
+  shares.set(pool, share)
+  if (share.waiters.length >= waitersMax) {
+    throw new LimitExceededError(`${waitersMax} branches wait for a connection already`)
+  }
+  if (share.free > 0) share.free -= 1
+  else await new Promise<void>((resolve) => void share.waiters.push(resolve))
+  return () => {
+    const next = share.waiters.shift()
+    if (next === undefined) share.free += 1
+    else next()
+  }
+}

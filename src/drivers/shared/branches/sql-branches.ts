@@ -1,0 +1,160 @@
+/**
+ * Prepared transactions over a pool of connections: what Postgres and MariaDB have in common.
+ */
+import {
+  ClosedError,
+  type HoldfastError,
+  InvalidArgumentError,
+  StoreBusyError,
+} from '../../../errors.ts'
+import type { Branch, BranchId, BranchOutcome, BranchStore } from '../../../ports/database-store.ts'
+import type { SqlDialect } from '../../../ports/transaction.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { answerWithin } from '../answer-within.ts'
+import { type Ask, branchNotes, insertNote } from './branch-notes.ts'
+import { poolPermit } from './pool-share.ts'
+
+export interface BranchConnection<Tx> {
+  readonly tx: Tx
+  readonly ask: Ask
+  /** @param isClean `false` closes it: the pool must not hand it out again. */
+  release(isClean: boolean): void
+}
+
+export interface BranchEngine<Tx> {
+  readonly dialect: SqlDialect
+  readonly pool: object
+  readonly poolSize: number
+  connect(): Promise<BranchConnection<Tx>>
+  error(cause: unknown): HoldfastError
+  check(ask: Ask): Promise<void>
+  /** Also marks the connection, for `evict`. */
+  begin(ask: Ask, id: BranchId): Promise<unknown>
+  prepare(ask: Ask, id: BranchId, lastStatement: string): Promise<unknown>
+  /** Of a branch that is not prepared. */
+  rollback(ask: Ask, id: BranchId): Promise<unknown>
+  /** Of a branch that is prepared. */
+  finish(ask: Ask, id: BranchId, outcome: BranchOutcome): Promise<unknown>
+  /** Does this error of the client say "no such prepared transaction"? */
+  isAbsent(cause: unknown): boolean
+  /** Closes the connection that has this branch open. @returns whether there was one. */
+  evict(ask: Ask, id: BranchId): Promise<boolean>
+  prepared(ask: Ask): Promise<readonly BranchId[]>
+}
+
+const answerWithinMs = 5_000
+
+export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): BranchStore<Tx> {
+  const ask: Ask = async (text, ...values) => {
+    const connection = await connect(runtime, engine)
+    return connection.ask(text, ...values).finally(() => connection.release(true))
+  }
+  const notes = branchNotes(engine.dialect, ask, runtime.clock, () => engine.check(ask))
+  return {
+    ...notes,
+    prepares: true,
+    async begin(id) {
+      requireId(id)
+      await notes.check()
+      const connection = await connect(
+        runtime,
+        engine,
+        await poolPermit(engine.pool, engine.poolSize),
+      )
+      await engine.begin(connection.ask, id).catch((error: unknown) => {
+        connection.release(false)
+        throw error
+      })
+      return branchOn(runtime, engine, connection, id)
+    },
+    async finish(id, outcome) {
+      requireId(id)
+      await notes.check()
+      if (await engine.evict(ask, id)) {
+        throw new StoreBusyError(
+          `a connection still had branch ${id.key}; the server closes it now`,
+        )
+      }
+      await engine.finish(ask, id, outcome).catch((error: Error) => {
+        if (!engine.isAbsent(error.cause)) throw error
+      })
+      // A branch that committed has left its note. One that prepares at this moment makes this wait, and fail.
+      return (await notes.note(id.key, 'rolled-back')) as BranchOutcome
+    },
+    async prepared() {
+      await notes.check()
+      return engine.prepared(ask)
+    },
+  }
+}
+
+function branchOn<Tx>(
+  { clock }: Runtime,
+  engine: BranchEngine<Tx>,
+  { tx, ask, release }: BranchConnection<Tx>,
+  id: BranchId,
+): Branch<Tx> {
+  let isPrepared = false
+  return {
+    tx,
+    async prepare() {
+      const note = `${insertNote} ('${id.key}', 'committed', ${Math.round(clock.wallMs())})`
+      await engine.prepare(ask, id, note)
+      isPrepared = true
+    },
+    async finish(outcome) {
+      if (isPrepared) await engine.finish(ask, id, outcome)
+      else if (outcome === 'rolled-back') await engine.rollback(ask, id)
+      else throw new InvalidArgumentError(`branch ${id.key} is not prepared, so it cannot commit`)
+      release(true)
+    },
+    abandon: () => release(false),
+  }
+}
+
+/** A connection whose statements end in bounded time, with our errors. Only its first release counts. */
+async function connect<Tx>(
+  { timers }: Runtime,
+  engine: BranchEngine<Tx>,
+  released?: () => void,
+): Promise<BranchConnection<Tx>> {
+  const connecting = engine.connect()
+  const late = (): void => void connecting.then((one) => one.release(true)).catch(() => {})
+  const inner = await answerWithin(timers, answerWithinMs, connecting, late).catch(
+    (error: unknown) => {
+      released?.()
+      throw engine.error(error)
+    },
+  )
+  let isReleased = false
+  function release(isClean: boolean): void {
+    if (isReleased) return
+    isReleased = true
+    inner.release(isClean)
+    released?.()
+  }
+  return {
+    tx: inner.tx,
+    release,
+    async ask(text, ...values) {
+      if (isReleased) throw new ClosedError('the connection of this branch was closed')
+      try {
+        return await answerWithin(timers, answerWithinMs, inner.ask(text, ...values), () =>
+          release(false),
+        )
+      } catch (cause) {
+        const error = engine.error(cause)
+        if (error.outcome === 'unknown') release(false)
+        throw error
+      }
+    },
+  }
+}
+
+/** Ids stand in the text of statements, since neither server takes them as values. */
+function requireId({ key, label }: BranchId): void {
+  if (/^[\w.-]{1,63}$/.test(key) && /^[\w.-]{0,64}$/.test(label)) return
+  throw new InvalidArgumentError(
+    `branch is "${key}", "${label}"; expected up to 63 and 64 letters, digits, ".", "_" and "-"`,
+  )
+}

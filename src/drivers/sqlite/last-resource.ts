@@ -1,0 +1,37 @@
+/**
+ * SQLite as the last resource of a two-phase commit: it cannot prepare, so its own commit decides for all.
+ */
+import type { LastResource } from '../../ports/database-store.ts'
+import { topicSubscribers } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite.ts'
+import { type Ask, branchNotes, insertNote } from '../shared/branches/branch-notes.ts'
+import { databaseOfConnection } from './database.ts'
+
+export function sqliteLastResource(
+  connection: SyncSqlite,
+  { clock, timers }: Runtime,
+): LastResource<SyncSqlite> {
+  const database = databaseOfConnection(connection, topicSubscribers(), timers)
+  const ask: Ask = async (text, ...values) => (await database.run({ text, values })).rows
+  const now = (text: string, ...values: (string | number)[]) =>
+    runSync(connection, { text, values })
+  const notes = branchNotes('sqlite', ask, clock)
+  return {
+    ...notes,
+    prepares: false,
+    async commit(key, work) {
+      await notes.check()
+      // Waits for the end of a transaction that the user has open.
+      if (isInTransaction(connection)) await ask('SELECT 1')
+      now('BEGIN IMMEDIATE')
+      try {
+        now(`${insertNote} (?, ?, ?)`, key, work(connection), Math.round(clock.wallMs()))
+        now('COMMIT')
+      } catch (error) {
+        if (isInTransaction(connection)) now('ROLLBACK')
+        throw error
+      }
+    },
+  }
+}

@@ -1,0 +1,17 @@
+/** Atomic commits under every fault. Their planted bugs are in `tests/mutants/commits.mjs`. */
+import { expect, it } from 'vitest'
+import { expectClean, simulate } from '../../index.ts'
+import { seedBudget } from '../seed-budget.sim.ts'
+import { commitTrial } from './commit.sim.ts'
+import { ways } from './transfers.sim.ts'
+
+it('TP-2, TC-8: money is conserved and every transfer ends', async () => {
+  const seeds = seedBudget({ short: 4, long: 40 })
+  const report = await simulate(
+    { faults: 'all', durationMs: 6_000, livenessMs: 300_000, seeds },
+    commitTrial(),
+  )
+  expectClean(report, seeds / 2)
+  const ends = ways.flatMap((way) => [`${way} committed`, `${way} rolled-back`])
+  expect(Object.keys(report.reached)).toEqual(expect.arrayContaining(ends))
+})

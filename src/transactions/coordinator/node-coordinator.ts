@@ -1,0 +1,106 @@
+/**
+ * The coordinator as a part of the node: it collects definitions, opens when first needed, and stops with the node.
+ */
+import { CapabilityMissingError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type { RecordStore } from '../../ports/record-store.ts'
+import { decisions } from '../../primitives/decision/decision.ts'
+import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { Coordinator } from './coordinator.ts'
+import type { CommitPlan } from './protocol.ts'
+
+export interface NodeCoordinator extends Part {
+  /** @throws {InvalidArgumentError} this version of the name is there already. */
+  define(plan: CommitPlan): void
+  opened(): Promise<Coordinator>
+  /** Completes the name in all its versions, and lets this process work on it. */
+  working(name: string): Promise<Coordinator>
+}
+
+export function coordinatorOf(node: HoldfastNode): NodeCoordinator {
+  return node.part('coordinator', 'commits', {}, () => coordinatorPart(node))
+}
+
+function coordinatorPart(node: HoldfastNode): NodeCoordinator {
+  const over = new AbortController()
+  const shared = decisionRunnerOf(node)
+  const plans: CommitPlan[] = []
+  let coordinator: Coordinator | undefined
+  let isStarted = false
+
+  async function opened(): Promise<Coordinator> {
+    if (coordinator !== undefined) return coordinator
+    const records = await node.port('records')
+    requireLog(records)
+    const runner = await shared.runner()
+    coordinator ??= new Coordinator(node, runner, decisions(node.runtime, records))
+    return coordinator
+  }
+
+  async function working(name: string): Promise<Coordinator> {
+    const open = await opened()
+    for (const plan of plans) {
+      if (plan.isComplete || plan.name !== name) continue
+      if (plan.steps.length === 0)
+        throw new InvalidArgumentError(`${plan.way} "${name}" has no steps; expected at least one`)
+      open.register(plan)
+      plan.isComplete = true
+    }
+    return open
+  }
+
+  async function start({ name, protocol }: CommitPlan): Promise<void> {
+    await working(name)
+    await protocol.check?.().catch((error: unknown) => {
+      // A database that is down must not keep this process from freeing the locks in the others.
+      if (outcomeOf(error) === 'invalid') throw error
+    })
+  }
+
+  async function stop({ drainMs = 0 } = {}): Promise<void> {
+    await coordinator?.close(drainMs)
+    over.abort()
+  }
+
+  return {
+    ...{ opened, working, stop },
+    role: 'worker',
+    signal: over.signal,
+    define(plan) {
+      requireNew(plans, plan)
+      plans.push(plan)
+      // A module that was loaded after the start: its steps follow in the same turn.
+      if (isStarted) node.runtime.tasks.spawn('commit-defined-late', () => start(plan))
+    },
+    async start() {
+      isStarted = true
+      await Promise.all(plans.map(start))
+    },
+    [Symbol.asyncDispose]: stop,
+  }
+}
+
+function requireNew(
+  plans: readonly CommitPlan[],
+  { name, options: { version } }: CommitPlan,
+): void {
+  const known = plans.find((plan) => plan.name === name && plan.options.version === version)
+  if (known === undefined) return
+  throw new InvalidArgumentError(
+    `${known.way} "${name}" is defined already in version ${version}; define it once and import it`,
+    { details: { name, version } },
+  )
+}
+
+/** A log that forgets a commit presumes an abort, when some participants have committed already. */
+function requireLog(records: RecordStore): void {
+  const feature = 'TCC, two-phase and three-phase commit'
+  requireDueTimes(records, feature)
+  const { forgets } = records.capabilities
+  if (forgets === 'never') return
+  throw new CapabilityMissingError(
+    `${feature} need records that are never forgotten, and this engine forgets ${forgets}; name another one: holdfast({ records: … })`,
+    { details: { port: 'records', property: 'forgets' } },
+  )
+}

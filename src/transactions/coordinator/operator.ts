@@ -1,0 +1,81 @@
+/**
+ * Requests from outside: cancel, retry, skip and force. Each is left in the log, and the owner acts on it, so they
+ * need no definition here.
+ */
+import { LimitExceededError } from '../../errors.ts'
+import { requireText } from '../../ports/arguments.ts'
+import type { Durable, End } from '../../ports/durable.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { decisions } from '../../primitives/decision/decision.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import {
+  type CommitRequest,
+  commitKey,
+  commitView,
+  rolledBack,
+  type StoredCommit,
+} from './state.ts'
+
+/** For operators. Each gives `false` unless the transaction is parked; `wait` tells what came of it. */
+export interface OperatorActions {
+  /** Tries the step again. */
+  retry(id: string): Promise<boolean>
+  /** Goes on as if the step had heard the decision, since you have put that right. Only this `step`, if you name one. */
+  skip(id: string, step?: string): Promise<boolean>
+  /** Ends it as it is, as `mixed`. */
+  force(id: string, reason: string): Promise<boolean>
+}
+
+export function commitOperator(
+  node: HoldfastNode,
+  name: string,
+): OperatorActions & Pick<Durable<never, End<unknown>>, 'find' | 'cancel'> {
+  const log = async () => decisions(node.runtime, await node.port('records'))
+
+  async function read(id: string): Promise<StoredCommit | undefined> {
+    requireText('id', id, 200)
+    return (await log()).find(commitKey(name, id))
+  }
+
+  async function ask(id: string, body: CommitRequest): Promise<boolean> {
+    const key = commitKey(name, id)
+    const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
+    const answer = await (await log()).request(key, { id: requestId, body })
+    if (answer === 'full') throw new LimitExceededError(`too many requests wait for "${key}"`)
+    // The owner sees it at its next write; if that is this process, let it be now.
+    const own = (await decisionRunnerOf(node).runner()).owned(key)
+    await own?.extend().catch(() => {})
+    return answer === 'stored'
+  }
+
+  const ifParked = async (id: string, body: CommitRequest): Promise<boolean> =>
+    (await read(id))?.state?.parked !== undefined && ask(id, body)
+
+  return {
+    async find(id) {
+      const found = await read(id)
+      return found && commitView(found)
+    },
+    async cancel(id, reason) {
+      requireText('reason', reason, 500)
+      const found = await read(id)
+      if (found?.outcome !== undefined || found?.state?.arbiter !== undefined) return false
+      const unseen = { when: (there: unknown) => there === undefined }
+      const early = await (await log()).decide(commitKey(name, id), rolledBack(reason), unseen)
+      return early?.won ?? ask(id, { kind: 'cancel', reason })
+    },
+    retry: (id) => ifParked(id, { kind: 'retry' }),
+    async skip(id, step) {
+      if (step !== undefined) requireText('step', step, 100)
+      const found = await read(id)
+      // Without a decision there is nothing that the step could have heard.
+      const parked = found?.outcome && found.state?.parked
+      if (parked === undefined || parked.step !== (step ?? parked.step)) return false
+      return ask(id, { kind: 'skip', step: parked.step })
+    },
+    async force(id, reason) {
+      requireText('reason', reason, 500)
+      return ifParked(id, { kind: 'force', reason })
+    },
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * Atomic commitment with presumed abort: vote, store the decision, tell every participant. A new owner that finds a vote
+ * without a decision rolls back. A round that cannot tell everybody gives the transaction back to the runner.
+ *
+ * After C. Mohan, B. Lindsay and R. Obermarck, *Transaction Management in the R\* Distributed Database Management
+ * System* (1986).
+ */
+import type { BranchOutcome } from '../../ports/database-store.ts'
+import { backoffMs } from '../../runtime/backoff.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { Participants } from './protocol.ts'
+import type { Round } from './round.ts'
+import { type CommitRequest, rolledBack, type Verdict } from './state.ts'
+
+const backoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
+/** Rounds before it is parked: about eight minutes. */
+const failuresMax = 30
+const coordinatorLost = 'its coordinator was lost before the decision'
+
+/** Wall time, chance and the epoch of the owner who holds the vote. */
+export function newXid({ clock, random }: Runtime, epoch: number): string {
+  const chance = random.id('commit-xid').replaceAll(/\W/g, '').slice(0, 20)
+  return `${Math.floor(clock.wallMs()).toString(36)}-${chance}-${epoch}`
+}
+
+/** Ends when the transaction is settled or given up. What it throws leaves it to the next owner. */
+export async function coordinate(round: Round, isNew: boolean): Promise<void> {
+  const { own, state } = round
+  const answered = ['cancel', ...own.requests.map(({ id }) => id)]
+  if (obeyOperator(round) === 'forced') return settle(round, own.outcome ?? rolledBack('forced'))
+  if (state.parked !== undefined) return own.giveUp({ state: round.written(), answered })
+  const participants = round.plan.protocol.participants(round)
+  try {
+    const verdict = own.outcome ?? (await decide(round, participants, isNew))
+    if (verdict === undefined) return await postpone(round, answered)
+    if (own.outcome === undefined && !(await own.resolve(verdict, round.written())).won) return
+    await finish(round, participants, verdict.status)
+    await (state.steps.some(({ doubt }) => doubt)
+      ? postpone(round, answered)
+      : settle(round, verdict))
+  } finally {
+    participants.close?.()
+  }
+}
+
+/** `undefined`: the arbiter has the decision, and does not answer. */
+async function decide(
+  round: Round,
+  participants: Participants,
+  isNew: boolean,
+): Promise<Verdict | undefined> {
+  const { own, state, node } = round
+  if (state.arbiter !== undefined) return arbitrate(round, participants, 'rolled-back')
+  if (state.xid === undefined) {
+    state.xid = newXid(node.runtime, own.epoch)
+    await own.save(round.written())
+  } else if (!isNew) {
+    for (const step of state.steps) step.doubt = true
+    return rolledBack(round.objection() ?? coordinatorLost)
+  }
+  await participants.vote()
+  const objection = round.objection()
+  if (objection !== undefined) return rolledBack(objection)
+  if (participants.arbiter === undefined) return { status: 'committed' }
+  state.arbiter = await participants.arbiter.identify()
+  await own.save(round.written())
+  return arbitrate(round, participants, 'committed')
+}
+
+async function arbitrate(
+  round: Round,
+  { arbiter }: Participants,
+  proposal: BranchOutcome,
+): Promise<Verdict | undefined> {
+  try {
+    if (arbiter === undefined)
+      throw new Error('the databases of its steps were changed without a new version')
+    const status = await arbiter.propose(proposal)
+    return status === 'committed' ? { status } : rolledBack(round.objection() ?? coordinatorLost)
+  } catch (error) {
+    round.undecided(error)
+    return undefined
+  }
+}
+
+/** All at once: a participant that is down holds up no other. */
+async function finish(
+  round: Round,
+  participants: Participants,
+  decided: BranchOutcome,
+): Promise<void> {
+  const told = round.state.steps.map(async (step, index) => {
+    if (!step.doubt) return
+    step.attempts += 1
+    const ending = await round.call(index, 'finish', (context) =>
+      participants.finish(index, decided, context),
+    )
+    if (ending.kind !== 'done') return
+    step.doubt = undefined
+    step.status = ending.result === 'committed' ? 'done' : 'undone'
+    if (ending.result === decided) return
+    round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
+  })
+  await Promise.all(told)
+}
+
+async function settle(round: Round, verdict: Verdict): Promise<void> {
+  const { own, state, node, id } = round
+  const { name, mixed } = state
+  state.endedAtMs = node.runtime.clock.wallMs()
+  if (!(await own.settle(verdict, round.written())).won) return
+  const status = mixed === undefined ? verdict.status : 'mixed'
+  if (mixed !== undefined) node.observer.event('transactionMixed', { name, id, reason: mixed })
+  node.observer.event('transactionEnded', { name, id, status })
+  node.observer.count('transactionsEnded', { name, status })
+}
+
+/** Makes it due again after a pause, or parks it. */
+async function postpone(round: Round, answered: readonly string[]): Promise<void> {
+  const { own, state, node, id } = round
+  if (own.stopped !== undefined) return own.giveUp({ state: round.written(), answered, dueInMs: 0 })
+  state.failures = (state.failures ?? 0) + 1
+  if (state.failures < failuresMax) {
+    const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', state.failures)
+    return own.giveUp({ state: round.written(), answered, dueInMs: Math.ceil(pauseMs) })
+  }
+  const stuck = own.outcome && state.steps.find(({ doubt }) => doubt)
+  const { name: step, error } = stuck ?? round.step(state.steps.length - 1)
+  const reason = error?.message ?? 'no answer'
+  state.parked = { step, reason, sinceMs: node.runtime.clock.wallMs() }
+  await own.giveUp({ state: round.written(), answered })
+  node.observer.event('commitParked', { name: state.name, id, step, error: reason })
+  node.emit('transactionParked', { name: state.name, id, step })
+}
+
+/** An operator acts only on what is parked, and never changes a decision. */
+function obeyOperator({ own, state }: Round): 'forced' | undefined {
+  for (const { body } of own.requests) {
+    const request = body as CommitRequest
+    if (state.parked === undefined || request.kind === 'cancel') continue
+    if (request.kind === 'skip') {
+      const step = state.steps.find(({ name }) => name === request.step)
+      if (step === undefined || step.name !== state.parked.step) continue
+      step.status = 'skipped'
+      step.doubt = undefined
+    }
+    state.parked = undefined
+    state.failures = 0
+    if (request.kind !== 'force') continue
+    state.mixed = request.reason
+    return 'forced'
+  }
+  return undefined
+}

@@ -1,0 +1,182 @@
+/**
+ * One owner's round of a transaction: its copy of the state, and calls of participants with a deadline and a span.
+ */
+import { outcomeOf } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { parseWith } from '../../ports/schema.ts'
+import type { Deadlines } from '../../primitives/decision/deadlines.ts'
+import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { StepContext } from '../saga/saga.ts'
+import { type StepError, stepError } from '../saga/state.ts'
+import { type AttemptEnding, attempt } from '../saga/step-attempt.ts'
+import { type CommitPlan, callMsDefault } from './protocol.ts'
+import {
+  type BranchState,
+  type CommitRequest,
+  type CommitState,
+  idOf,
+  resultsOf,
+  type Verdict,
+} from './state.ts'
+
+type Work = (context: StepContext<unknown>) => unknown
+type Phase = 'try' | 'run' | 'prepare' | 'finish'
+
+export class Round {
+  readonly node: HoldfastNode
+  readonly plan: CommitPlan
+  readonly own: Ownership<CommitState, Verdict>
+  readonly id: string
+  readonly state: CommitState
+  /** The first vote against. */
+  #veto: string | undefined
+  readonly #deadlines: Deadlines
+  /** Monotonic: when the vote is over. */
+  readonly #voteEndMs: number
+  /** Calls in flight. The ownership itself has only one listener. */
+  readonly #listeners = new Map<object, () => void>()
+
+  constructor(node: HoldfastNode, plan: CommitPlan, own: Round['own'], deadlines: Deadlines) {
+    const { clock } = node.runtime
+    const { timeoutMs = Number.POSITIVE_INFINITY } = plan.options
+    this.node = node
+    this.plan = plan
+    this.own = own
+    this.id = idOf(own.key)
+    this.state = copyOf(own.state)
+    this.#deadlines = deadlines
+    this.#voteEndMs =
+      clock.monotonicMs() + timeoutMs - Math.max(0, clock.wallMs() - own.state.startedAtMs)
+    own.heed(() => this.#notify())
+  }
+
+  /** Why it must not commit, if there is a reason by now. */
+  objection(): string | undefined {
+    if (this.#veto !== undefined) return this.#veto
+    for (const { body } of this.own.requests) {
+      const request = body as CommitRequest
+      if (request.kind === 'cancel') return request.reason
+    }
+    if (this.node.runtime.clock.monotonicMs() < this.#voteEndMs) return undefined
+    return `not decided within ${this.plan.options.timeoutMs} ms`
+  }
+
+  /** The input as the steps get it. */
+  async input(): Promise<unknown> {
+    const { options, name } = this.plan
+    const stored: unknown = JSON.parse(JSON.stringify(this.state.input))
+    return options.input ? parseWith(options.input, stored, `input of "${name}"`) : stored
+  }
+
+  step(index: number): BranchState {
+    return this.state.steps[index] as BranchState
+  }
+
+  /** A call of the first phase. Anything but success is a vote against, and cuts the other calls short. */
+  async vote(index: number, phase: Phase, work: Work): Promise<AttemptEnding['kind']> {
+    this.#veto = this.objection()
+    if (this.#veto !== undefined) return 'cut'
+    const step = this.step(index)
+    step.startedAtMs ??= this.node.runtime.clock.wallMs()
+    step.status = 'running'
+    step.doubt = true
+    const ending = await this.call(index, phase, work)
+    if (ending.kind === 'done') {
+      if (phase !== 'prepare') step.result = ending.result
+      if (phase !== 'run') step.status = 'prepared'
+      return 'done'
+    }
+    step.status = 'failed'
+    if (ending.kind === 'refused') this.#veto ??= ending.reason
+    const failure = ending.kind === 'failed' ? ending.error.message : 'its coordinator stopped'
+    this.#veto = this.objection() ?? `step "${step.name}" failed: ${failure}`
+    this.#notify()
+    return ending.kind
+  }
+
+  async call(index: number, phase: Phase, work: Work): Promise<AttemptEnding> {
+    const { node, plan, id, state } = this
+    const { clock } = node.runtime
+    const step = this.step(index)
+    const isVote = phase !== 'finish'
+    const leftMs = isVote
+      ? Math.ceil(this.#voteEndMs - clock.monotonicMs())
+      : Number.POSITIVE_INFINITY
+    const limits = {
+      clock,
+      deadlines: this.#deadlines,
+      timeoutMs: Math.min(plan.steps[index]?.timeoutMs ?? callMsDefault, leftMs),
+      own: this.#watched(),
+      isCancelled: () => isVote && this.objection() !== undefined,
+    }
+    const contextOf = (limit: { readonly signal: AbortSignal }): StepContext<unknown> => ({
+      id: `${plan.name}/${id}/${step.name}`,
+      attempt: isVote ? 1 : step.attempts,
+      results: resultsOf(state.steps),
+      get signal() {
+        return limit.signal
+      },
+    })
+    const attributes = { name: plan.name, id, step: step.name }
+    return node.observer.span(
+      `${phase} ${plan.name}.${step.name}`,
+      { attributes },
+      async (span) => {
+        const ending = await attempt((limit) => work(contextOf(limit)), limits)
+        span.set('ending', ending.kind)
+        step.endedAtMs = clock.wallMs()
+        if (ending.kind === 'failed') this.#failed(step, phase, ending.error)
+        if (ending.kind === 'refused') step.error = stepError(ending.reason, 'not-applied')
+        return ending
+      },
+    )
+  }
+
+  /** The arbiter did not answer. The last step shows it. */
+  undecided(error: unknown): void {
+    this.#failed(
+      this.step(this.state.steps.length - 1),
+      'decide',
+      stepError(error, outcomeOf(error)),
+    )
+  }
+
+  /** The state for a write: the ownership keeps what it is given. */
+  written(): CommitState {
+    return copyOf(this.state)
+  }
+
+  #failed(step: BranchState, phase: string, error: StepError): void {
+    step.error = error
+    const fields = {
+      name: this.plan.name,
+      id: this.id,
+      step: step.name,
+      phase,
+      error: error.message,
+    }
+    this.node.observer.event('transactionStepFailed', fields)
+  }
+
+  #watched(): Pick<Round['own'], 'heed' | 'stopped'> {
+    const { own } = this
+    const listeners = this.#listeners
+    return {
+      get stopped() {
+        return own.stopped
+      },
+      heed(listener) {
+        if (listener === undefined) listeners.delete(this)
+        else listeners.set(this, listener)
+      },
+    }
+  }
+
+  #notify(): void {
+    for (const listener of [...this.#listeners.values()]) listener()
+  }
+}
+
+function copyOf(state: CommitState): CommitState {
+  return { ...state, steps: state.steps.map((step) => ({ ...step })) }
+}

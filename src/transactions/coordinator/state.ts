@@ -1,0 +1,129 @@
+/**
+ * The coordinator's log: what is stored of one TCC, two-phase or three-phase commit, and its views.
+ */
+import type { BranchOutcome } from '../../ports/database-store.ts'
+import type { DurableView, End } from '../../ports/durable.ts'
+import type { Decision } from '../../primitives/decision/decision-contract.ts'
+import type { StepError } from '../saga/state.ts'
+
+export type Way = 'TCC' | 'two-phase commit' | 'three-phase commit'
+
+/** Its owner changes a copy, and writes that. */
+export interface CommitState {
+  readonly format: 1
+  readonly way: Way
+  readonly name: string
+  readonly version: number
+  readonly input: unknown
+  readonly startedAtMs: number
+  readonly traceparent?: string | undefined
+  readonly steps: readonly BranchState[]
+  /** Names the one vote of this transaction. It is stored before any participant is called. */
+  xid?: string | undefined
+  /** All have voted yes, and the decision is left to the databases that this names: no abort is presumed any more. */
+  arbiter?: string
+  /** Rounds in a row that did not end it. */
+  failures?: number
+  parked?: { readonly step: string; readonly reason: string; readonly sinceMs: number } | undefined
+  /** Why it did not end as decided everywhere. */
+  mixed?: string
+  /** There exactly when it is settled. */
+  endedAtMs?: number
+}
+
+export interface BranchState {
+  readonly name: string
+  /** `prepared`: it voted yes. `done`, `undone`: it has the decision. `skipped`: an operator vouched for it. */
+  status: 'waiting' | 'running' | 'prepared' | 'failed' | 'done' | 'undone' | 'skipped'
+  /** Of the second phase; the first has only one. */
+  attempts: number
+  /** It holds something, or may: it must hear the decision. */
+  doubt?: boolean | undefined
+  startedAtMs?: number
+  endedAtMs?: number
+  result?: unknown
+  error?: StepError
+}
+
+/** The decision. */
+export interface Verdict {
+  readonly status: BranchOutcome
+  /** Of a rollback. */
+  readonly reason?: string
+}
+
+export type CommitRequest =
+  | { readonly kind: 'cancel' | 'force'; readonly reason: string }
+  | { readonly kind: 'retry' }
+  | { readonly kind: 'skip'; readonly step: string }
+
+/** Without a state if it was cancelled before it began. */
+export type StoredCommit = Decision<CommitState | null, Verdict>
+
+/** The three ways share their keys: an id takes effect once, also when a new version changes the way. */
+export const commitPrefix: string = 'commit/'
+
+export const commitKey = (name: string, id: string): string => `${commitPrefix}${name}/${id}`
+
+export const idOf = (key: string): string => key.slice(key.indexOf('/', commitPrefix.length) + 1)
+
+export const rolledBack = (reason: string): Verdict => ({
+  status: 'rolled-back',
+  reason: reason.slice(0, 700).toWellFormed(),
+})
+
+export function resultsOf(steps: readonly BranchState[]): Record<string, unknown> {
+  return Object.fromEntries(
+    steps.filter((step) => 'result' in step).map(({ name, result }) => [name, result]),
+  )
+}
+
+/** `undefined` until every participant has the decision. */
+export function endOf(
+  state: CommitState | null,
+  verdict: Verdict | undefined,
+): End<unknown> | undefined {
+  if (verdict === undefined || (state !== null && state.endedAtMs === undefined)) return undefined
+  if (state?.mixed !== undefined) return { status: 'mixed', reason: state.mixed }
+  const { status, reason = '' } = verdict
+  return status === 'committed'
+    ? { status, results: resultsOf(state?.steps ?? []) }
+    : { status, reason }
+}
+
+export function commitView({ key, state, outcome }: StoredCommit): DurableView<End<unknown>> {
+  const [, name = ''] = key.split('/')
+  const steps = (state?.steps ?? []).map(({ result: _, doubt: __, error, ...step }) =>
+    error === undefined ? step : { ...step, error: error.message },
+  )
+  const end = endOf(state, outcome)
+  if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end }
+  return { name, id: idOf(key), status: state?.parked ? 'parked' : 'running', steps }
+}
+
+const consoleEnds = {
+  committed: 'completed',
+  'rolled-back': 'compensated',
+  mixed: 'mixed',
+} as const
+
+/** For the console, in the words that it knows from sagas. Inputs and results stay out. */
+export function snapshotOf(
+  id: string,
+  epoch: number,
+  state: CommitState,
+  verdict: Verdict | undefined,
+): object {
+  const { way, name, version, startedAtMs, endedAtMs, parked } = state
+  const end = endOf(state, verdict)
+  const direction = verdict?.status === 'rolled-back' ? 'back' : 'forward'
+  const open = parked ? 'parked' : direction
+  const reason = state.mixed ?? verdict?.reason
+  return {
+    ...{ way, name, id, version, startedAtMs, endedAtMs, parked },
+    epoch: String(epoch),
+    status: end ? consoleEnds[end.status] : open,
+    cause: reason === undefined ? undefined : { kind: 'decided', reason },
+    steps: state.steps.map(({ result: _, ...step }) => step),
+  }
+}

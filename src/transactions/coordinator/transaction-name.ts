@@ -1,0 +1,16 @@
+/**
+ * The names of transactions. Sagas and the coordinator store theirs apart, so under a shared name one id would take
+ * effect twice.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+
+/** @throws {InvalidArgumentError} the other way has this name. */
+export function claimName(node: HoldfastNode, name: string, way: 'saga' | 'coordinator'): void {
+  const stop = async (): Promise<void> => {}
+  const { signal } = new AbortController()
+  node.part('global transaction', name, { way }, () => ({
+    signal,
+    stop,
+    [Symbol.asyncDispose]: stop,
+  }))
+}

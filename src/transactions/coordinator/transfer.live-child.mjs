@@ -1,0 +1,131 @@
+// A coordinator for the crash matrix. It runs the built package, moves money as its parent asks, and stops itself
+// (SIGSTOP) at the fail point that the parent names. The log shares the pool of the first database.
+import { DatabaseSync } from '@photostructure/sqlite'
+import mysql from 'mysql2/promise'
+import pg from 'pg'
+import { mariadb } from '../../../dist/drivers/mariadb/index.js'
+import { postgres } from '../../../dist/drivers/postgres/index.js'
+import { sqlite } from '../../../dist/drivers/sqlite/index.js'
+import { holdfast, refuse } from '../../../dist/index.js'
+import {
+  participant,
+  tcc,
+  threePhaseCommit,
+  twoPhaseCommit,
+} from '../../../dist/transactions/index.js'
+
+const [way, sourceUrl, targetUrl, file] = process.argv.slice(2)
+let labels = []
+let stopAt
+
+async function point(label) {
+  labels.push(label)
+  if (label !== stopAt) return
+  stopAt = undefined
+  await new Promise((sent) => process.send({ stopped: label }, sent))
+  process.kill(process.pid, 'SIGSTOP')
+}
+
+const around =
+  (name, work) =>
+  async (...values) => {
+    await point(`before ${name}`)
+    const result = await work(...values)
+    await point(`after ${name}`)
+    return result
+  }
+
+function withPoints(name, object, methods) {
+  const wrapped = methods.map((method) => [method, around(`${name} ${method}`, object[method])])
+  return { ...object, ...Object.fromEntries(wrapped) }
+}
+
+function bank(name, url, cents) {
+  if (url.startsWith('mysql')) {
+    const pool = mysql.createPool(url)
+    return { name, cents, driver: mariadb(pool), connect: () => pool.getConnection() }
+  }
+  const pool = new pg.Pool({ connectionString: url })
+  pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}))
+  return { name, cents, driver: postgres(pool), connect: () => pool.connect() }
+}
+
+const source = bank('source', sourceUrl, -5)
+const target = bank('target', targetUrl, 5)
+const records = {
+  ...source.driver,
+  async open(context) {
+    const opened = await source.driver.open(context)
+    function put(write) {
+      if (write.value === undefined) return opened.records.put(write)
+      const { status, state } = JSON.parse(write.value)
+      return around(
+        `log ${status === 'open' && state.arbiter ? 'arbiter' : status}`,
+        opened.records.put,
+      )(write)
+    }
+    return { ...opened, records: { ...opened.records, put } }
+  },
+}
+const node = holdfast({ namespace: way, records, observe: [] })
+const booking = (id, cents, held) => `INSERT INTO booking VALUES ('${id}', ${cents}, ${held})`
+const refusal = (name, { isRefused }) => (isRefused && name === 'target' ? refuse('closed') : null)
+
+function branch({ name, driver, cents }) {
+  function branches(runtime) {
+    const store = driver.branches(runtime)
+    const begin = async (id) => withPoints(name, await store.begin(id), ['prepare', 'finish'])
+    return { ...withPoints(name, store, ['note', 'commit']), begin }
+  }
+  function run(input, { tx }) {
+    const text = booking(input.id, cents, 0)
+    return name === 'file' ? tx.exec(text) : tx.query(text).then(() => refusal(name, input))
+  }
+  return { database: { branches }, run }
+}
+
+function reserving({ name, driver, connect, cents }) {
+  const holds = participant(node, name, { database: driver })
+  const call = (verb, booked, held) =>
+    around(`${name} ${verb}`, async (input, { id }) => {
+      const tx = await connect()
+      const work = async () =>
+        refusal(name, input) ?? void (await tx.query(booking(input.id, booked, held)))
+      try {
+        await tx.query('BEGIN')
+        const result = await holds[verb](tx, id, work)
+        await tx.query('COMMIT')
+        return result
+      } finally {
+        await tx.query('ROLLBACK').catch(() => {})
+        tx.release()
+      }
+    })
+  return {
+    try: call('apply', 0, 1),
+    confirm: call('confirm', cents, -1),
+    cancel: call('undo', 0, -1),
+  }
+}
+
+const define = { tcc, 'three-phase': threePhaseCommit }[way] ?? twoPhaseCommit
+const step = way === 'tcc' ? reserving : branch
+const transfer = define(node, 'transfer', { version: 1, ttlMs: 400, network: 'never-splits' })
+  .step('source', step(source))
+  .step('target', step(target))
+if (way === 'last-resource') {
+  const driver = sqlite(new DatabaseSync(file, { timeout: 5_000 }))
+  transfer.step('file', branch({ name: 'file', driver, cents: 1 }))
+}
+await node.start()
+process.on('disconnect', () => process.exit())
+process.on('message', async ({ input, at }) => {
+  labels = []
+  stopAt = at
+  const { status } = await transfer
+    .run(input, { id: input.id })
+    .catch(() => ({ status: 'unknown' }))
+  stopAt = undefined
+  process.send({ status, labels })
+})
+process.send({})

@@ -1,0 +1,70 @@
+/**
+ * The global transactions of a namespace as an operator sees them: listed and acted on as they are stored, without
+ * their definitions.
+ */
+import { LimitExceededError } from '../../errors.ts'
+import { requireGiven, requireOneOf, requireText } from '../../ports/arguments.ts'
+import type { DurableView, End } from '../../ports/durable.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Decision } from '../../primitives/decision/decision-contract.ts'
+import { commitOperator } from '../coordinator/operator.ts'
+import { commitPrefix, commitView } from '../coordinator/state.ts'
+import { sagasOf, storedSagas } from '../saga/sagas.ts'
+import { durableViewOf, sagaPrefix } from '../saga/view.ts'
+
+export type TransactionView = DurableView<End<unknown>>
+
+/** Where each kind is stored, and how it is shown. */
+export const storedKinds: readonly {
+  readonly prefix: string
+  viewOf(stored: Decision<never, never>): TransactionView
+}[] = [
+  { prefix: sagaPrefix, viewOf: durableViewOf },
+  { prefix: commitPrefix, viewOf: commitView },
+]
+
+const pageLength = 200
+
+/** Reads all that is remembered, or all of one name: kind after kind, in order of name and id. */
+export async function* storedTransactions(
+  node: HoldfastNode,
+  name?: string,
+): AsyncGenerator<TransactionView> {
+  const stored = await storedSagas(node)
+  for (const kind of storedKinds) {
+    const prefix = name === undefined ? kind.prefix : `${kind.prefix}${name}/`
+    for (let after: string | undefined = prefix; after !== undefined; ) {
+      const page: readonly Decision<never, never>[] = await stored.list({
+        prefix,
+        after,
+        limit: pageLength,
+      })
+      yield* page.map(kind.viewOf)
+      after = page.at(-1)?.key
+    }
+  }
+}
+
+export interface OperatorRequest {
+  readonly action: 'retry' | 'skip' | 'force'
+  readonly name: string
+  readonly id: string
+  /** For `skip`: only if it is parked at this one. */
+  readonly step?: string | undefined
+  /** For `force`. */
+  readonly reason?: string | undefined
+}
+
+/** @returns `false`: nothing of this name and id is parked (at that step). */
+export async function operate(node: HoldfastNode, request: OperatorRequest): Promise<boolean> {
+  requireGiven('request', request)
+  const { action, name, id, step, reason = '' } = request
+  requireOneOf('action', action, ['retry', 'skip', 'force'])
+  requireText('name', name, 100)
+  const detail = (action === 'force' ? reason : step) as string
+  if (await commitOperator(node, name)[action](id, detail)) return true
+  const answer = await (await sagasOf(node).engine())[action](name, id, detail)
+  if (answer === 'full')
+    throw new LimitExceededError(`too many requests wait for "${name}" with id "${id}"`)
+  return answer === 'asked' || answer === 'done'
+}

@@ -1,0 +1,100 @@
+/**
+ * TCC (try, confirm, cancel): every step reserves what it needs; then all reservations are confirmed, or all are
+ * cancelled. No lock is held between the calls, and others see the reservations.
+ *
+ * After P. Helland, *Life beyond Distributed Transactions* (2007).
+ */
+import { isRefusal } from '../../errors.ts'
+import { requireBoolean, requireFunction, requireInteger } from '../../ports/arguments.ts'
+import type { Durable, End } from '../../ports/durable.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { coordinated } from '../coordinator/definition.ts'
+import type { OperatorActions } from '../coordinator/operator.ts'
+import { type CommitProtocol, callMsDefault, type Participants } from '../coordinator/protocol.ts'
+import type { Round } from '../coordinator/round.ts'
+import type { TransactionOptions } from '../saga/definition.ts'
+import type { Answer, StepContext, With } from '../saga/saga.ts'
+
+export interface Tcc<Input, Results> extends Durable<Input, End<Results>>, OperatorActions {
+  /** Adds a step at the end; at most 12. */
+  step<Name extends string, Result, Parallel extends boolean = false>(
+    name: Name,
+    step: TccStep<Input, Results, Result, Parallel>,
+  ): Tcc<Input, With<Results, Name, Result>>
+}
+
+/** All three calls get the same `id`: give it to `participant` on the other side. */
+export interface TccStep<Input, Results, Result, Parallel extends boolean = boolean> {
+  /** Reserves. It is called at most once: a refusal, an error or silence rolls the transaction back. */
+  readonly try: (
+    input: Input,
+    context: StepContext<Parallel extends true ? unknown : Results>,
+  ) => Answer<Result>
+  /** Uses the reservation, and may not refuse. It is repeated until it succeeds, and parked after 30 failures. */
+  readonly confirm: (input: Input, context: StepContext<Results>) => unknown
+  /** Frees the reservation; repeated like `confirm`. It may come without its try or before it, and without `results`. */
+  readonly cancel: (input: Input, context: StepContext<Partial<Results>>) => unknown
+  /** `true`: the try begins at once, without the results of the steps before. Default `false`. */
+  readonly parallel?: Parallel
+  /** How long one call may take. 1 to 86_400_000. Default 30_000. */
+  readonly timeoutMs?: number
+}
+
+type Step = TccStep<unknown, never, unknown>
+
+/** Defines a TCC transaction. It is complete at `node.start()` or its first run; versions stand side by side. */
+export function tcc<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options: TransactionOptions<Input>,
+): Tcc<Input, Record<never, never>> {
+  return coordinated(node, { way: 'TCC', name, options }, tccProtocol) as unknown as Tcc<
+    Input,
+    Record<never, never>
+  >
+}
+
+function tccProtocol(): CommitProtocol<Step> {
+  const steps: Step[] = []
+  return {
+    add(subject, step) {
+      const { parallel = false, timeoutMs = callMsDefault } = step
+      for (const verb of ['try', 'confirm', 'cancel'] as const)
+        requireFunction(`${verb} of ${subject}`, step[verb])
+      requireBoolean(`parallel of ${subject}`, parallel)
+      requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, 86_400_000)
+      steps.push(step)
+      return timeoutMs
+    },
+    participants: (round) => tccParticipants(steps, round),
+  }
+}
+
+function tccParticipants(steps: readonly Step[], round: Round): Participants {
+  async function reserve(
+    step: Step,
+    index: number,
+    before: readonly Promise<void>[],
+  ): Promise<void> {
+    await Promise.all(before)
+    const ending = await round.vote(index, 'try', async (context) =>
+      step.try(await round.input(), context),
+    )
+    // Only a refusal says that nothing is reserved: a try that failed may have got halfway.
+    if (ending === 'refused') round.step(index).doubt = undefined
+  }
+  return {
+    async vote() {
+      const tries: Promise<void>[] = []
+      for (const [index, step] of steps.entries())
+        tries.push(reserve(step, index, step.parallel ? [] : [...tries]))
+      await Promise.all(tries)
+    },
+    async finish(index, outcome, context) {
+      const verb = outcome === 'committed' ? 'confirm' : 'cancel'
+      const answer = await steps[index]?.[verb](await round.input(), context as StepContext<never>)
+      if (isRefusal(answer)) throw answer
+      return outcome
+    },
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The branches of one transaction. They work one after the other, so all transactions of a name take their locks in
+ * the same order. Then all prepare at once.
+ */
+import type { Branch, BranchOutcome, BranchStore } from '../../ports/database-store.ts'
+import type { Participants } from '../coordinator/protocol.ts'
+import type { Round } from '../coordinator/round.ts'
+import type { Resource, Resources } from './resources.ts'
+
+interface OpenBranch {
+  branch?: Branch<unknown>
+  /** Nothing runs on its connection, and its state there is known. */
+  isIdle: boolean
+  mayBePrepared: boolean
+}
+
+export function branchParticipants(resources: Resources, round: Round): Participants {
+  /** By step. Empty unless this round holds the vote. */
+  const open: OpenBranch[] = []
+  const idOf = (index: number) => resources.branchOf(round.state.xid, index, round.id)
+
+  function work({ store, run }: Resource<BranchStore<unknown>>, index: number): Promise<unknown> {
+    const one: OpenBranch = { isIdle: false, mayBePrepared: false }
+    open.push(one)
+    return round.vote(index, 'run', async (context) => {
+      const input = await round.input()
+      one.branch = await store.begin(idOf(index))
+      if (context.signal.aborted) return one.branch.abandon()
+      // A step that throws may have left statements on their way, so its connection is not used again.
+      const result = await run(input, { ...context, tx: one.branch.tx })
+      one.isIdle = true
+      return result
+    })
+  }
+
+  const prepare = (one: OpenBranch, index: number): Promise<unknown> =>
+    round.vote(index, 'prepare', async () => {
+      one.isIdle = false
+      one.mayBePrepared = true
+      await one.branch?.prepare()
+      one.isIdle = true
+    })
+
+  async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
+    const { store } = resources.preparing[index] as Resource<BranchStore<unknown>>
+    const { branch, isIdle = false, mayBePrepared = true } = open[index] ?? {}
+    if (
+      isIdle &&
+      (await branch?.finish(outcome).then(
+        () => true,
+        () => false,
+      ))
+    )
+      return outcome
+    branch?.abandon()
+    if (mayBePrepared) return store.finish(idOf(index), outcome)
+    // It can never commit. This only frees its locks sooner, if the server still waits in one of its statements.
+    if (branch !== undefined) await store.finish(idOf(index), outcome).catch(() => {})
+    return outcome
+  }
+
+  return {
+    async vote() {
+      for (const [index, resource] of resources.preparing.entries()) await work(resource, index)
+      await Promise.all(open.map(prepare))
+    },
+    // The last resource has made the decision, or was never asked.
+    finish: async (index, outcome) =>
+      index < resources.preparing.length ? finish(index, outcome) : outcome,
+    close() {
+      for (const { branch } of open) branch?.abandon()
+    },
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The last resource optimisation, with logging: when all others are prepared, one database that cannot prepare commits
+ * its work together with a note. That note is the decision; a recovery that finds none writes the contrary.
+ */
+import { ConfigurationError, InvalidArgumentError, isRefusal } from '../../errors.ts'
+import type { Arbiter } from '../coordinator/protocol.ts'
+import type { Round } from '../coordinator/round.ts'
+import { canonicalJson } from '../idempotency/canonical-json.ts'
+import type { StepContext } from '../saga/saga.ts'
+import type { Resources } from './resources.ts'
+
+const resultLengthMax = 16_384
+
+export function lastResourceArbiter(resources: Resources, round: Round): Arbiter | undefined {
+  if (resources.last === undefined) return undefined
+  const { store, run } = resources.last
+  const index = resources.preparing.length
+  const step = round.step(index)
+  const key = (): string => resources.keyOf(round.state.xid)
+  const identify = () => store.note('identity', round.node.runtime.random.id('last-resource'))
+
+  async function commit(context: StepContext<unknown>): Promise<void> {
+    const input = await round.input()
+    await store.commit(key(), (tx) => {
+      const result = run(input, { ...context, tx })
+      if (isRefusal(result)) throw result
+      if (result instanceof Promise) {
+        result.catch(() => {}) // the error below stands for it
+        throw new InvalidArgumentError('it returned a promise; expected synchronous work on SQLite')
+      }
+      return canonicalJson('its result', result, resultLengthMax)
+    })
+  }
+
+  return {
+    identify,
+    async propose(outcome) {
+      if (outcome === 'committed') await round.vote(index, 'run', commit)
+      else if ((await identify()) !== round.state.arbiter) {
+        throw new ConfigurationError(
+          `step "${step.name}" ran on another SQLite file, and only that one knows the decision`,
+        )
+      }
+      // The note of a commit is the result as JSON, which this word is not.
+      const note = await store.note(key(), 'rolled-back')
+      if (note === 'rolled-back') return note
+      step.result = JSON.parse(note)
+      step.status = 'done'
+      return 'committed'
+    },
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * The resource managers of one definition: its databases, and the ids of their branches. An id is
+ * `hf-<definition>-<time>-<chance>-<epoch>-<step>`, labelled with the beginning of the transaction's own id.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireFunction, shownValue } from '../../ports/arguments.ts'
+import type {
+  BranchDatabase,
+  BranchId,
+  BranchStore,
+  LastResource,
+} from '../../ports/database-store.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { callMsDefault } from '../coordinator/protocol.ts'
+import type { TransactionOptions } from '../saga/definition.ts'
+import type { Answer, StepContext } from '../saga/saga.ts'
+
+export interface AtomicStep<Input, Results, Result, Tx> {
+  /** `postgres(pool)` of pg, or `mariadb(pool)`. The last step of a two-phase commit may have `sqlite(connection)`. */
+  readonly database: BranchDatabase<Tx>
+  /**
+   * Runs at most once, in the open transaction `tx`: do not commit it, and do not keep it. On SQLite it is synchronous.
+   * The result is kept as JSON, at most 16_384 characters.
+   */
+  readonly run: (
+    input: Input,
+    context: StepContext<Results> & { readonly tx: Tx },
+  ) => Answer<Result>
+}
+
+export type Step = AtomicStep<unknown, unknown, unknown, unknown>
+
+export interface Resource<Store> extends Step {
+  readonly store: Store
+}
+
+export class Resources {
+  readonly node: HoldfastNode
+  readonly name: string
+  readonly preparing: Resource<BranchStore<unknown>>[] = []
+  last: Resource<LastResource<unknown>> | undefined
+  readonly #prefix: string
+  readonly #callMs: number
+
+  constructor(
+    node: HoldfastNode,
+    name: string,
+    { version, timeoutMs }: TransactionOptions<unknown>,
+  ) {
+    const digest = bytesToHex(sha256(utf8ToBytes(`${node.namespace}/${name}@${version}`)))
+    this.node = node
+    this.name = name
+    this.#prefix = `hf-${digest.slice(0, 16)}-`
+    this.#callMs = Math.min(86_400_000, Math.max(callMsDefault, timeoutMs ?? 0))
+  }
+
+  /** As `CommitProtocol.add`. */
+  add(
+    subject: string,
+    { database, run }: Step,
+    { allowsLast }: { readonly allowsLast: boolean },
+  ): number {
+    const refused = (why: string) => new InvalidArgumentError(`${subject} ${why}`)
+    requireFunction(`run of ${subject}`, run)
+    if (typeof database?.branches !== 'function') {
+      throw refused(
+        `has the database ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+      )
+    }
+    if (this.last !== undefined) {
+      throw refused(
+        'comes after a database without prepared transactions; expected one such at most, as the last step',
+      )
+    }
+    // Two branches in one database can wait for each other's locks and connections.
+    if (this.preparing.some((known) => known.database === database)) {
+      throw refused('has the database of an earlier step; expected one step for each database')
+    }
+    const store = database.branches(this.node.runtime)
+    if (store.prepares) this.preparing.push({ database, run, store })
+    else if (!allowsLast)
+      throw refused('has a database without prepared transactions; expected Postgres or MariaDB')
+    else if (run.constructor.name === 'AsyncFunction')
+      throw refused('is async; expected synchronous work on SQLite')
+    else this.last = { database, run, store }
+    return this.#callMs
+  }
+
+  stores(): readonly (BranchStore<unknown> | LastResource<unknown>)[] {
+    return [...this.preparing, ...(this.last ? [this.last] : [])].map(({ store }) => store)
+  }
+
+  async check(): Promise<void> {
+    await Promise.all(this.stores().map((store) => store.check()))
+  }
+
+  /** Of the notes about the whole transaction. */
+  keyOf(xid: string | undefined): string {
+    return `${this.#prefix}${xid}`
+  }
+
+  branchOf(xid: string | undefined, index: number, id: string): BranchId {
+    return { key: `${this.keyOf(xid)}-${index}`, label: /^[\w.-]{0,64}/.exec(id)?.[0] ?? '' }
+  }
+
+  /** `undefined`: the branch belongs to another step, or to somebody else. */
+  xidOf({ key }: BranchId, index: number): string | undefined {
+    const suffix = `-${index}`
+    const isOurs = key.startsWith(this.#prefix) && key.endsWith(suffix)
+    return isOurs ? key.slice(this.#prefix.length, -suffix.length) : undefined
+  }
+}

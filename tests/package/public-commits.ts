@@ -1,0 +1,75 @@
+/**
+ * The table of TCC, two-phase and three-phase commit, for `public-api.ts`.
+ */
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import { BankModel } from '../../src/testing/scenarios/commit/bank-model.sim.ts'
+import { type Atomic, tcc, threePhaseCommit, twoPhaseCommit } from '../../src/transactions/index.ts'
+import {
+  any,
+  type Call,
+  type Made,
+  named,
+  notYet,
+  only,
+  optional,
+  options,
+  row,
+  text,
+} from './public-api.ts'
+
+export function ofCommits(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
+  const work = only(() => 1)
+  const signal = optional(only(new AbortController().signal))
+  const branch = {
+    database: only(new BankModel('bank', () => 0).database(async () => {})),
+    run: work,
+  }
+  const reserving = {
+    try: work,
+    confirm: work,
+    cancel: work,
+    parallel: optional(only(true)),
+    timeoutMs: optional(only(500)),
+  }
+  const common = {
+    version: only(1),
+    input: optional(only(undefined)),
+    timeoutMs: optional(only(5_000)),
+    concurrency: optional(only(5)),
+    ttlMs: optional(only(600_000)),
+  }
+  const ways = [
+    [tcc, options(common), options(reserving)],
+    [twoPhaseCommit, options(common), options(branch)],
+    [threePhaseCommit, options({ ...common, network: only('never-splits') }), options(branch)],
+  ] as const
+  const calls: Record<string, Call> = {}
+  const objects: Record<string, object> = {}
+  let names = 0
+  for (const [way, given, step] of ways) {
+    const define = way as unknown as (...values: unknown[]) => Atomic<unknown, object>
+    const fresh = () => define(node, `commit-${++names}`, given.good)
+    const made = fresh().step('pay', step.good as never)
+    const methods = {
+      step: row(
+        (name: never, one: never) => fresh().step(name, one),
+        () => [only('pay'), step],
+      ),
+      run: row(made.run, () => [any(1), options({ signal, id: optional(text()) })]),
+      begin: row(made.begin, () => [any(1), options({ id: optional(text()) })]),
+      wait: row(made.wait, () => [notYet(text()), notYet(options({ signal }))]),
+      find: row(made.find, () => [text()]),
+      cancel: row(made.cancel, () => [text(), text('why')]),
+      retry: row(made.retry, () => [text()]),
+      skip: row(made.skip, () => [text(), optional(text('pay'))]),
+      force: row(made.force, () => [text(), text('why')]),
+    }
+    calls[way.name] = row(
+      (...values: never[]) => define(...values).step('pay', step.good as never),
+      () => [only(node), named((name) => name), given],
+    )
+    for (const [method, call] of Object.entries(methods)) calls[`${way.name}().${method}`] = call
+    objects[`${way.name}()`] = made
+  }
+  return { calls, objects }
+}
