@@ -2,7 +2,7 @@
  * The pages of the documentation: their links lead somewhere, and equal option names mean one thing. The guides say the
  * sentence of the table in docs/API.md first, and then what is special.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
 import { guides, pages, root } from './samples.ts'
@@ -62,4 +62,16 @@ it('links lead to files that exist', () => {
       .map((link) => `${page}: ${link}`)
   })
   expect(broken).toEqual([])
+})
+
+it('source files that the pages name exist', () => {
+  const files = ['src', 'tests', 'examples'].flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true }).map((path) => `/${folder}/${path}`),
+  )
+  const missing = [...pages(), 'docs/architecture.md'].flatMap((page) =>
+    [...readFileSync(join(root, page), 'utf8').matchAll(/`[./]*([\w./-]+\.tsx?)`/g)]
+      .filter(([, name]) => !files.some((path) => path.endsWith(`/${name}`)))
+      .map(([, name]) => `${page}: ${name}`),
+  )
+  expect(missing).toEqual([])
 })
