@@ -65,7 +65,9 @@ const config: ViteUserConfig = defineConfig({
           setupFiles: ['scripts/keep-engine-logs.ts'],
           testTimeout: 240_000,
           hookTimeout: 120_000,
-          fileParallelism: false,
+          // Most of their time is waiting. Each file has servers and ports of its own.
+          maxWorkers: 2,
+          sequence: { groupOrder: 1 },
         },
       },
     ],

@@ -8,6 +8,10 @@ import { root } from './sources.mjs'
 
 const npx = (...command) => ['npx', '--no-install', ...command]
 const node = (...command) => [process.execPath, ...command]
+const live = (engines, ...files) => node('scripts/test-live.mjs', `--engines=${engines}`, ...files)
+
+/** Only the tests of their drivers run here; `npm run test:live -- --all` has the rest. */
+const otherEngines = ['mariadb', 'etcd', 'zookeeper', 'memcached', 'nats', 'kafka']
 
 const steps = [
   ['layers', node('scripts/check-layers.mjs')],
@@ -22,11 +26,13 @@ const steps = [
   ['types of the samples', npx('tsc', '-p', 'docs/api')],
   ['tests', ['npm', 'test', '--silent']],
   ['trials', ['npm', 'run', '--silent', 'test:trials']],
+  ['planted bugs still apply', node('scripts/mutate.mjs', '--check')],
   ['planted bugs', node('scripts/mutate.mjs', '--fast', '--seeds', '60', '--no-clean')],
   ...freshSeeds(),
+  ['live tests', live(['redis', 'postgres', 'pgbouncer', 'rabbitmq'])],
   [
-    'live tests',
-    ['npm', 'run', '--silent', 'test:live', '--', '--engines', 'redis,postgres,pgbouncer,rabbitmq'],
+    'drivers of other engines',
+    live(otherEngines, ...otherEngines.map((name) => `src/drivers/${name}/`)),
   ],
   [
     'shop under kills',
@@ -137,11 +143,14 @@ const summary = []
 for (const [name, command, environment = {}] of steps) {
   console.log(`\n── ${name} ${JSON.stringify(environment)}`)
   const startedAt = Date.now()
-  const [good, bad] = counts(await run(command, environment))
+  const result = await run(command, environment)
+  const [good, bad] = counts(result)
   passed += good
   failed += bad
   const seconds = ((Date.now() - startedAt) / 1_000).toFixed(1)
   summary.push(`${bad === 0 ? 'ok    ' : 'FAILED'} ${seconds.padStart(7)} s  ${name}`)
+  // The end of a long log is what people read.
+  if (bad > 0) summary.push(...(result.output.match(/^ FAIL .*\n.{0,200}/gm) ?? []))
 }
 console.log(`\n${summary.join('\n')}\n${passed} passed, ${failed} failed`)
 process.exitCode = failed === 0 ? 0 : 1

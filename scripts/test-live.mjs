@@ -1,12 +1,12 @@
 /**
- * Live tests, with the engines that must be there: `npm run test:live -- --engines redis,postgres`. All other
- * arguments go to Vitest.
+ * Live tests, with the engines that must be there: `npm run test:live -- --engines redis,postgres`. `--all` asks
+ * for every engine, and for long runs at their full size. All other arguments go to Vitest.
  */
 import { spawnSync } from 'node:child_process'
 import process from 'node:process'
 import { root } from './sources.mjs'
 
-const parameters = process.argv.slice(2)
+const parameters = process.argv.slice(2).map((one) => (one === '--all' ? '--engines=all' : one))
 const env = { ...process.env }
 const at = parameters.findIndex((parameter) => /^--engines(=|$)/.test(parameter))
 if (at >= 0) {
