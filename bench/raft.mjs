@@ -8,7 +8,7 @@
 // `etcd` must be in the PATH. The floor is one write of 4 KB and one fdatasync after the other: what a log
 // that nobody batches cannot pass. All take turns, round after round; the median round counts, and ratios are
 // those of medians. `cpuUs` is processor time of the members and of the clients, a call.
-// `--sealed`: members and clients of the driver share a secret, and nothing is said in the clear; etcd's do not.
+// `--tls`: members and clients of the driver share a secret, and nothing is said in the clear; etcd's do not.
 // `--profile FOLDER`: a CPU profile of each member.
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -29,7 +29,7 @@ const { values: args } = parseArgs({
     only: { type: 'string', default: 'floor,raft,cluster,etcd' },
     what: { type: 'string', default: 'put,read' },
     profile: { type: 'string' },
-    sealed: { type: 'boolean', default: false },
+    tls: { type: 'boolean', default: false },
   },
 })
 const only = args.only.split(',')
@@ -79,7 +79,7 @@ async function raftHere() {
 }
 
 async function cluster() {
-  const options = args.sealed ? { secret: 'a secret of some length, for this bench only' } : {}
+  const options = args.tls ? { secret: 'a secret of some length, for this bench only' } : {}
   const three = await threeMembers('cluster', folder, { execArgv, options })
   const leader = await three.leader()
   const runtime = nodeRuntime()

@@ -49,7 +49,7 @@ export const areas = {
   drivers: {
     about: 'keep a port with an engine',
     floor: 'engines',
-    imports: [...foundation, 'resilience', 'protocol-hosts'],
+    imports: [...foundation, 'resilience', 'protocol-hosts', 'runtime/nodejs/tls'],
   },
   ...Object.fromEntries(
     features.map((name, index) => [
@@ -112,10 +112,9 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 export const packagesOf = {
   'src/runtime/dns/': /^dns-packet$/,
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md
-  'src/protocol-hosts/seal/': /^@noble\//, // docs/decisions/0008-noble-cryptography.md
   'src/compute/schedule/': /^croner$/,
-  'src/transactions/idempotency/': /^@noble\/hashes\//,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
+  'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/decisions/0023-tls-in-the-network.md
   'src/testing/scenarios/': /^(zod|fast-check|vitest|@photostructure\/sqlite)$/,
 }
 
@@ -161,7 +160,6 @@ export const entryPoints = [
   'primitives',
   'protocol-hosts/paxos',
   'protocol-hosts/raft',
-  'protocol-hosts/seal',
   'protocol-hosts/wal',
   'protocols/paxos',
   'protocols/raft',

@@ -1,6 +1,6 @@
 export type { Outcome, Refusal } from './errors.ts'
 export { HoldfastError, isHoldfastError, outcomeOf, refuse } from './errors.ts'
-export type { HoldfastOptions } from './node/index.ts'
+export type { HoldfastOptions, Tls } from './node/index.ts'
 export { holdfast } from './node/index.ts'
 export type { Driver, Port, PortDrivers, Stores } from './ports/driver.ts'
 export type { BeginOptions, Durable, DurableView, End } from './ports/durable.ts'

@@ -57,7 +57,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     namespace,
     runtime: tasks.runtime,
     observer,
-    endpoint: { listen, advertise },
+    endpoint: { listen, advertise, tls: hidden(options.tls) },
     signal: over.signal,
     port: ports.port,
     on: events.on,
@@ -86,6 +86,11 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     [Symbol.asyncDispose]: () => node.stop(),
   }
   return node
+}
+
+/** Behind a function, the private key does not show when somebody logs the node. */
+function hidden(tls: HoldfastOptions['tls']): HoldfastNode['endpoint']['tls'] {
+  return typeof tls === 'object' ? () => tls : tls || undefined
 }
 
 /** In a simulated world nobody reads standard error, and channels are of this process, not of that world. */

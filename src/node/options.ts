@@ -6,6 +6,7 @@ import type { Observer } from '../observability/observer.ts'
 import { requireRuntime, requireText } from '../ports/arguments.ts'
 import type { Driver, Port, PortDrivers } from '../ports/driver.ts'
 import type { Runtime } from '../runtime/index.ts'
+import { type MutualTls, requireLoopback, requireTls } from '../runtime/tls/credentials.ts'
 
 export interface HoldfastOptions extends PortDrivers {
   /** Whose keys these are: prefixes every key on every engine. 1 to 100 characters. */
@@ -18,6 +19,11 @@ export interface HoldfastOptions extends PortDrivers {
   readonly listen?: string
   /** The address that others are told: `10.0.0.5:7000`. Default: where this process listens. */
   readonly advertise?: string
+  /**
+   * Mutual TLS between nodes. The first name in the certificate is the caller's name, and a server's certificate names each
+   * service that it serves. Without it a node listens on this machine only; `false` listens anywhere, in the clear.
+   */
+  readonly tls?: MutualTls | false
   /**
    * Who hears what happens. Default: warnings and errors as lines on standard error. `[]` is silence. Each
    * may leave out the methods that it does not care for.
@@ -60,5 +66,15 @@ export function checkOptions(options: HoldfastOptions): void {
   if (options.runtime !== undefined) requireRuntime(options.runtime)
   if (options.observe !== undefined && !Array.isArray(options.observe)) {
     throw new InvalidArgumentError('observe is no list; expected [logger(pino)], or [] for silence')
+  }
+  checkTls(options)
+}
+
+function checkTls({ tls, listen, runtime }: HoldfastOptions): void {
+  if (tls === false) return
+  if (tls !== undefined) requireTls('tls', tls, 'mutual')
+  // A given runtime is a test's, whose network has no strangers.
+  else if (listen !== undefined && runtime === undefined) {
+    requireLoopback('listen', listen, 'tls (or tls: false, in a network that you trust)')
   }
 }

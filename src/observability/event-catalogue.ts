@@ -214,6 +214,8 @@ const services: Section = {
   endpointsLost: warn(
     '{service}: its endpoints can no longer be followed[: {error}]; the next call tries anew',
   ),
+  callerRefused: warn('{service}: {caller} is not allowed to call {procedure}'),
+  tlsHandshakeFailed: warn('{remote} was not let in[: {error}]'),
   rpcProtocolViolated: warn('[{remote}: ]not our protocol[: {error}]; the connection was closed'),
   instanceRegistered: info('{service}: {instance} is registered'),
   instanceDeregistered: info('{service}: {instance} is no longer registered'),

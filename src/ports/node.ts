@@ -4,6 +4,7 @@
  */
 import type { Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import type { MutualTls } from '../runtime/tls/credentials.ts'
 import type { Port, Stores } from './driver.ts'
 
 /** Whatever lives. */
@@ -43,8 +44,12 @@ export interface HoldfastNode extends Running {
   readonly runtime: Runtime
   /** Tells all that `observe` names. */
   readonly observer: Observer
-  /** Where services listen, and the address that others are told. */
-  readonly endpoint: { readonly listen: string; readonly advertise: string | undefined }
+  /** Where services listen, the address that others are told, and the certificates between nodes. */
+  readonly endpoint: {
+    readonly listen: string
+    readonly advertise: string | undefined
+    readonly tls?: MutualTls | undefined
+  }
   /** Calls the listeners of `on`. Add your own events to `Events`. */
   emit<Name extends keyof Events>(name: Name, event: Events[Name]): void
   /** The store behind a port, opened when first asked for. */
@@ -82,6 +87,11 @@ export interface Observed<State> {
 
 /** Names are in the past tense. An interface, so that others can add theirs. */
 export interface Events {
+  readonly callerRefused: {
+    readonly service: string
+    readonly procedure: string
+    readonly caller: string
+  }
   readonly leaseLost: { readonly name: string; readonly key: string; readonly reason: string }
   readonly messageDeadLettered: {
     readonly queue: string

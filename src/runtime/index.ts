@@ -6,7 +6,9 @@ export type {
   Datagram,
   DatagramSocket,
   Listener,
+  ListenOptions,
   Network,
+  StreamOptions,
   StreamReceiver,
 } from './network.ts'
 export { streamHighWaterBytes } from './network.ts'
@@ -25,3 +27,4 @@ export type {
   SqlValue,
 } from './sql.ts'
 export type { Tasks } from './tasks.ts'
+export type { MutualTls, NetworkTls, PreSharedKey, PreSharedKeys, Tls } from './tls/credentials.ts'

@@ -4,11 +4,21 @@
  *
  * An address is `host:port`. A listener may ask for port 0 and reads the real one from `address`.
  */
+import type { NetworkTls } from './tls/credentials.ts'
+
 export interface Network {
-  /** @throws {ConfigurationError} the address is taken or not ours. */
-  listen(address: string, accept: (stream: ByteStream) => void): Promise<Listener>
-  /** @throws {UnavailableError} refused, unreachable, or no answer within `timeoutMs`. */
-  connect(address: string, options: ConnectOptions): Promise<ByteStream>
+  /** @throws {ConfigurationError} the address is taken or not ours, or the own certificates are of no use. */
+  listen(
+    address: string,
+    accept: (stream: ByteStream) => void,
+    options?: ListenOptions,
+  ): Promise<Listener>
+  /**
+   * With `tls` it resolves when both sides have accepted each other, so nothing was sent if it fails.
+   * @throws {UnavailableError} refused, unreachable, no answer within `timeoutMs`, or a certificate was not accepted.
+   * @throws {ConfigurationError} the own certificates are of no use, or the pre-shared key was refused.
+   */
+  connect(address: string, options: StreamOptions): Promise<ByteStream>
   /** Datagrams of at most 65_507 bytes. @throws {ConfigurationError} the address is taken. */
   bind(address: string, receive: (datagram: Datagram) => void): Promise<DatagramSocket>
   /**
@@ -77,6 +87,20 @@ export interface ConnectOptions {
   readonly signal?: AbortSignal
 }
 
+export interface StreamOptions extends ConnectOptions {
+  /** For a listener of Holdfast that has `tls`, too. */
+  readonly tls?: NetworkTls | undefined
+  /** Must be among the names in the listener's certificate. Default: the host of the address. */
+  readonly serverName?: string
+}
+
+export interface ListenOptions {
+  /** Only peers that have proven who they are reach `accept`. */
+  readonly tls?: NetworkTls | undefined
+  /** A handshake failed. */
+  readonly refused?: (remote: string, error: Error) => void
+}
+
 export interface Listener {
   readonly address: string
   /** Stops accepting. Streams already accepted live on. */
@@ -86,6 +110,8 @@ export interface Listener {
 export interface ByteStream {
   /** The other side's address, for people. */
   readonly remote: string
+  /** With TLS: the DNS and URI names in the other side's certificate, or the name of its key. Never empty. */
+  readonly peerNames?: readonly string[] | undefined
   /**
    * Installs the receiver, once; bytes that came earlier are kept for it. Exactly one of `ended` and
    * `failed` is called last, unless this side called `destroy`.

@@ -250,7 +250,7 @@ export const worlds = {
   calls: { scenario: calls, options: { seeds: 10, faults, durationMs: 5_000 } },
   language: { scenario: language, options: { seeds: 10 } },
   raft: {
-    // Among them one with sealed links (5) and one with five voters (8).
+    // Among them one with pre-shared keys (5) and one with five voters (8).
     scenario: raftTrial(),
     options: { seeds: 8, faults: raftTrialFaults, durationMs: 1_500, livenessMs: 60_000 },
   },

@@ -2,7 +2,7 @@
  * What parts of programs in the documentation take from around them.
  */
 import type { HoldfastNode } from 'holdfast'
-import type { ByteStream, Runtime } from 'holdfast/runtime'
+import type { Runtime } from 'holdfast/runtime'
 
 interface Item {
   readonly number: bigint
@@ -17,7 +17,6 @@ declare global {
   /** Of the reader: fits wherever a state machine or a configuration is asked for. */
   const machine: never
   const configuration: never
-  function serve(stream: ByteStream): void
   /** A reader's own data. */
   const invoices: {
     update(id: number, change: object): Promise<void>

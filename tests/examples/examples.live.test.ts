@@ -133,6 +133,9 @@ no writer beside a reader`,
   'simulation.mjs': `
 without a lock, sales are lost: true
 with a lock, failures of 20 seeds: 0`,
+  'tls.mjs': `
+reserved for order
+"order" is not allowed to call inventory/wipe`,
   'topic.mjs': `
 billing got placed, paid
 search got placed, paid`,

@@ -48,8 +48,6 @@ it('installs itself and the packages that it stands on, no more', () => {
   const below = Object.entries(listed.dependencies.holdfast.dependencies ?? {})
   const installed = below.filter(([, entry]) => Object.keys(entry as object).length > 0)
   expect(installed.map(([name]) => name).sort()).toEqual([
-    '@noble/ciphers',
-    '@noble/curves',
     '@noble/hashes',
     '@photostructure/sqlite',
     'croner',

@@ -23,6 +23,8 @@ import { ofQueues } from './public-queues.ts'
 import { ofServices } from './public-services.ts'
 import { ofTopics } from './public-topics.ts'
 
+const absent = { good: undefined, legal: [], either: ['undefined'] }
+
 /** One place among the arguments of a call, or one field of its options. */
 export interface Place {
   readonly good: unknown
@@ -203,6 +205,7 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
         process: optional(text()),
         listen: optional(text()),
         advertise: optional(text()),
+        tls: absent,
         leases: driver,
         otherwise: driver,
         observe: { good: [], legal: ['undefined', 'a list'] },
@@ -232,12 +235,15 @@ function ofDrivers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
   const times = { callTimeoutMs: optional(only(50)), connectTimeoutMs: optional(only(50)) }
   const { cluster, clusterMember, clusterOperator, clusterStores } = clusterDriver
   const calls = {
-    cluster: row(cluster, () => [options({ members, secret, ...times })]),
+    cluster: row(cluster, () => [options({ members, secret, tls: absent, ...times })]),
     clusterStores: row(clusterStores, () => [
       only(runtime),
-      options({ members, secret, namespace: text(), ...times }),
+      options({ members, secret, tls: absent, namespace: text(), ...times }),
     ]),
-    clusterOperator: row(clusterOperator, () => [only(runtime), options({ members, secret })]),
+    clusterOperator: row(clusterOperator, () => [
+      only(runtime),
+      options({ members, secret, tls: absent }),
+    ]),
     clusterMember: row(
       async (...values: Parameters<typeof clusterMember>) =>
         (await clusterMember(...values)).close(),
@@ -262,7 +268,6 @@ function ofDrivers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
 /** Drivers that open their own connections. A client that gets no wrong argument would open one, so none is left out. */
 function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, object> } {
   const { runtime } = node
-  const absent = { good: undefined, legal: [], either: ['undefined'] }
   const credentials = { tls: absent, user: absent, password: absent }
   const { etcd, etcdClient, fenceCondition, keysBelow } = etcdDriver
   const { zookeeper, zookeeperClient } = zookeeperDriver

@@ -9,8 +9,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { clusterStores } from '../../drivers/cluster/index.ts'
+import { type ClusterOptions, clusterStores } from '../../drivers/cluster/index.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { certificateAuthority } from '../../testing/engines/index.ts'
 import type { ClusterStatus } from './cluster-status.ts'
 
 const command = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
@@ -62,7 +63,8 @@ interface Member {
 /** Resolves when it listens. */
 async function start(id: string, ...more: readonly string[]): Promise<Member> {
   const flags = ['--id', id, '--listen', addressOf(id), '--folder', join(folder, id)]
-  const all = ['cluster', 'start', ...flags, '--secret-file', secretFile, ...more]
+  const credentials = more.includes('--tls-folder') ? [] : ['--secret-file', secretFile]
+  const all = ['cluster', 'start', ...flags, ...credentials, ...more]
   const child = spawn(process.execPath, [command, ...all], { stdio: ['ignore', 'pipe', 'pipe'] })
   children.push(child)
   let text = ''
@@ -260,5 +262,64 @@ describe('what goes wrong is said in one clear line', () => {
     for (const word of ['start', 'add', 'backup', 'restore']) {
       expect(stdout).toContain(word)
     }
+  })
+})
+
+describe('roles', () => {
+  /** Two members, so that nothing works unless they accept each other. */
+  async function startPair(ids: readonly string[], ...flags: readonly string[]): Promise<string[]> {
+    for (const id of ids) addresses.set(id, `127.0.0.1:${await freePort()}`)
+    const peers = ids.map((id) => `${id}=${addressOf(id)}`).join()
+    await Promise.all(ids.map((id) => start(id, '--peers', peers, ...flags)))
+    return ids.map(addressOf)
+  }
+
+  async function expectRoles(
+    options: ClusterOptions,
+    flag: string,
+    client: string,
+    operator: string,
+  ) {
+    await using stores = clusterStores(runtime, {
+      ...options,
+      namespace: 'n',
+      callTimeoutMs: 60_000,
+    })
+    expect(await stores.records.add('space', 'key', { by: 1 })).toBe(1n)
+    const backup = (path: string) =>
+      run('backup', `${path}.backup`, '--members', options.members.join(), flag, path)
+    expect(await Promise.all([client, operator].map(backup))).toMatchObject([
+      { code: 2, stderr: expect.stringContaining("the cluster's operators") },
+      { code: 0 },
+    ])
+  }
+
+  it('SC-3: by secrets', async () => {
+    const [client, operator] = [join(folder, 'client'), join(folder, 'operator')]
+    writeFileSync(client, `client ${secret}`)
+    writeFileSync(operator, `operator ${secret}`)
+    const members = await startPair(
+      ['s1', 's2'],
+      '--client-secret-file',
+      client,
+      '--operator-secret-file',
+      operator,
+    )
+    await expectRoles({ members, secret: `client ${secret}` }, '--secret-file', client, operator)
+  })
+
+  it('SC-2, SC-3: by certificates', async () => {
+    const authority = certificateAuthority()
+    function folderOf(name: string): string {
+      const own = mkdtempSync(join(folder, name))
+      const { ca, cert, key } = authority.issue([name])
+      const files = { 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key }
+      for (const [file, pem] of Object.entries(files)) writeFileSync(join(own, file), pem)
+      return own
+    }
+    const allow = ['--allow-clients', 'order', '--allow-operators', 'ada']
+    const members = await startPair(['t1', 't2'], '--tls-folder', folderOf('holdfast'), ...allow)
+    const tls = authority.issue(['order'])
+    await expectRoles({ members, tls }, '--tls-folder', folderOf('order'), folderOf('ada'))
   })
 })

@@ -3,16 +3,18 @@
  * what it did in words or, with `--json`, as one line of JSON.
  */
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import process from 'node:process'
+import type { ClusterCredentials } from '../../drivers/cluster/index.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { type OperatorCommand, type Outcome, operatorCommands } from './commands.ts'
 import { type MemberRequest, startMember } from './start.ts'
 
 /** How to get in, and how to answer. */
 export interface ClusterAccess {
-  readonly secret: readonly string[] | undefined
-  readonly clusterId: string | undefined
+  readonly credentials: ClusterCredentials
   readonly asJson: boolean
 }
 
@@ -54,15 +56,35 @@ async function answered(access: ClusterAccess, work: () => Promise<number>): Pro
 export function secretIn(path: string | undefined): readonly string[] | undefined {
   const { HOLDFAST_CLUSTER_SECRET: variable } = process.env
   if (path === undefined) return variable ? [variable] : undefined
-  let text: string
+  return secretsInFile('--secret-file', path)
+}
+
+function read(flag: string, path: string): string {
   try {
-    text = readFileSync(path, 'utf8')
+    return readFileSync(path, 'utf8')
   } catch (cause) {
-    throw new InvalidArgumentError(`--secret-file ${path} cannot be read: ${String(cause)}`)
+    throw new InvalidArgumentError(`${flag} ${path} cannot be read: ${String(cause)}`)
   }
+}
+
+/** The files have the names that Kubernetes gives them, and are read anew for each connection. */
+export function certificatesIn(folder: string | undefined): MutualTls | undefined {
+  if (folder === undefined) return undefined
+  const pem = (name: string): string => read('--tls-folder', join(folder, name))
+  const load = () => ({ ca: pem('ca.crt'), cert: pem('tls.crt'), key: pem('tls.key') })
+  load()
+  return load
+}
+
+export function secretsInFile(
+  flag: string,
+  path: string | undefined,
+): readonly string[] | undefined {
+  if (path === undefined) return undefined
+  const text = read(flag, path)
   const secrets = text.split('\n').filter((line) => line.trim() !== '')
   if (secrets.length > 0) return secrets
-  throw new InvalidArgumentError(`--secret-file ${path} is empty; expected a secret in a line`)
+  throw new InvalidArgumentError(`${flag} ${path} is empty; expected a secret in a line`)
 }
 
 function print({ asJson }: ClusterAccess, { json, text }: Outcome): void {

@@ -19,7 +19,11 @@ import type { OperatorCommand } from './commands.ts'
 const access = {
   'secret-file': optional(
     text('FILE'),
-    'the secret, or several, one in a line; else HOLDFAST_CLUSTER_SECRET; without one only loopback addresses are allowed',
+    'the secret, or several, one in a line; else HOLDFAST_CLUSTER_SECRET; without this or --tls-folder only loopback addresses are allowed',
+  ),
+  'tls-folder': optional(
+    text('FOLDER'),
+    'certificates instead of a secret: ca.crt, tls.crt, tls.key',
   ),
   'cluster-id': optional(text('NAME', 200), 'tells clusters apart; else holdfast'),
   json: flag('answer with one line of JSON'),
@@ -75,12 +79,24 @@ const start = command({
       'length of the log after which it is replaced by a snapshot',
     ),
     ...access,
+    'client-secret-file': optional(text('FILE'), 'secrets that let in clients only'),
+    'operator-secret-file': optional(text('FILE'), 'secrets that let in operators only'),
+    'allow-clients': optional(listOf(text('NAME', 300)), 'names in the certificates of clients'),
+    'allow-operators': optional(
+      listOf(text('NAME', 300)),
+      'names in the certificates of operators',
+    ),
   },
   async run(values) {
-    const { runMember } = await import('./cluster.ts')
+    const { runMember, secretsInFile } = await import('./cluster.ts')
     return runMember({
       ...values,
       ...(await accessOf(values)),
+      roles: {
+        clientSecret: secretsInFile('--client-secret-file', values['client-secret-file']),
+        operatorSecret: secretsInFile('--operator-secret-file', values['operator-secret-file']),
+        allow: { clients: values['allow-clients'], operators: values['allow-operators'] },
+      },
       electionMs: values['election-ms'],
       readBy: values['read-by'],
       snapshotEveryEntries: values['snapshot-every-entries'],
@@ -152,7 +168,8 @@ async function ask(
 }
 
 async function accessOf(values: OptionValues<typeof access>): Promise<ClusterAccess> {
-  const { secretIn } = await import('./cluster.ts')
+  const { certificatesIn, secretIn } = await import('./cluster.ts')
   const { 'secret-file': secretFile, 'cluster-id': clusterId, json: asJson } = values
-  return { secret: secretIn(secretFile), clusterId, asJson }
+  const tls = certificatesIn(values['tls-folder'])
+  return { credentials: { secret: secretIn(secretFile), tls, clusterId }, asJson }
 }

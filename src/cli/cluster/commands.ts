@@ -91,7 +91,7 @@ export const operatorCommands: Readonly<Record<OperatorCommand, Run>> = {
     withOperator(request, async (operator, runtime) => {
       const { members } = await everyone(request, runtime, operator)
       const addresses = members.map(({ address }) => address)
-      const all = clusterOperator(runtime, { members: addresses, ...secretsOf(request) })
+      const all = clusterOperator(runtime, { members: addresses, ...request.credentials })
       try {
         const taken = await progress('writing snapshots', () => all.snapshot())
         if (taken === 0) throw new UnavailableError('no member wrote a snapshot')
@@ -127,7 +127,7 @@ async function withOperator(
   const runtime = nodeRuntime()
   try {
     const { members } = request
-    const operator = clusterOperator(runtime, { members, ...secretsOf(request) })
+    const operator = clusterOperator(runtime, { members, ...request.credentials })
     try {
       return await work(operator, runtime)
     } finally {
@@ -136,13 +136,6 @@ async function withOperator(
   } finally {
     await runtime.close()
   }
-}
-
-function secretsOf({ secret, clusterId }: OperatorRequest): {
-  secret?: readonly string[]
-  clusterId?: string
-} {
-  return { ...(secret ? { secret } : {}), ...(clusterId ? { clusterId } : {}) }
 }
 
 /** Those that were named, and all that the newest of them knows of. */
@@ -157,7 +150,7 @@ async function everyone(
     .map(({ address }) => address)
     .filter((address) => !request.members.includes(address))
   if (others.length === 0) return known
-  const further = clusterOperator(runtime, { members: others, ...secretsOf(request) })
+  const further = clusterOperator(runtime, { members: others, ...request.credentials })
   try {
     const more: readonly MemberStatus[] = await further.status()
     return clusterStatusOf([...named, ...more])

@@ -2,7 +2,7 @@
  * `holdfast cluster start`: one member as a process of its own, which tells what becomes of it line by line.
  */
 import process from 'node:process'
-import { clusterMember } from '../../drivers/cluster/index.ts'
+import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/index.ts'
 import { silentObserver } from '../../observability/index.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import type { ClusterAccess } from './cluster.ts'
@@ -14,6 +14,7 @@ export interface MemberRequest extends ClusterAccess {
   readonly advertise: string | undefined
   /** Addresses by id; `undefined`: it joins a running cluster. */
   readonly peers: Readonly<Record<string, string>> | undefined
+  readonly roles: Pick<ClusterMemberOptions, 'clientSecret' | 'operatorSecret' | 'allow'>
   readonly electionMs: number
   readonly readBy: 'quorum' | 'lease'
   readonly snapshotEveryEntries: number
@@ -21,7 +22,7 @@ export interface MemberRequest extends ClusterAccess {
 
 /** @returns the exit code: 0 if it was told to leave, or was removed from the cluster; else 1. */
 export async function startMember(request: MemberRequest): Promise<number> {
-  const { id, peers, advertise, secret, clusterId, asJson } = request
+  const { id, peers, advertise, credentials, roles, asJson } = request
   const runtime = nodeRuntime({ process: id })
   const say = (event: string, fields: Readonly<Record<string, unknown>>): void => {
     const text = asJson ? JSON.stringify({ event, ...fields }) : sentence(event, fields)
@@ -33,8 +34,8 @@ export async function startMember(request: MemberRequest): Promise<number> {
       ...{ electionMs: request.electionMs, snapshotEveryEntries: request.snapshotEveryEntries },
       ...(peers ? { peers } : {}),
       ...(advertise ? { advertise } : {}),
-      ...(secret ? { secret } : {}),
-      ...(clusterId ? { clusterId } : {}),
+      ...credentials,
+      ...roles,
       observer: { ...silentObserver, event: (name, fields = {}) => say(name, fields) },
     })
     say('memberStarted', { id, address: member.address })

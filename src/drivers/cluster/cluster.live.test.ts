@@ -81,7 +81,7 @@ function freePort(): Promise<number> {
   })
 }
 
-describe('three real members, sealed', () => {
+describe('three real members with a pre-shared key', () => {
   const driver: Driver<'leases' | 'registry' | 'records'> = {
     name: 'cluster',
     offers: { leases: true, registry: true, records: true },

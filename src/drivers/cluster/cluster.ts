@@ -7,23 +7,17 @@ import type { Driver } from '../../ports/driver.ts'
 import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
 import type { RecordCapabilities, RecordStore } from '../../ports/record-store.ts'
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
-import type { Seal } from '../../protocol-hosts/seal/index.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import {
-  type ClusterSecret,
-  doorRuntime,
-  requireMembers,
-  sealOf,
-  secretsOf,
-} from './client-network.ts'
+import { clientRuntime, requireMembers } from './client-network.ts'
 import { clusterLink } from './cluster-connection.ts'
 import type { Link } from './connection/client-connection.ts'
 import { remoteLeases } from './connection/remote-leases.ts'
 import { remoteRecords } from './connection/remote-records.ts'
 import { remoteRegistry } from './connection/remote-registry.ts'
+import type { ClusterCredentials } from './credentials.ts'
 import { clusterLimits, turnMs } from './state-machine/limits.ts'
 
-export interface ClusterOptions extends ClusterSecret {
+export interface ClusterOptions extends ClusterCredentials {
   /** `host:port` of members. A few of them are enough; the leader is found through any. */
   readonly members: readonly string[]
   /**
@@ -69,34 +63,30 @@ export function clusterStores(
 ): ClusterStores {
   requireRuntime(runtime)
   requireCluster(options)
-  return openStores(runtime, options, sealOf(runtime, options))
+  return openStores(runtime, options)
 }
 
 /** @throws {InvalidArgumentError | ConfigurationError} */
 function requireCluster(options: ClusterOptions): void {
   requireGiven('options of the cluster', options)
-  requireMembers(options.members, secretsOf(options) !== undefined)
+  requireMembers(options.members, options)
   const { callTimeoutMs = 10_000, connectTimeoutMs = 1_000, answerTimeoutMs = 2_000 } = options
   requireInteger('callTimeoutMs', callTimeoutMs, 1, 60_000)
   requireInteger('connectTimeoutMs', connectTimeoutMs, 1, 60_000)
   requireInteger('answerTimeoutMs', answerTimeoutMs, 1, 60_000)
 }
 
-/**
- * @param sealed `undefined` sends everything in the clear.
- * @param through what trials put between.
- */
+/** @param through what trials put between. */
 export function openStores(
   runtime: Runtime,
   options: ClusterOptions & { readonly namespace: string },
-  sealed: Seal | undefined,
   through: (link: Link) => Link = (link) => link,
 ): ClusterStores {
   const { members, namespace, readFrom = 'leader' } = options
   const { callTimeoutMs = 10_000, connectTimeoutMs = 1_000, answerTimeoutMs = 2_000 } = options
   requireText('namespace', namespace, 100)
   const times = { callTimeoutMs, connectTimeoutMs, answerTimeoutMs }
-  const link = clusterLink(doorRuntime(runtime, sealed), {
+  const link = clusterLink(clientRuntime(runtime, options), {
     members,
     namespace,
     readFrom,

@@ -1,5 +1,5 @@
-export type { ClusterSecret } from './client-network.ts'
 export { type ClusterOptions, type ClusterStores, cluster, clusterStores } from './cluster.ts'
+export type { ClusterCredentials } from './credentials.ts'
 export { type ClusterMember, type ClusterMemberOptions, clusterMember } from './member.ts'
 export {
   type ClusterOperator,

@@ -18,7 +18,7 @@ import {
   encodeAnswer,
   encodeCommand,
 } from './state-machine/command.ts'
-import { readCalls } from './state-machine/keyspace.ts'
+import { readCalls, writeCalls } from './state-machine/keyspace.ts'
 import type { ClusterMachine } from './state-machine/state-machine.ts'
 
 export interface MemberParts {
@@ -52,6 +52,10 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
   const elapsed = sinceLastStamp(parts)
 
   async function write(namespace: string, { call, with: values, number }: WriteRequest) {
+    // The log also takes commands of leaders and operators, which no client may give.
+    if (call !== 'sessions.open' && !Object.hasOwn(writeCalls, call)) {
+      throw new InvalidArgumentError(`there is no "${call}"`)
+    }
     const stamp = clock.stamp()
     if (stamp === undefined) throw moved(parts)
     const command: Command = {

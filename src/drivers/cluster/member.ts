@@ -3,26 +3,30 @@
  * others, and serves clients at one port.
  */
 
-import { ConfigurationError, isHoldfastError } from '../../errors.ts'
+import { ConfigurationError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { requireGiven, requireRuntime, requireText } from '../../ports/arguments.ts'
 import type { RaftHost, RaftHostStatus, StopReason } from '../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../protocol-hosts/raft/options.ts'
 import { type RaftHostParts, raftHostOf } from '../../protocol-hosts/raft/raft-host.ts'
-import { noSeal } from '../../protocol-hosts/raft/unencrypted.ts'
-import type { Seal } from '../../protocol-hosts/seal/index.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type ClusterSecret, defaultClusterId, sealOf, secretsOf } from './client-network.ts'
 import { type LinkServerOptions, serveLink } from './connection/server-connection.ts'
+import {
+  defaultClusterId,
+  type MemberCredentials,
+  type RoleCheck,
+  roleCheck,
+  tlsOf,
+} from './credentials.ts'
 import { type LeaderClock, leaderClock } from './leader-clock.ts'
 import { commandBytesMax, type MemberParts, memberService } from './member-service.ts'
 import { operatorNamespace, operatorService } from './operator-service.ts'
 import { sharedPort } from './shared-port.ts'
 import { type ClusterMachine, clusterMachine } from './state-machine/state-machine.ts'
 
-export interface ClusterMemberOptions extends ClusterSecret {
+export interface ClusterMemberOptions extends MemberCredentials {
   /** Names this member and its disk, 1 to 64 characters. Never give it to another disk. */
   readonly id: MemberId
   /** `host:port` for members and clients alike. */
@@ -80,8 +84,8 @@ export function clusterMember(
 
 /** What trials put in place of the real thing. */
 export interface MemberTrialParts {
-  /** `false`: nothing is sealed, whatever the address. */
-  readonly seal?: Seal | false
+  /** Any address is allowed without credentials. */
+  readonly trustsNetwork?: boolean
   readonly machine?: ClusterMachine
   clock?(real: LeaderClock, host: RaftHost, machine: ClusterMachine): LeaderClock
   readonly host?: Partial<RaftHostParts>
@@ -97,21 +101,18 @@ export async function startMember(
   requireText('listen', options.listen, 300)
   requireText('folder', options.folder, 4_096)
   await requireFormat(runtime, options.folder)
-  const sealed = trial.seal === false ? noSeal : (trial.seal ?? sealOf(runtime, options))
+  const requireRole = roleCheck(options)
   const machine = trial.machine ?? clusterMachine()
   let visit = (stream: ByteStream): void => stream.destroy()
   const network = sharedPort(runtime, (stream) => visit(stream))
   const host = await raftHostOf(
     { ...raftOptions(options), runtime: { ...runtime, network }, machine },
-    { ...trial.host, ...(sealed === undefined ? {} : { seal: sealed }) },
+    { ...trial.host, trustsNetwork: trial.trustsNetwork ?? false },
   )
   const real = leaderClock(runtime, host, machine, { door: host.address })
   const clock = trial.clock?.(real, host, machine) ?? real
   const parts = { runtime, host, machine, clock, readBy: options.readBy ?? 'quorum' } as const
-  const visitors = reception(runtime, sealed, {
-    requestBytesMax: 2 * commandBytesMax,
-    service: services(parts),
-  })
+  const visitors = reception(runtime, services(parts, requireRole))
   visit = visitors.enter
   const stopped = host.stopped.then((reason) => {
     clock.close()
@@ -145,7 +146,6 @@ async function requireFormat({ disk }: Runtime, folder: string): Promise<void> {
 function raftOptions(options: ClusterMemberOptions): Omit<RaftHostOptions, 'runtime' | 'machine'> {
   const { id, listen, advertise, peers, folder, clusterId = defaultClusterId } = options
   const { electionMs = 1_000, heartbeatMs = Math.ceil(electionMs / 10) } = options
-  const secrets = secretsOf(options)
   return {
     id,
     clusterId,
@@ -154,7 +154,7 @@ function raftOptions(options: ClusterMemberOptions): Omit<RaftHostOptions, 'runt
     bootstrap: bootstrapOf(id, advertise ?? listen, peers),
     commandBytesMax,
     ...(advertise === undefined ? {} : { advertise }),
-    ...(secrets === undefined ? {} : { secrets }),
+    tls: tlsOf(options),
     ...(options.observer === undefined ? {} : { observer: options.observer }),
     ...(options.snapshotEveryEntries === undefined
       ? {}
@@ -181,10 +181,16 @@ function bootstrapOf(
   return { ...none, voters, addresses }
 }
 
-function services(parts: MemberParts): LinkServerOptions['service'] {
+type ServicesOf = (stream: ByteStream) => LinkServerOptions['service']
+
+function services(parts: MemberParts, requireRole: RoleCheck): ServicesOf {
   const forUsers = memberService(parts)
   const forOperators = operatorService(parts)
-  return async (namespace) => (namespace === operatorNamespace ? forOperators : forUsers(namespace))
+  return (stream) => async (namespace) => {
+    const operates = namespace === operatorNamespace
+    requireRole(stream, operates ? 'operators' : 'clients')
+    return operates ? forOperators : forUsers(namespace)
+  }
 }
 
 interface Reception {
@@ -196,11 +202,7 @@ interface Reception {
 /** Clients that may be in at once. */
 const visitorsMax = 4_096
 
-function reception(
-  runtime: Runtime,
-  sealed: Seal | undefined,
-  options: Omit<LinkServerOptions, 'address'>,
-): Reception {
+function reception(runtime: Runtime, servicesOf: ServicesOf): Reception {
   const inside = new Set<ByteStream>()
   let closed = false
   return {
@@ -212,11 +214,8 @@ function reception(
       inside.add(raw)
       runtime.tasks.spawn('cluster-client', async () => {
         try {
-          const stream = sealed === undefined ? raw : await sealed.accept(raw)
-          await serveLink(runtime, options, stream)
-        } catch (error) {
-          // The seal has shown the stranger out.
-          if (!isHoldfastError(error)) throw error
+          const options = { requestBytesMax: 2 * commandBytesMax, service: servicesOf(raw) }
+          await serveLink(runtime, options, raw)
         } finally {
           inside.delete(raw)
         }

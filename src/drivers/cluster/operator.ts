@@ -5,14 +5,13 @@
 
 import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import { requireGiven, requireRuntime } from '../../ports/arguments.ts'
-import type { Seal } from '../../protocol-hosts/seal/index.ts'
 import { crc32c } from '../../protocol-hosts/wal/checksum.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { doorRuntime, requireMembers, sealOf } from './client-network.ts'
+import { clientRuntime, requireMembers } from './client-network.ts'
 import type { ClusterOptions } from './cluster.ts'
 import { link } from './connection/client-connection.ts'
 import { type MemberReport, operatorNamespace } from './operator-service.ts'
@@ -55,6 +54,8 @@ export interface MemberStatus {
   readonly report: MemberReport | undefined
 }
 
+type OperatorOptions = Pick<ClusterOptions, 'members' | 'secret' | 'tls' | 'clusterId'>
+
 const connectTimeoutMs = 2_000
 /** Longer than any change takes. */
 const answerTimeoutMs = 40_000
@@ -62,24 +63,17 @@ const patienceMs = 30_000
 const againMs = 200
 
 /** @param runtime the process's own; see `nodeRuntime`. */
-export function clusterOperator(
-  runtime: Runtime,
-  options: Pick<ClusterOptions, 'members' | 'secret' | 'clusterId'>,
-): ClusterOperator {
+export function clusterOperator(runtime: Runtime, options: OperatorOptions): ClusterOperator {
   requireRuntime(runtime)
   requireGiven('options of the operator', options)
-  const sealed = sealOf(runtime, options)
-  requireMembers(options.members, sealed !== undefined)
-  return operatorOver(runtime, options.members, sealed)
+  requireMembers(options.members, options)
+  return operatorOver(runtime, options)
 }
 
-export function operatorOver(
-  runtime: Runtime,
-  members: readonly string[],
-  sealed: Seal | undefined,
-): ClusterOperator {
+export function operatorOver(runtime: Runtime, options: OperatorOptions): ClusterOperator {
+  const { members } = options
   const { clock, timers, disk } = runtime
-  const doors = doorRuntime(runtime, sealed)
+  const doors = clientRuntime(runtime, options)
   const times = { namespace: operatorNamespace, connectTimeoutMs, answerTimeoutMs }
   const toMembers = members.map((address) => ({
     address,
@@ -142,13 +136,12 @@ export function operatorOver(
   }
 
   return {
-    status: () =>
-      Promise.all(
-        toMembers.map(async ({ address, link }) => {
-          const report = await orUndefined(link.call<MemberReport>('operator.report'))
-          return { address, report }
-        }),
-      ),
+    async status() {
+      const reports = await answersOf(
+        toMembers.map(({ link }) => link.call<MemberReport>('operator.report')),
+      )
+      return members.map((address, index) => ({ address, report: reports[index] }))
+    },
     addLearner: (member, address) => change({ kind: 'add-learner', member, address }),
     promote: (member) => change({ kind: 'promote', member }),
     remove: (member) => change({ kind: 'remove', member }),
@@ -157,8 +150,8 @@ export function operatorOver(
       await lead('operator.transfer', id)
     },
     async snapshot() {
-      const taken = await Promise.all(
-        toMembers.map(({ link }) => orUndefined(link.call<number>('operator.snapshot'))),
+      const taken = await answersOf(
+        toMembers.map(({ link }) => link.call<number>('operator.snapshot')),
       )
       return taken.filter((index) => index !== undefined).length
     },
@@ -169,13 +162,16 @@ export function operatorOver(
   }
 }
 
-async function orUndefined<Value>(work: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await work
-  } catch (error) {
-    if (isHoldfastError(error)) return undefined
-    throw error
+/** @throws {ConfigurationError} nobody answered and somebody refused the credentials: the cluster is not down. */
+async function answersOf<Value>(calls: readonly Promise<Value>[]): Promise<(Value | undefined)[]> {
+  let refusal: Error | undefined
+  const failed = (error: unknown): undefined => {
+    if (!isHoldfastError(error)) throw error
+    if (error.code === 'configuration') refusal = error
   }
+  const answers = await Promise.all(calls.map((call) => call.catch(failed)))
+  if (refusal !== undefined && answers.every((answer) => answer === undefined)) throw refusal
+  return answers
 }
 
 const pieceChars = 131_072

@@ -21,8 +21,8 @@ export function sharedPort(runtime: Runtime, client: (stream: ByteStream) => voi
   const { network } = runtime
   return {
     ...tagged(network, 'member'),
-    listen: (address, accept): Promise<Listener> =>
-      network.listen(address, (raw) => sort(runtime, raw, { member: accept, client })),
+    listen: (address, accept, options): Promise<Listener> =>
+      network.listen(address, (raw) => sort(runtime, raw, { member: accept, client }), options),
   }
 }
 
@@ -33,7 +33,7 @@ export function clientNetwork(network: Network): Network {
 
 function tagged(network: Network, visitor: Visitor): Network {
   return {
-    listen: (address, accept) => network.listen(address, accept),
+    listen: (address, accept, options) => network.listen(address, accept, options),
     bind: (address, receive) => network.bind(address, receive),
     resolve: (name, type, options) => network.resolve(name, type, options),
     request: (request) => network.request(request),
@@ -80,6 +80,7 @@ function sort({ timers }: Runtime, raw: ByteStream, accepts: Accepts): void {
 
   const stream: ByteStream = {
     remote: raw.remote,
+    peerNames: raw.peerNames,
     receive(next) {
       // Not before this call has returned: a receiver may not be ready to answer yet.
       queueMicrotask(() => {

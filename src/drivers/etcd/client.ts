@@ -56,7 +56,7 @@ export function etcdClient(
   const { timers, random } = runtime
   const first = Math.floor(random.fraction('etcd-server') * servers.length)
   const http = gateway(timers, credentials)
-  const asking = failover(timers, first, http, requireUrls(servers), credentials)
+  const asking = failover(timers, first, http, requireUrls(servers, credentials), credentials)
   const { ask, close } = asking
 
   const client: EtcdClient = {
@@ -93,11 +93,14 @@ export function etcdClient(
 }
 
 /** @throws {InvalidArgumentError} */
-export function requireUrls(servers: readonly string[]): readonly URL[] {
+export function requireUrls(servers: readonly string[], { tls }: Credentials = {}): readonly URL[] {
+  const scheme = tls === undefined ? /^https?:/ : /^https:/
+  const expected = tls === undefined ? 'http://host:port' : 'https://host:port, since tls is given'
   return servers.map((server) => {
-    if (URL.canParse(server) && /^https?:/.test(server)) return new URL(server)
-    const shown = shownValue(server)
-    throw new InvalidArgumentError(`a server of etcd() is ${shown}; expected http://host:port`)
+    if (URL.canParse(server) && scheme.test(server)) return new URL(server)
+    throw new InvalidArgumentError(
+      `a server of etcd() is ${shownValue(server)}; expected ${expected}`,
+    )
   })
 }
 

@@ -18,8 +18,8 @@ export function etcd(
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   requireServers('etcd', servers)
-  requireUrls(servers)
   requireCredentials('etcd', credentials)
+  requireUrls(servers, credentials)
   return {
     name: 'etcd',
     offers: { leases: true, registry: true, records: true },

@@ -1,21 +1,22 @@
 /** Logging in and TLS of the drivers that open their own connections, on real servers. */
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { createServer } from 'node:tls'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ConfigurationError, isHoldfastError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import type { Driver, DriverStores } from '../../ports/driver.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import { engineSuiteWith, etcdServer, zookeeperServer } from '../../testing/engines/index.ts'
+import { etcdServerWithTls } from '../../testing/engines/etcd-server.ts'
+import {
+  certificateAuthority,
+  engineSuiteWith,
+  etcdServer,
+  zookeeperServer,
+} from '../../testing/engines/index.ts'
 import { freePort } from '../../testing/engines/ports.ts'
 import { until } from '../../testing/engines/until.ts'
+import { zookeeperServerWithTls } from '../../testing/engines/zookeeper-server.ts'
 import { etcd } from '../etcd/index.ts'
 import { zookeeper } from '../zookeeper/index.ts'
-import type { Tls } from './credentials.ts'
+import type { Credentials } from './credentials.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()
@@ -31,37 +32,39 @@ async function open(driver: Driver<'leases' | 'records'>): Promise<DriverStores<
 const record = { space: 'a', key: 'b', value: '1', expected: 'absent' } as const
 const ada = { user: 'root', password: 'wonderland' }
 
-/** Speaks TLS for a server that does not. */
-async function secured(port: number): Promise<{ readonly port: number; readonly tls: Tls }> {
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-tls-'))
-  const [key, cert] = [join(folder, 'key.pem'), join(folder, 'cert.pem')]
-  const subject = ['-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost']
-  const made = [
-    '-x509',
-    '-nodes',
-    '-newkey',
-    'rsa:2048',
-    '-days',
-    '2',
-    '-keyout',
-    key,
-    '-out',
-    cert,
-  ]
-  execFileSync('openssl', ['req', ...made, ...subject], { stdio: 'ignore' })
-  const pair = { key: readFileSync(key, 'utf8'), cert: readFileSync(cert, 'utf8') }
-  const server = createServer(pair, (client) => {
-    const plain = connect(port, '127.0.0.1')
-    client.pipe(plain).pipe(client)
-    for (const socket of [client, plain]) socket.on('error', () => client.destroy())
+const authority = certificateAuthority()
+const validUntil = new Date('2020-01-02')
+
+type DriverWith = (credentials: Credentials) => Driver<'leases' | 'records'>
+
+async function expectFailure(driver: ReturnType<DriverWith>, code: string, message: RegExp) {
+  const written = open(driver).then(({ records }) => records.put(record))
+  await expect(written).rejects.toMatchObject({ code, message: expect.stringMatching(message) })
+}
+
+async function expectMutualTls(driver: DriverWith): Promise<void> {
+  const good = authority.issue(['order'])
+  const foreign = certificateAuthority().issue(['order'])
+  let tls = authority.issue(['order'], { validUntil })
+  const { records } = await open(driver({ tls: () => tls }))
+  await expect(records.put(record)).rejects.toMatchObject({
+    code: 'configuration',
+    message: expect.stringMatching(
+      /"order" expired at 2020-01-02.*; expected one that is valid now/,
+    ),
   })
-  const own = await freePort()
-  await new Promise<void>((resolve) => server.listen(own, '127.0.0.1', resolve))
-  onTestFinished(() => {
-    server.close()
-    rmSync(folder, { recursive: true })
-  })
-  return { port: own, tls: { ca: pair.cert } }
+  tls = good
+  await until('the renewed certificate works', 60_000, () => records.get('a', 'b').then(() => true))
+  // A refusal may arrive as a reset, after the request has left: then the outcome is unknown.
+  const strangers = [{ ca: good.ca }, { ...foreign, ca: good.ca }].map(async (tls) =>
+    expect((await open(driver({ tls }))).records.put(record)).rejects.toSatisfy(isHoldfastError),
+  )
+  const unverified = { ...good, ca: foreign.ca, rejectUnauthorized: false }
+  await Promise.all([
+    ...strangers,
+    expectFailure(driver({ tls: unverified }), 'unavailable', /expected one signed by tls.ca/),
+  ])
+  expect(await records.put(record)).toBeGreaterThan(0n) // still absent: no stranger has written it
 }
 
 engineSuite('etcd', 'credentials of etcd', () => {
@@ -93,19 +96,21 @@ engineSuite('etcd', 'credentials of etcd', () => {
     }
   })
 
-  test('its connections use TLS, with the certificates of the moment', async () => {
-    await using server = await etcdServer()
-    const { port, tls } = await secured(server.port)
-    let asked = 0
-    const now = (): Tls => {
-      asked += 1
-      return tls
-    }
-    const { records } = await open(etcd([`https://localhost:${port}`], { tls: now }))
-    expect(await records.put(record)).toBeGreaterThan(0n)
-    expect(asked).toBeGreaterThan(0)
-    const stranger = await open(etcd([`https://localhost:${port}`]))
-    await expect(stranger.records.get('a', 'b')).rejects.toMatchObject({ code: 'unavailable' })
+  test('SC-2: mutual TLS, with the certificates of the moment', async () => {
+    await using server = await etcdServerWithTls(authority.issue(['127.0.0.1']))
+    await expectMutualTls((credentials) => etcd([server.url], credentials))
+  })
+
+  test('SC-2: an expired certificate of the server is named with its date', async () => {
+    await using server = await etcdServerWithTls(
+      authority.issue(['etcd', '127.0.0.1'], { validUntil }),
+    )
+    const driver = etcd([server.url], { tls: authority.issue(['order']) })
+    await expectFailure(driver, 'unavailable', /"etcd" expired at 2020-01-02/)
+  })
+
+  test('SC-1: tls with an http: address is refused, not ignored', () => {
+    expect(() => etcd(['http://127.0.0.1:1'], { tls: { ca: 'x' } })).toThrow('expected https:')
   })
 })
 
@@ -121,10 +126,9 @@ engineSuite('zookeeper', 'credentials of ZooKeeper', () => {
     expect((await friend.records.get('a', 'b'))?.value).toBe('1')
   })
 
-  test('its connections use TLS', async () => {
-    await using server = await zookeeperServer()
-    const { port, tls } = await secured(server.port)
-    const { records } = await open(zookeeper([`localhost:${port}`], { tls }))
-    expect(await records.put(record)).toBeGreaterThan(0n)
+  test('SC-2: mutual TLS, with the certificates of the moment', async () => {
+    const port = await freePort()
+    await using _server = await zookeeperServerWithTls(authority.issue(['127.0.0.1']), port)
+    await expectMutualTls((credentials) => zookeeper([`127.0.0.1:${port}`], credentials))
   })
 })

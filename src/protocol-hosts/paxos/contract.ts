@@ -3,7 +3,7 @@
  * the same machine on the same commands in the same order, so each holds the same state.
  *
  * Datagrams, because Paxos needs nothing better; it is for a network that only members and clients can
- * reach: nothing is sealed or signed.
+ * reach: nothing is encrypted or signed.
  */
 import type {
   ConfigurationChange,

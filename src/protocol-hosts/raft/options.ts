@@ -7,6 +7,7 @@ import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { RaftOptions } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { ReplicatedMachine } from './contract.ts'
 
 export interface RaftHostOptions {
@@ -28,10 +29,12 @@ export interface RaftHostOptions {
   readonly bootstrap: Configuration
   readonly machine: ReplicatedMachine
   /**
-   * What members know and others do not: see `SealOptions.secrets`. Absent: members may talk over loopback
-   * addresses only.
+   * Pre-shared keys for TLS: one to four, of 16 to 1_024 random bytes. The first is offered, all are accepted. Without
+   * these and without `tls`, members may talk over loopback addresses only.
    */
   readonly secrets?: readonly Uint8Array[]
+  /** Instead of `secrets`. The certificates of members, and no others, have the `clusterId` among their names. */
+  readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
   /** Of the protocol: timeouts, limits. */
   readonly raft?: Omit<RaftOptions, 'id' | 'seed'>

@@ -1,11 +1,10 @@
 /**
- * The handshake with a peer, from the dialling side: connect, seal, say who we are, and hear that
+ * The handshake with a peer, from the dialling side: connect, say who we are, and hear that
  * it is the one we meant, with the disk it always had.
  */
 
 import type { MemberId } from '../../protocols/raft/entry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Seal } from '../seal/seal.ts'
 import { type Channel, channel } from './channel.ts'
 import { PeerError } from './peer-error.ts'
 import {
@@ -25,7 +24,6 @@ export interface Self {
   readonly diskId: string
   /** Protocol versions it speaks. */
   readonly versions: { readonly min: number; readonly max: number }
-  readonly seal: Seal
   /** How long a connection and its greeting may take. */
   readonly greetingMs: number
   /** Pins the disk of a member at first contact. @returns `false` if another one is pinned. */
@@ -41,11 +39,10 @@ export interface Call {
   readonly signal: AbortSignal
 }
 
-/** @throws {PeerError} @throws {SealError} @throws {UnavailableError} */
+/** @throws {PeerError} @throws {UnavailableError} */
 export async function dial(runtime: Runtime, self: Self, call: Call): Promise<Channel> {
   const { signal, target } = call
-  const raw = await runtime.network.connect(target, { timeoutMs: self.greetingMs, signal })
-  const stream = await self.seal.connect(raw)
+  const stream = await runtime.network.connect(target, { timeoutMs: self.greetingMs, signal })
   const { open, diskId } = await greet(runtime, self, call, (events) =>
     channel(stream, greetingBytesMax, events),
   )

@@ -58,7 +58,7 @@ export async function door(runtime: Runtime, options: DoorOptions): Promise<Door
     streams += 1
     runtime.tasks.spawn('raft-door', async () => {
       try {
-        await admit(await self.seal.accept(raw))
+        await admit(raw)
       } catch (error) {
         options.turnedAway(raw.remote, strange(raw.remote, error))
       } finally {

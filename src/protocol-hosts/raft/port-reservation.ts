@@ -19,8 +19,8 @@ export async function heldPort(network: Network, address: string): Promise<HeldP
   let taken = false
   return {
     network: {
-      async listen(asked, accept) {
-        if (asked !== address || taken) return network.listen(asked, accept)
+      async listen(asked, accept, options) {
+        if (asked !== address || taken) return network.listen(asked, accept, options)
         taken = true
         enter = accept
         return listener

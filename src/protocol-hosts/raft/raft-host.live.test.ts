@@ -64,7 +64,7 @@ describe('three members over loopback', () => {
   beforeAll(choosePorts)
 
   for (const secrets of [undefined, [new Uint8Array(32).fill(9)]]) {
-    const name = secrets === undefined ? 'plain' : 'sealed'
+    const name = secrets === undefined ? 'plain' : 'tls'
     it(`${name}: agree, restart from snapshot and log, and go on`, async () => {
       const members = await Promise.all(ids.map((id) => start(id, name, secrets)))
       await members[0]?.host.propose(bytes('first'), wait)

@@ -255,14 +255,14 @@ describe('who may talk', () => {
   it('members with the secret agree; one without it is turned away', () =>
     inVirtualTime(async (world, runtime) => {
       const members = await startMembers(world, ids, { secrets: [secret] })
-      await members[0]?.host.propose(bytes('sealed'), wait)
+      await members[0]?.host.propose(bytes('agreed'), wait)
       const stranger = await startMember(world, 'd', {
         ids: [...ids, 'd'],
         secrets: [new Uint8Array(32).fill(8)],
       })
       await sleep(runtime.timers, 2_000)
       expect(stranger.host.status().leader).toBeUndefined()
-      const refused = members.reduce((sum, { seen }) => sum + (seen.get('malformed') ?? 0), 0)
+      const refused = members.reduce((sum, { seen }) => sum + (seen.get('credentials') ?? 0), 0)
       expect(refused).toBeGreaterThan(0)
     }))
 

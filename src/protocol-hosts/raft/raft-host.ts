@@ -2,29 +2,28 @@
  * A member of a cluster, from its folder to its first turn: what the disk remembers is put into the state
  * and the machine, the door is opened, and only then does anything happen.
  */
-import { ConfigurationError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import type { RaftOutputs } from '../../protocols/raft/contract.ts'
 import { raft } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Seal, seal } from '../seal/seal.ts'
+import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import type { RaftHost, ReplicatedMachine } from './contract.ts'
 import { type Pins, pins } from './known-disk-ids.ts'
 import { type MemberGround, member } from './member.ts'
+import { memberNetwork } from './member-network.ts'
 import { protocolVersions } from './message-codec.ts'
 import { type HostLimits, limitsOf, type RaftHostOptions } from './options.ts'
 import type { Self } from './peer-handshake.ts'
 import { heldPort } from './port-reservation.ts'
 import { raftStorage } from './storage.ts'
 import type { RaftStorage, RaftStorageOptions } from './storage-contract.ts'
-import { noSeal, requireLoopback } from './unencrypted.ts'
 
 /** What trials put in place of the real thing. */
 export interface RaftHostParts {
   openStorage(runtime: Runtime, options: RaftStorageOptions): Promise<RaftStorage>
-  /** `undefined`: by the secrets, or loopback only. */
-  readonly seal: Seal | undefined
+  /** Any address is allowed without credentials: for worlds without strangers. */
+  readonly trustsNetwork: boolean
   readonly versions: { readonly min: number; readonly max: number }
   /** What the machine answers may be changed here before it is carried out: for planted bugs. */
   outputs(outputs: RaftOutputs): RaftOutputs
@@ -36,7 +35,7 @@ export interface RaftHostParts {
 
 const realParts: RaftHostParts = {
   openStorage: raftStorage,
-  seal: undefined,
+  trustsNetwork: false,
   versions: protocolVersions,
   outputs: (outputs) => outputs,
   forgetful: false,
@@ -60,12 +59,16 @@ export async function raftHostOf(
 ): Promise<RaftHost> {
   const parts = { ...realParts, ...replaced }
   const limits = limitsOf(options)
-  const { chosen, requireAddress } = sealOf(options, parts)
+  const secured = memberNetwork(options)
+  const requireAddress = (subject: string, address: string): void => {
+    if (secured === undefined && !parts.trustsNetwork)
+      requireLoopback(subject, address, 'a secret or tls')
+  }
   requireAddress('listen', options.listen)
-  const port = await heldPort(options.runtime.network, options.listen)
+  const port = await heldPort(secured ?? options.runtime.network, options.listen)
   try {
     const runtime = { ...options.runtime, network: port.network }
-    return await started({ ...options, runtime }, parts, limits, chosen, requireAddress)
+    return await started({ ...options, runtime }, parts, limits, requireAddress)
   } catch (error) {
     await port.release().catch(() => {})
     throw error
@@ -76,7 +79,6 @@ async function started(
   options: RaftHostOptions,
   parts: RaftHostParts,
   limits: HostLimits,
-  chosen: Seal,
   requireAddress: (subject: string, address: string) => void,
 ): Promise<RaftHost> {
   const { runtime, id, folder, bootstrap, segmentBytes, machine } = options
@@ -100,7 +102,7 @@ async function started(
       limits,
       storage,
       state,
-      self: selfOf(options, parts, chosen, storage, known, state),
+      self: selfOf(options, parts, storage, known, state),
       listen,
       advertise,
       requireAddress: (address) => requireAddress('the address of a member', address),
@@ -114,24 +116,9 @@ async function started(
   }
 }
 
-function sealOf(
-  options: RaftHostOptions,
-  parts: RaftHostParts,
-): {
-  readonly chosen: Seal
-  readonly requireAddress: (subject: string, address: string) => void
-} {
-  if (parts.seal !== undefined) return { chosen: parts.seal, requireAddress() {} }
-  const { runtime, secrets, clusterId } = options
-  if (secrets === undefined) return { chosen: noSeal, requireAddress: requireLoopback }
-  if (secrets.length === 0) throw new ConfigurationError('secrets is empty')
-  return { chosen: seal(runtime, { secrets, clusterId }), requireAddress() {} }
-}
-
 function selfOf(
   { id, clusterId }: RaftHostOptions,
   { versions, forgetful }: RaftHostParts,
-  chosen: Seal,
   { diskId }: RaftStorage,
   known: Pins,
   { settings }: RaftState,
@@ -141,7 +128,6 @@ function selfOf(
     clusterId,
     diskId,
     versions,
-    seal: chosen,
     // A dead address must not cost more than an election.
     greetingMs: Math.max(200, Math.min(5_000, settings.electionMs)),
     approve: forgetful ? () => Promise.resolve(true) : known.approve,

@@ -7,7 +7,7 @@ import { UnavailableError } from '../../errors.ts'
 import { type ByteStream, type StreamReceiver, streamHighWaterBytes } from '../network.ts'
 import { formatAddress } from './network-address.ts'
 
-export function byteStream(socket: Socket): ByteStream {
+export function byteStream(socket: Socket, peerNames?: readonly string[]): ByteStream {
   const remote = formatAddress(socket.remoteAddress, socket.remotePort)
   let receiver: StreamReceiver | undefined
   let failure: Error | undefined
@@ -29,10 +29,16 @@ export function byteStream(socket: Socket): ByteStream {
 
   return {
     remote,
+    peerNames,
     receive(given) {
       if (receiver) throw new Error('a receiver is already installed')
       receiver = given
       if (over) return
+      if (socket.readableEnded) {
+        queueMicrotask(() => given.ended())
+        over = true
+        return
+      }
       if (socket.destroyed) {
         over = true
         queueMicrotask(() => given.failed(failure ?? new UnavailableError('the connection broke')))

@@ -1,5 +1,5 @@
 /**
- * TCP and UDP through `node:net` and `node:dgram`.
+ * TCP and UDP through `node:net` and `node:dgram`. TLS is loaded when it is first used.
  */
 import { createSocket } from 'node:dgram'
 import { createServer, connect as dial, isIPv6, type Server, type Socket } from 'node:net'
@@ -12,11 +12,11 @@ import {
 } from '../../errors.ts'
 import type {
   ByteStream,
-  ConnectOptions,
   Datagram,
   DatagramSocket,
   Listener,
   Network,
+  StreamOptions,
 } from '../network.ts'
 import { formatAddress, parseAddress } from './network-address.ts'
 import { byteStream } from './network-stream.ts'
@@ -29,6 +29,11 @@ export interface NodeNetwork extends Omit<Network, 'resolve'> {
   close(): Promise<void>
 }
 
+interface Connected {
+  readonly socket: Socket
+  readonly peerNames?: readonly string[]
+}
+
 export function nodeNetwork(): NodeNetwork {
   const sockets = new Set<Socket>()
   const closers = new Set<() => Promise<void>>()
@@ -38,10 +43,10 @@ export function nodeNetwork(): NodeNetwork {
     if (closed) throw new ClosedError('the runtime is closed')
   }
 
-  function stream(socket: Socket): ByteStream {
+  function stream({ socket, peerNames }: Connected): ByteStream {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
-    return byteStream(socket)
+    return byteStream(socket, peerNames)
   }
 
   function opened<Resource extends { close(): Promise<void> }>(resource: Resource): Resource {
@@ -55,13 +60,28 @@ export function nodeNetwork(): NodeNetwork {
   }
 
   return {
-    async listen(address, accept) {
+    async listen(address, accept, { tls, refused } = {}) {
       requireOpen()
-      return opened(await listen(address, (socket) => accept(stream(socket))))
+      if (tls === undefined)
+        return opened(await listen(address, (socket) => accept(stream({ socket }))))
+      const { tlsAcceptor } = await import('./tls/acceptor.ts')
+      const acceptor = await tlsAcceptor(tls, (secured) => accept(stream(secured)), refused)
+      requireOpen()
+      const listener = await listen(address, acceptor.accept)
+      return opened({
+        address: listener.address,
+        close() {
+          acceptor.close()
+          return listener.close()
+        },
+      })
     },
     async connect(address, options) {
       requireOpen()
-      return stream(await connect(address, options))
+      const connected = await connect(address, options)
+      if (closed) connected.socket.destroy()
+      requireOpen()
+      return stream(connected)
     },
     async bind(address, receive) {
       requireOpen()
@@ -107,8 +127,9 @@ async function listen(address: string, accept: (socket: Socket) => void): Promis
   }
 }
 
-function connect(address: string, { timeoutMs, signal }: ConnectOptions): Promise<Socket> {
+function connect(address: string, options: StreamOptions): Promise<Connected> {
   const { host, port } = parseAddress(address)
+  const { timeoutMs, signal, tls, serverName = host } = options
   if (!(timeoutMs >= 1 && timeoutMs <= 600_000)) {
     throw new InvalidArgumentError(`timeoutMs is ${timeoutMs}; expected 1 to 600000`)
   }
@@ -135,10 +156,16 @@ function connect(address: string, { timeoutMs, signal }: ConnectOptions): Promis
     )
     signal?.addEventListener('abort', abort, { once: true })
     socket.once('error', fail)
-    socket.once('connect', () => {
+    const succeed = (connected: Connected): void => {
       settle()
+      resolve(connected)
+    }
+    socket.once('connect', () => {
       socket.pause()
-      resolve(socket)
+      if (tls === undefined) return succeed({ socket })
+      import('./tls/handshake.ts')
+        .then(({ clientHandshake }) => clientHandshake(socket, address, tls, serverName))
+        .then(succeed, giveUp)
     })
   })
 }

@@ -70,7 +70,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
     timers,
     random,
     network: {
-      listen: async (address, accept) => (await network.load()).listen(address, accept),
+      listen: async (address, accept, how) => (await network.load()).listen(address, accept, how),
       connect: async (address, how) => (await network.load()).connect(address, how),
       bind: async (address, receive) => (await network.load()).bind(address, receive),
       async resolve(name, type, how) {

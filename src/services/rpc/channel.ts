@@ -13,6 +13,7 @@ import {
 } from '../../errors.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Timer } from '../../runtime/clock.ts'
+import type { StreamOptions } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type ClientSession, type ClientSessionOptions, clientSession } from './client-session.ts'
@@ -39,6 +40,7 @@ export interface Channel {
 
 export interface ChannelOptions extends ClientSessionOptions {
   readonly connectTimeoutMs: number
+  readonly security: Pick<StreamOptions, 'tls' | 'serverName'>
   readonly reconnect: { readonly baseMs: number; readonly capMs: number }
   /** Between half of this age and all of it a connection is replaced by a new one. 0: never. */
   readonly connectionAgeMaxMs: number
@@ -54,6 +56,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   let session: ClientSession | undefined
   let connecting = false
   let failures = 0
+  let lastFailure: unknown
   let restUntilMs = 0
   let left = false
 
@@ -78,6 +81,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
     tasks.spawn(`connect to ${endpoint.address}`, async () => {
       try {
         const stream = await network.connect(endpoint.address, {
+          ...options.security,
           timeoutMs: options.connectTimeoutMs,
           signal: stop.signal,
         })
@@ -132,19 +136,21 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   function failed(cause: unknown): void {
     connecting = false
     failures += 1
+    lastFailure = cause
     const backoff = { ...options.reconnect, jitter: 'equal' } as const
     const restMs = backoffMs(backoff, random, 'rpc-reconnect', failures)
     restUntilMs = clock.monotonicMs() + restMs
     const calls = [...waiting]
     waiting.clear()
-    for (const call of calls) call.reject(unreachable(cause))
+    for (const call of calls) call.reject(unreachable())
     options.unreachable?.()
   }
 
-  function unreachable(cause?: unknown): EndpointUnreachableError {
+  function unreachable(): EndpointUnreachableError {
     const retryAfterMs = Math.max(0, Math.ceil(restUntilMs - clock.monotonicMs()))
-    return new EndpointUnreachableError(`${endpoint.address} cannot be reached`, {
-      cause,
+    const why = lastFailure instanceof Error ? `: ${lastFailure.message}` : ''
+    return new EndpointUnreachableError(`${endpoint.address} cannot be reached${why}`, {
+      cause: lastFailure,
       details: { address: endpoint.address, retryAfterMs },
     })
   }

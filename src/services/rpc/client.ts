@@ -6,6 +6,7 @@ import { ClosedError, DeadlineExceededError, outcomeOf } from '../../errors.ts'
 import { type Observer, type Span, silentObserver } from '../../observability/observer.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
 import type { EndpointSource } from '../endpoint.ts'
 import { channels } from './channels.ts'
@@ -55,6 +56,8 @@ export interface RpcClientOptions {
   readonly retry?: RetryPolicy
   /** How long a call waits for an endpoint or a connection instead of failing fast. Default 0. */
   readonly waitForReadyMs?: number
+  /** The certificate of a server must have the name of the service. */
+  readonly tls?: MutualTls | undefined
   readonly observer?: Observer
   readonly codec?: Codec
   readonly limits?: ClientLimits
@@ -93,7 +96,8 @@ export function rpcClient<P extends Procedures>(
 ): RpcClient<P> {
   const { clock, random } = runtime
   const { observer = silentObserver, codec = jsonCodec, waitForReadyMs = 0 } = options
-  const pool = channels(runtime, { ...checked(options), name: nameOf(runtime), observer })
+  const security = { tls: options.tls, serverName: service.name }
+  const pool = channels(runtime, { ...checked(options), security, name: nameOf(runtime), observer })
   const calls = retryLoop(runtime, pool, options.retry)
   const clientId = random.id('rpc-client').slice(0, 20)
   let callCount = 0

@@ -55,7 +55,7 @@ describe('a call', () => {
     expectTypeOf<ReturnType<Client['a']>>().toEqualTypeOf<Promise<bigint>>()
   })
 
-  it('carries headers, caller, id and attempt', () =>
+  it('carries headers, id and attempt, and no caller without TLS', () =>
     withServer(async ({ client, calls }) => {
       await client.work({ ms: 0 }, { headers: { traceparent: '00-é' }, id: 'pay/é' })
       expect(calls[0]).toMatchObject({
@@ -63,7 +63,7 @@ describe('a call', () => {
         id: 'pay/é',
         attempt: 1,
       })
-      expect(calls[0]?.caller).toContain('machine')
+      expect(calls[0]?.caller).toBeUndefined()
     }))
 
   it('shares one connection with thousands of others, answers matched', () =>

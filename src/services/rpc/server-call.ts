@@ -17,11 +17,14 @@ export interface RpcCall {
   /** Time left to answer, 0 or more. */
   remainingMs(): number
   readonly headers: Headers
-  /** What the caller calls itself. Not proven by anything. */
-  readonly caller: string
+  /** The first name in the caller's certificate, or `undefined` without TLS. */
+  readonly caller: string | undefined
   /** 1 for the first attempt. */
   readonly attempt: number
 }
+
+/** May this caller use this procedure? */
+export type Authorize = (procedure: string, caller: string | undefined) => boolean
 
 /** A procedure as it is served. */
 export interface Served {
@@ -29,6 +32,7 @@ export interface Served {
   readonly route: string
   readonly labels: Readonly<Record<string, string>>
   readonly group: ServedGroup
+  allows(caller: string | undefined): boolean
   handle(input: unknown, call: RpcCall): unknown
 }
 

@@ -14,7 +14,7 @@ import type { ServerCall } from './server-call.ts'
 
 export interface ServerSession {
   readonly remote: string
-  readonly caller: string
+  readonly caller: string | undefined
   readonly active: number
   readonly waitingBytes: number
   /** Does nothing if the call is over. */
@@ -48,7 +48,6 @@ export function serverSession(
 ): ServerSession {
   const { clock } = runtime
   const calls = new Map<number, ServerCall>()
-  let caller = ''
   let lastAccepted = 0
   let draining = false
   let peerMessageBytesMax = 0
@@ -109,9 +108,7 @@ export function serverSession(
 
   const session: ServerSession = {
     remote: stream.remote,
-    get caller() {
-      return caller
-    },
+    caller: stream.peerNames?.[0],
     get active() {
       return calls.size
     },
@@ -146,7 +143,6 @@ export function serverSession(
 
   const connection: RpcConnection = rpcConnection(runtime, stream, options, {
     opened(peer) {
-      caller = peer.name
       peerMessageBytesMax = peer.messageBytesMax
     },
     message: arrived,

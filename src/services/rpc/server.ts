@@ -9,12 +9,14 @@ import {
   InvalidArgumentError,
   isRefusal,
   type Refusal,
+  refuse,
   UnavailableError,
 } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, nameOf } from './connection.ts'
 import { deadlines } from './deadlines.ts'
@@ -24,7 +26,14 @@ import type { Request } from './request.ts'
 import { type CallHistory, fingerprintOf } from './response-cache.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
 import { type ServedGroup, servedGroup } from './served-group.ts'
-import { abortCall, callView, type RpcCall, type Served, type ServerCall } from './server-call.ts'
+import {
+  type Authorize,
+  abortCall,
+  callView,
+  type RpcCall,
+  type Served,
+  type ServerCall,
+} from './server-call.ts'
 import { type ServerSession, serverSession } from './server-session.ts'
 import type { InputOf, OutputOf, Procedures, Service } from './service.ts'
 
@@ -42,7 +51,7 @@ export interface RpcServer {
   serve<P extends Procedures>(
     service: Service<P>,
     handlers: Handlers<P>,
-    options?: { readonly concurrencyMax?: number },
+    options?: { readonly concurrencyMax?: number; readonly authorize?: Authorize | undefined },
   ): ServedService
   /**
    * Takes no new connections and no new calls (refused with `not-applied`), finishes what was accepted,
@@ -72,6 +81,7 @@ export interface DrainResult {
 export interface RpcServerOptions {
   /** `host:port`; port 0 takes a free one. */
   readonly address: string
+  readonly tls?: MutualTls | undefined
   readonly observer?: Observer
   readonly codec?: Codec
   readonly limits?: ServerLimits
@@ -130,6 +140,10 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       session.fail(call, notServed(request, target !== undefined), true)
       return
     }
+    if (!target.allows(session.caller)) {
+      session.fail(call, refuse(`"${session.caller}" is not allowed to call ${target.route}`), true)
+      return
+    }
     const { group } = target
     call.served = target
     expiring.add(call)
@@ -174,7 +188,8 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       begun = true
       const payload = await (request.keyed && idempotency !== undefined
         ? idempotency.once(
-            `${request.route}@${request.version} ${request.callId}`,
+            // One caller must not get the answer that was kept for another.
+            JSON.stringify([request.route, request.version, session.caller, request.callId]),
             fingerprintOf(request.route, call.payload),
             async () => (await answerOf(context, call, target, input)).slice(),
           )
@@ -213,7 +228,11 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     sessions.add(session)
   }
 
-  const listener = await runtime.network.listen(options.address, accept)
+  const listener = await runtime.network.listen(options.address, accept, {
+    tls: options.tls,
+    refused: (remote, { message }) =>
+      observer.event('tlsHandshakeFailed', { remote, error: message }),
+  })
   const withdrawSnapshot = observer.snapshot('rpc', () => ({
     role: 'server',
     address: listener.address,
@@ -234,7 +253,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
 
   return {
     address: listener.address,
-    serve(service, handlers, { concurrencyMax = limits.concurrencyMax } = {}) {
+    serve(service, handlers, { concurrencyMax = limits.concurrencyMax, authorize } = {}) {
       requireInteger('concurrencyMax', concurrencyMax, 1, 100_000)
       const group = servedGroup(runtime.timers, { ...limits, concurrencyMax, start })
       for (const [name, procedure] of Object.entries(service.procedures)) {
@@ -249,7 +268,15 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
           throw new InvalidArgumentError(`${key} is served already`)
         }
         const labels = { service: service.name, procedure: name }
-        served.set(key, { procedure, route, labels, group, handle: handle as Served['handle'] })
+        const allows: Served['allows'] = (caller) => authorize?.(name, caller) ?? true
+        served.set(key, {
+          procedure,
+          route,
+          labels,
+          group,
+          allows,
+          handle: handle as Served['handle'],
+        })
       }
       return {
         get active() {

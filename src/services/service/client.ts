@@ -145,6 +145,7 @@ function clientPart<P extends Procedures>(
     }),
     timeoutMs,
     waitForReadyMs,
+    tls: node.endpoint.tls,
     observer,
     retry: {
       attemptsMax: options.attemptsMax ?? 3,

@@ -18,7 +18,7 @@ import { advertisedAddress, requireAdvertised } from '../discovery/advertised-ad
 import type { InstanceRegistration } from '../discovery/instance-registration.ts'
 import { registerOn } from '../discovery/registration.ts'
 import type { ServedService } from '../rpc/server.ts'
-import type { RpcCall } from '../rpc/server-call.ts'
+import type { Authorize, RpcCall } from '../rpc/server-call.ts'
 import {
   type InputOf,
   type OutputOf,
@@ -27,6 +27,7 @@ import {
   requireService,
   type Service,
 } from '../rpc/service.ts'
+import { type Allow, allowedCallers } from './allowed-callers.ts'
 import { reportLoads } from './load-report.ts'
 import { serviceHost } from './service-host.ts'
 
@@ -36,7 +37,7 @@ import { serviceHost } from './service-host.ts'
  * The `id` is the same for every attempt. Attempts may reach different processes, and each may run the handler: what must
  * happen once is answered by `idempotency` (`holdfast/transactions`) with this id, not by a server's memory.
  */
-export type Call = Pick<RpcCall, 'id' | 'signal' | 'remainingMs'>
+export type Call = Pick<RpcCall, 'id' | 'caller' | 'signal' | 'remainingMs'>
 
 export type Handlers<P extends Procedures> = {
   readonly [Name in keyof P]: (
@@ -45,7 +46,7 @@ export type Handlers<P extends Procedures> = {
   ) => OutputOf<P[Name]> | Refusal | Promise<OutputOf<P[Name]> | Refusal>
 }
 
-export interface ServeOptions {
+export interface ServeOptions<P extends Procedures = Procedures> {
   /** How many calls at a time in this process? 1 to 100_000, default 256. 1_024 more wait; others are refused. */
   readonly concurrency?: number
   /**
@@ -55,6 +56,8 @@ export interface ServeOptions {
   readonly ttlMs?: number
   /** Tells callers how busy this process is, for `leastLoad()`: at most one write a second. Default `false`. */
   readonly reportLoad?: boolean
+  /** Who may call what, by the first name in the certificate. Needs `tls`; with it the default is nobody. */
+  readonly allow?: Allow<P>
 }
 
 /** How long callers may go on calling who has left the registry: until they have heard of it. */
@@ -70,7 +73,7 @@ export function serve<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,
   handlers: Handlers<P>,
-  options: ServeOptions = {},
+  options: ServeOptions<NoInfer<P>> = {},
 ): Running {
   requireNode(node)
   requireService(service)
@@ -87,9 +90,10 @@ export function serve<P extends Procedures>(
     )
   }
   requireAdvertised(node.endpoint)
+  const authorize = allowedCallers(node, service, options.allow)
   const definition = { service, handlers, ...options }
   return node.part('service', registeredName(service), definition, () =>
-    servicePart(node, service, handlers, { concurrency, ttlMs, reportLoad }),
+    servicePart(node, service, handlers, { concurrency, ttlMs, reportLoad }, authorize),
   )
 }
 
@@ -102,7 +106,8 @@ function servicePart<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,
   handlers: Handlers<P>,
-  { concurrency, ttlMs, reportLoad }: Required<ServeOptions>,
+  { concurrency, ttlMs, reportLoad }: Required<Omit<ServeOptions, 'allow'>>,
+  authorize: Authorize | undefined,
 ): Part {
   const { timers, clock, tasks } = node.runtime
   const host = serviceHost(node)
@@ -114,7 +119,7 @@ function servicePart<P extends Procedures>(
 
   async function begin(): Promise<Begun> {
     const server = await host.server()
-    const served = server.serve(service, handlers, { concurrencyMax: concurrency })
+    const served = server.serve(service, handlers, { concurrencyMax: concurrency, authorize })
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight: 1, metadata: {} }

@@ -24,6 +24,7 @@ function hostPart({ runtime, observer, endpoint }: HoldfastNode): ServiceHost & 
       if (over.signal.aborted) return Promise.reject(over.signal.reason)
       opening ??= rpcServer(runtime, {
         address: endpoint.listen,
+        tls: endpoint.tls,
         observer,
         idempotency: recentCalls(runtime),
       }).catch((error: unknown) => {

@@ -1,6 +1,10 @@
 /**
  * etcd, as a single server or as a cluster that elects its leader. Acknowledged writes survive `kill`; leases go on after a restart.
  */
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Tls } from '../../runtime/tls/credentials.ts'
 import { enginePath } from './available.ts'
 import { type EngineServer, runningServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
@@ -11,6 +15,14 @@ export async function etcdServer(): Promise<EngineServer> {
   if (running !== undefined) return running
   const [server] = await etcdCluster(1)
   return server as EngineServer
+}
+
+/** A single server that wants certificates of its clients. Its own must name `127.0.0.1`. */
+export async function etcdServerWithTls(tls: Required<Tls>): Promise<EngineServer> {
+  const [port = 0, peerPort, healthPort] = await freePorts(3)
+  const peerUrl = `http://127.0.0.1:${peerPort}`
+  const secure = { tls, healthUrl: `http://127.0.0.1:${healthPort}` }
+  return startMember({ name: 'holdfast', port, peerUrl, secure }, `holdfast=${peerUrl}`)
 }
 
 /** Members of one cluster. Each answers while a majority lives. */
@@ -29,11 +41,17 @@ interface Member {
   readonly name: string
   readonly port: number
   readonly peerUrl: string
+  readonly secure?: { readonly tls: Required<Tls>; readonly healthUrl: string }
 }
 
-function startMember({ name, port, peerUrl }: Member, cluster: string): Promise<EngineServer> {
+function startMember(
+  { name, port, peerUrl, secure }: Member,
+  cluster: string,
+): Promise<EngineServer> {
   const folder = dataFolder('etcd')
-  const url = `http://127.0.0.1:${port}`
+  const url = `${secure ? 'https' : 'http'}://127.0.0.1:${port}`
+  for (const [file, pem] of Object.entries(secure?.tls ?? {}))
+    writeFileSync(join(folder, file), pem)
   const settings = {
     name,
     'data-dir': folder,
@@ -47,6 +65,13 @@ function startMember({ name, port, peerUrl }: Member, cluster: string): Promise<
     // The shortest lease is one and a half election timeouts.
     'heartbeat-interval': '50',
     'election-timeout': '500',
+    ...(secure && {
+      'client-cert-auth': 'true',
+      'trusted-ca-file': join(folder, 'ca'),
+      'cert-file': join(folder, 'cert'),
+      'key-file': join(folder, 'key'),
+      'listen-metrics-urls': secure.healthUrl,
+    }),
   }
   return startServer({
     name: 'etcd',
@@ -56,7 +81,9 @@ function startMember({ name, port, peerUrl }: Member, cluster: string): Promise<
     file: enginePath('etcd'),
     args: Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
     async answers() {
-      const response = await fetch(`${url}/health`, { signal: AbortSignal.timeout(2_000) })
+      const response = await fetch(`${secure?.healthUrl ?? url}/health`, {
+        signal: AbortSignal.timeout(2_000),
+      })
       return (await response.text()).includes('"health":"true"')
     },
   })

@@ -32,5 +32,6 @@ export {
   redisSentinel,
 } from './redis/redis-sentinel.ts'
 export { type RedisServerOptions, redisServer, valkeyServer } from './redis/redis-server.ts'
+export { type CertificateAuthority, certificateAuthority } from './tls/certificate-authority.ts'
 export { keepEngineLogs } from './workspace.ts'
 export { zookeeperEnsemble, zookeeperServer } from './zookeeper-server.ts'

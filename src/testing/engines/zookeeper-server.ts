@@ -2,7 +2,8 @@
  * ZooKeeper, as a single server or as an ensemble that elects its leader. Sessions can be as short as 400 milliseconds.
  */
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
+import type { Tls } from '../../runtime/tls/credentials.ts'
 import { enginePath } from './available.ts'
 import { type EngineServer, runningServer, startServer } from './engine-server.ts'
 import { exchange } from './exchange.ts'
@@ -32,6 +33,25 @@ export async function zookeeperServer(): Promise<EngineServer> {
   return startMember(await freePort(), 1, {})
 }
 
+/** A single server that speaks TLS at `securePort`, and wants certificates of its clients there. */
+export function zookeeperServerWithTls(
+  tls: Required<Tls>,
+  securePort: number,
+): Promise<EngineServer> {
+  const folder = dataFolder('zookeeper')
+  const [own, trusted] = [join(folder, 'own.pem'), join(folder, 'trusted.pem')]
+  writeFileSync(own, tls.key + tls.cert)
+  writeFileSync(trusted, tls.ca)
+  const settings = {
+    secureClientPortAddress: '127.0.0.1',
+    secureClientPort: String(securePort),
+    serverCnxnFactory: 'org.apache.zookeeper.server.NettyServerCnxnFactory',
+    'ssl.keyStore.location': own,
+    'ssl.trustStore.location': trusted,
+  }
+  return freePort().then((port) => startMember(port, 1, settings, folder))
+}
+
 /** Servers of one ensemble. Each answers while a majority lives. */
 export async function zookeeperEnsemble(size = 3): Promise<readonly EngineServer[]> {
   const ports = await freePorts(size * 3)
@@ -48,9 +68,9 @@ export async function zookeeperEnsemble(size = 3): Promise<readonly EngineServer
 async function startMember(
   port: number,
   number: number,
-  ensemble: Readonly<Record<string, string>>,
+  more: Readonly<Record<string, string>>,
+  folder = dataFolder('zookeeper'),
 ): Promise<EngineServer> {
-  const folder = dataFolder('zookeeper')
   const file = join(folder, 'zoo.cfg')
   const settings = {
     tickTime: 200, // sessions last 2 to 20 ticks, unless the next line says more
@@ -61,7 +81,7 @@ async function startMember(
     clientPortAddress: '127.0.0.1',
     clientPort: port,
     maxClientCnxns: 0,
-    ...ensemble,
+    ...more,
   }
   writeFileSync(join(folder, 'myid'), `${number}\n`)
   writeFileSync(
@@ -71,7 +91,9 @@ async function startMember(
       .join(''),
   )
   writeFileSync(join(folder, 'log4j.properties'), logging)
-  const classPath = `${folder}:${enginePath('zookeeper')}`
+  const jar = enginePath('zookeeper')
+  // TLS needs a part of Netty that Debian's jar does not name.
+  const classPath = [folder, jar, join(dirname(jar), 'netty-codec.jar')].join(':')
   return startServer({
     name: 'zookeeper',
     url: `zookeeper://127.0.0.1:${port}`,

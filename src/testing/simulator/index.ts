@@ -16,6 +16,7 @@ export type { History, HistoryOperation, OpenCall } from './history.ts'
 export type { HttpReceiver, HttpReply } from './http/http-client.ts'
 export { inVirtualTimeOn } from './in-virtual-time.ts'
 export { type Scenario, simulateOn } from './simulate.ts'
+export { type SimulatedCertificateOptions, simulatedCertificate } from './tls/handshake.ts'
 export type {
   ClientOptions,
   Fault,

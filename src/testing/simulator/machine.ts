@@ -50,7 +50,7 @@ export function simulatedMachine(core: Core, fabric: Fabric, name: string): Simu
     processes,
     isUp: () => up,
     interrupted,
-    network: (owner) => fabric.network(owner, name),
+    network: (owner) => fabric.network(owner, name, () => clock.clock.wallMs()),
     disk: (owner) => disk.disk(owner),
     sql: (owner) => sql.engine(owner),
     hasLostDisk: () => lost,

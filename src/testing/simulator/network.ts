@@ -13,9 +13,11 @@ import type {
   ByteStream,
   ConnectOptions,
   Datagram,
+  ListenOptions,
   NameAnswer,
   Network,
   RecordsByType,
+  StreamOptions,
 } from '../../runtime/network.ts'
 import type { Core } from './core.ts'
 import { type HttpReceiver, httpClient } from './http/http-client.ts'
@@ -24,9 +26,10 @@ import { streamOf } from './network-conditions.ts'
 import { type Draws, drawsOf, hashBytes } from './seeded-random.ts'
 import { type Streams, streams } from './stream.ts'
 import { streamEnd } from './stream-end.ts'
+import { handshake, type Presented, present, type Side, type Verdict } from './tls/handshake.ts'
 
 export interface Fabric {
-  network(owner: Incarnation, host: string): Network
+  network(owner: Incarnation, host: string, wallMs: () => number): Network
   readonly streams: Streams
   /** What name servers say of `<type> <name>`; `undefined`: they cannot say. */
   readonly names: Map<string, NameAnswer<unknown> | undefined>
@@ -34,7 +37,8 @@ export interface Fabric {
   readonly receivers: Map<string, HttpReceiver>
 }
 
-interface Listening {
+interface Listening extends ListenOptions {
+  readonly wallMs: () => number
   readonly owner: Incarnation
   readonly accept: (stream: ByteStream) => void
 }
@@ -81,38 +85,18 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
     return claimed
   }
 
-  /** Keeps `entry` under `address` until closed or the owner dies. */
-  function keep<Entry>(
-    entries: Map<string, Entry>,
-    owner: Incarnation,
-    address: string,
-    entry: Entry,
-  ): { readonly address: string; close(): Promise<void> } {
-    entries.set(address, entry)
-    const free = (): void => {
-      if (entries.get(address) === entry) entries.delete(address)
-    }
-    owner.endings.add(free)
-    return {
-      address,
-      async close() {
-        owner.endings.delete(free)
-        free()
-      },
-    }
-  }
-
   function connect(
     owner: Incarnation,
     source: string,
     address: string,
-    options: ConnectOptions,
+    options: StreamOptions,
     word: number,
+    presented: Presented | undefined,
   ): Promise<ByteStream> {
     const wanted = split(address)
     const host = ownNames.has(wanted.host) ? source : wanted.host
     const target = `${host}:${wanted.port}`
-    const { signal, timeoutMs } = options
+    const { signal, timeoutMs, serverName = wanted.host } = options
     const draws = drawsOf(word)
     return new Promise((resolve, reject) => {
       let open = true
@@ -150,20 +134,32 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
         }
         recorder?.arrived(record, listening.owner.name)
         const near = streamEnd(owner, source, target, draws)
-        const far = streamEnd(
-          listening.owner,
-          host,
-          `${source}:${freePort++}`,
-          drawsOf(draws.word()),
-        )
+        const from = `${source}:${freePort++}`
+        const far = streamEnd(listening.owner, host, from, drawsOf(draws.word()))
         all.join(near, far)
-        scheduler.after(owner, backUs, 'connected', () => {
-          if (open) settle(() => resolve(all.stream(near)))
-          else all.stream(near).destroy()
+        const connected = (learned?: Verdict['client']): void => {
+          scheduler.after(owner, backUs, 'connected', () => {
+            const stream = all.stream(near)
+            if (!open || learned instanceof Error) stream.destroy()
+            if (learned instanceof Error) settle(() => reject(learned))
+            else settle(() => resolve(named(stream, learned)))
+          })
+        }
+        if (presented === undefined) connected()
+        scheduler.after(listening.owner, 2 * backUs, 'accepted', () => {
+          const stream = all.stream(far)
+          if (presented === undefined && listening.tls === undefined)
+            return listening.accept(stream)
+          void verdictOf(listening, target, { address: from, presented }, serverName).then(
+            ({ client, server }) => {
+              if (!listening.owner.alive) return
+              if (presented !== undefined) connected(client)
+              if (!(server instanceof Error)) return listening.accept(named(stream, server))
+              stream.destroy()
+              listening.refused?.(from, server)
+            },
+          )
         })
-        scheduler.after(listening.owner, 2 * backUs, 'accepted', () =>
-          listening.accept(all.stream(far)),
-        )
       })
     })
   }
@@ -200,7 +196,7 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
     }
   }
 
-  function network(owner: Incarnation, host: string): Network {
+  function network(owner: Incarnation, host: string, wallMs: () => number): Network {
     const links = new Map<string, Draws>()
     const link = (target: string): Draws => {
       let draws = links.get(target)
@@ -218,14 +214,23 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
       return { owner, from, source: host, host: to, target, kind, draws: link(target) }
     }
     return {
-      async listen(address, accept) {
+      async listen(address, accept, options = {}) {
+        if (options.tls !== undefined) await present(options.tls, wallMs)
         if (!owner.alive) return never()
         const claimed = claim(listeners, host, address)
-        return keep(listeners, owner, claimed, { owner, accept })
+        return keep(listeners, owner, claimed, { ...options, owner, accept, wallMs })
       },
       async connect(address, options) {
+        const presented = options.tls && (await present(options.tls, wallMs))
         if (!owner.alive) return never()
-        return connect(owner, host, address, options, link(`stream to ${address}`).word())
+        return connect(
+          owner,
+          host,
+          address,
+          options,
+          link(`stream to ${address}`).word(),
+          presented,
+        )
       },
       resolve: nameServers(scheduler, names, owner),
       request: httpClient(scheduler, receivers, owner),
@@ -260,6 +265,52 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
   }
 
   return { network, streams: all, names, receivers }
+}
+
+/** Keeps `entry` under `address` until closed or the owner dies. */
+function keep<Entry>(
+  entries: Map<string, Entry>,
+  owner: Incarnation,
+  address: string,
+  entry: Entry,
+): { readonly address: string; close(): Promise<void> } {
+  entries.set(address, entry)
+  const free = (): void => {
+    if (entries.get(address) === entry) entries.delete(address)
+  }
+  owner.endings.add(free)
+  return {
+    address,
+    async close() {
+      owner.endings.delete(free)
+      free()
+    },
+  }
+}
+
+function named(stream: ByteStream, peerNames: readonly string[] | undefined): ByteStream {
+  return peerNames === undefined ? stream : { ...stream, peerNames }
+}
+
+/** A listener that cannot load its certificates hangs up. */
+async function verdictOf(
+  { tls, wallMs }: Listening,
+  address: string,
+  client: Side,
+  serverName: string,
+): Promise<Verdict> {
+  try {
+    return handshake(
+      client,
+      { address, presented: tls && (await present(tls, wallMs)) },
+      serverName,
+    )
+  } catch (error) {
+    return {
+      ...handshake(client, { address, presented: undefined }, serverName),
+      server: error as Error,
+    }
+  }
 }
 
 /** They answer in a millisecond, and what was never said of a name does not exist. */

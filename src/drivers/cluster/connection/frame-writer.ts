@@ -1,6 +1,6 @@
 /**
  * All that is said in one turn leaves in one piece, written straight into it: a system call, a buffer and,
- * under a seal, a tag for each answer would cost more than all the rest of it.
+ * under TLS, a record for each answer would cost more than all the rest of it.
  */
 import { LimitExceededError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'

@@ -4,9 +4,12 @@
  */
 import { type ClientRequest, Agent as HttpAgent, type IncomingMessage, request } from 'node:http'
 import { Agent as HttpsAgent, request as secureRequest } from 'node:https'
+import type { TLSSocket } from 'node:tls'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { type Credentials, tlsOf } from '../../shared/credentials.ts'
+import { serverProblem, validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
+import { loadTls } from '../../../runtime/tls/credentials.ts'
+import type { Credentials } from '../../shared/credentials.ts'
 import { type Refusal, refusalOf } from './refusals.ts'
 
 export interface Question {
@@ -37,18 +40,22 @@ const connectionsMax = 64
 interface Sent {
   readonly request: ClientRequest
   hasLeft(): boolean
+  /** Why the certificate of the server was refused. */
+  problem(): string | undefined
 }
 
 export function gateway(timers: Timers, credentials: Credentials): Gateway {
   const pool = { keepAlive: true, maxSockets: connectionsMax, scheduling: 'lifo' } as const
   const plain = { calls: new HttpAgent(pool), streams: new HttpAgent() }
   const secure = { calls: new HttpsAgent(pool), streams: new HttpsAgent() }
+  const requireValid = validityCheck()
 
   async function send(question: Question, kind: 'calls' | 'streams'): Promise<Sent> {
     const { server, method, body, token } = question
     const text = JSON.stringify(body)
     const isSecure = server.protocol === 'https:'
-    const tls = isSecure ? await tlsOf('etcd', credentials) : undefined
+    const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
+    if (tls !== undefined) requireValid(tls)
     const headers = {
       'content-type': 'application/json',
       'content-length': Buffer.byteLength(text),
@@ -62,13 +69,15 @@ export function gateway(timers: Timers, credentials: Credentials): Gateway {
       ? secureRequest(url, { ...options, agent: secure[kind] })
       : request(url, { ...options, agent: plain[kind] })
     let hasLeft = false
+    let problem: Sent['problem'] | undefined
     sent.on('socket', (socket) => {
       socket.setKeepAlive(true, 10_000)
+      if (isSecure && socket.connecting) problem = serverProblem(socket as TLSSocket)
       if (!socket.connecting) hasLeft = true
       else socket.once(isSecure ? 'secureConnect' : 'connect', () => (hasLeft = true))
     })
     sent.end(text)
-    return { request: sent, hasLeft: () => hasLeft }
+    return { request: sent, hasLeft: () => hasLeft, problem: () => problem?.() }
   }
 
   return {
@@ -123,10 +132,18 @@ function lostOf({ server }: Question, sent: Sent | undefined, cause: unknown): R
   const { outcome } = cause as { outcome?: string }
   if (outcome === 'invalid') return { error: cause as Refusal['error'] } // the certificates
   const words = `etcd at ${server.host}`
-  const error = sent?.hasLeft()
-    ? new OutcomeUnknownError(`${words} did not answer`, { cause })
-    : new UnavailableError(`${words} could not be reached`, { cause })
+  const why = sent?.problem() ?? (cause as Error).message
+  const error =
+    sent?.hasLeft() && !isCertificateAlert(cause)
+      ? new OutcomeUnknownError(`${words} did not answer`, { cause })
+      : new UnavailableError(`${words} could not be reached: ${why}`, { cause })
   return { error, elsewhere: true }
+}
+
+/** In TLS 1.3 a server refuses our certificate after the request has left, but before it reads any of it. */
+function isCertificateAlert(cause: unknown): boolean {
+  const { code } = cause as { code?: unknown }
+  return /^ERR_SSL_.*_ALERT_(.*CERTIFICATE|UNKNOWN_CA)/.test(String(code))
 }
 
 function responseTo(sent: ClientRequest): Promise<IncomingMessage> {

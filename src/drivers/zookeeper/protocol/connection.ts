@@ -1,10 +1,11 @@
 /**
  * One TCP or TLS connection to a ZooKeeper server: whole messages in both directions.
  */
-import { connect, type Socket } from 'node:net'
-import { connect as connectSecurely } from 'node:tls'
+import { connect, isIP, type Socket } from 'node:net'
+import { connect as connectSecurely, TLSSocket } from 'node:tls'
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { requireValid, serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
 
 export interface Server {
@@ -33,9 +34,11 @@ export function openConnection(
   listener: ConnectionListener,
 ): Promise<Connection> {
   return new Promise((resolve, reject) => {
+    if (tls !== undefined) requireValid(tls)
     const socket: Socket = tls
-      ? connectSecurely({ host, port, servername: host, ...tls })
+      ? connectSecurely({ host, port, ...(isIP(host) ? {} : { servername: host }), ...tls })
       : connect({ host, port })
+    const problem = socket instanceof TLSSocket ? serverProblem(socket) : undefined
     socket.setNoDelay(true)
     let failure: Error | undefined
     let isOpen = false
@@ -48,7 +51,8 @@ export function openConnection(
     socket.on('close', () => {
       timer.cancel()
       if (isOpen) return listener.closed(failure)
-      const words = `ZooKeeper at ${host}:${port} could not be reached`
+      const why = problem?.() ?? failure?.message ?? 'it hung up'
+      const words = `ZooKeeper at ${host}:${port} could not be reached: ${why}`
       reject(new UnavailableError(words, { cause: failure }))
     })
     const tooLong = (): void => void socket.destroy(new Error('a message is too long'))

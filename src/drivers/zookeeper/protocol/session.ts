@@ -18,7 +18,8 @@ import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type Credentials, tlsOf } from '../../shared/credentials.ts'
+import { loadTls } from '../../../runtime/tls/credentials.ts'
+import type { Credentials } from '../../shared/credentials.ts'
 import { type Connection, openConnection, type Server } from './connection.ts'
 import { JuteReader, JuteWriter } from './jute.ts'
 import { refusalOf, SessionOverError, sessionExpired, sessionMoved } from './refusals.ts'
@@ -68,6 +69,8 @@ export class ZookeeperSession {
   private readonly over = new AbortController()
   private readonly startedMs: number
   private connection: Connection | undefined
+  /** Why the last connection failed, as the end of a message. */
+  private lastFailure = ''
   private isGreeted = false
   private id = 0n
   private password: Uint8Array = Buffer.alloc(16)
@@ -154,9 +157,11 @@ export class ZookeeperSession {
       try {
         await this.serve(servers[at % servers.length] as Server)
         failures = 0
+        this.lastFailure = ''
       } catch (error) {
         if (outcomeOf(error) === 'invalid') this.end(error as Error)
         failures += 1
+        this.lastFailure = `: ${(error as Error).message}`
       }
       if (failures < servers.length) continue
       const pauseMs = backoffMs(retry, random, 'zookeeper-retry', failures)
@@ -169,7 +174,7 @@ export class ZookeeperSession {
     const { timers } = this.runtime
     const { credentials, sessionMs } = this.settings
     const timeoutMs = this.silentMsMax()
-    const tls = await tlsOf('zookeeper', credentials)
+    const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
     let closed = (): void => {}
     const isClosed = new Promise<void>((resolve) => {
       closed = resolve
@@ -309,13 +314,14 @@ export class ZookeeperSession {
       return
     }
     if (!hasBegun && nowMs - this.startedMs > connectWithinMs) {
-      this.end(new UnavailableError('no server of ZooKeeper could be reached'))
+      this.end(new UnavailableError(`no server of ZooKeeper could be reached${this.lastFailure}`))
       return
     }
     const isLate = ({ untilMs }: Pending): boolean => untilMs < nowMs
     const late = this.waiting.filter(isLate)
     this.waiting = this.waiting.filter((pending) => !isLate(pending))
-    for (const { reject } of late) reject(new UnavailableError('ZooKeeper is out of reach'))
+    for (const { reject } of late)
+      reject(new UnavailableError(`ZooKeeper is out of reach${this.lastFailure}`))
     if (!this.isGreeted) return
     const oldestMs = Math.min(this.inFlight[0]?.sentMs ?? nowMs, this.pingMs ?? nowMs)
     if (nowMs - oldestMs > this.silentMsMax()) {

@@ -1,6 +1,6 @@
 /**
  * A cluster in a simulated world: members on machines of their own, with real disks underneath, and a way
- * in for everybody else. Nothing is sealed: that would cost most of the time and shows nothing here.
+ * in for everybody else. There are no strangers, so nobody has credentials.
  */
 
 import { type ClusterStores, openStores } from '../../../drivers/cluster/cluster.ts'
@@ -17,7 +17,6 @@ import {
 } from '../../../drivers/cluster/state-machine/state-machine.ts'
 import { isHoldfastError } from '../../../errors.ts'
 import type { RaftHostStatus } from '../../../protocol-hosts/raft/contract.ts'
-import { noSeal } from '../../../protocol-hosts/raft/unencrypted.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { SimulatedDriver } from '../../driver-conformance.ts'
@@ -87,7 +86,7 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
             heartbeatMs: Math.ceil(electionMs / 5),
             snapshotEveryEntries: options.snapshotEveryEntries ?? 100_000,
           },
-          { seal: noSeal, machine, ...planted },
+          { trustsNetwork: true, machine, ...planted },
         )
         living.set(name, { member, machine: planted.machine ?? machine })
         const reason = await member.stopped
@@ -113,7 +112,6 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
         answerTimeoutMs: 1_000,
         ...more,
       },
-      undefined,
       options.through,
     )
 
@@ -128,7 +126,7 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
       for (const process of processes) process.kill()
       for (const process of processes) process.restart()
     },
-    operator: (runtime) => operatorOver(runtime, machines.map(addressOf), undefined),
+    operator: (runtime) => operatorOver(runtime, { members: machines.map(addressOf) }),
     joiner: (name) => start(name, true),
     living,
     leader() {

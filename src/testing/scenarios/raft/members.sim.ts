@@ -5,7 +5,6 @@ import { silentObserver } from '../../../observability/observer.ts'
 import type { RaftHost, ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../../protocol-hosts/raft/options.ts'
 import { type RaftHostParts, raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
-import { noSeal } from '../../../protocol-hosts/raft/unencrypted.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/entry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -82,9 +81,8 @@ export function startMember(world: World, id: MemberId, options: StartOptions): 
         },
         ...rest,
       }
-      const seal = given.secrets === undefined ? { seal: noSeal } : {}
       try {
-        const host = await raftHostOf(given, { ...seal, ...parts })
+        const host = await raftHostOf(given, { trustsNetwork: true, ...parts })
         resolve({ host, machine, process, seen })
         await host.stopped
       } catch (error) {

@@ -6,7 +6,6 @@ import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { type Observer, silentObserver } from '../../../observability/observer.ts'
 import type { RaftHost } from '../../../protocol-hosts/raft/contract.ts'
 import { type RaftHostParts, raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
-import { noSeal } from '../../../protocol-hosts/raft/unencrypted.ts'
 import type { MemberId } from '../../../protocols/raft/entry.ts'
 import type { RaftState } from '../../../protocols/raft/state.ts'
 import type { Disk } from '../../../runtime/disk.ts'
@@ -89,8 +88,7 @@ async function life(
   const made = kvMachine((message) => world.fail('misfed', `${id}: ${message}`))
   const machine = bug.machine?.(made) ?? made
   const isFounder = founders.includes(id)
-  // Curves cost more than all the rest of a seed, so few are sealed.
-  const isSealed = world.seed % 32 === 5
+  const hasTls = world.seed % 8 === 5
   const host = await raftHostOf(
     {
       runtime,
@@ -113,9 +111,9 @@ async function life(
       snapshotEveryEntries: 15,
       keepEntries: 4,
       segmentBytes: 8_192,
-      ...(isSealed ? { secrets: [new Uint8Array(32).fill(1)] } : {}),
+      ...(hasTls ? { secrets: [new Uint8Array(32).fill(1)] } : {}),
     },
-    { seal: isSealed ? undefined : noSeal, ...bug.parts, watch: trial.watch },
+    { trustsNetwork: true, ...bug.parts, watch: trial.watch },
   )
   trial.live.set(name, { id, host, machine })
   const member: RunningMember = { trial, runtime, id, host, machine, running: () => running }

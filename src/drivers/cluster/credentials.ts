@@ -1,0 +1,116 @@
+/**
+ * Credentials and roles in a cluster. Clients use the stores, operators change members and make backups, and members vote.
+ * A member can write anything into the log, so its credentials count for the other two roles as well.
+ */
+import { ConfigurationError } from '../../errors.ts'
+import {
+  requireInteger,
+  requireList,
+  requireOneOf,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { ByteStream } from '../../runtime/network.ts'
+import {
+  type MutualTls,
+  type NetworkTls,
+  type PreSharedKey,
+  requireTls,
+} from '../../runtime/tls/credentials.ts'
+
+type Secret = string | readonly string[]
+
+/** `secret` or `tls`. With neither: loopback addresses only, where every process of the machine may do everything. */
+export interface ClusterCredentials {
+  /**
+   * The pre-shared key of the own role: 16 to 1_024 bytes of good randomness as text, or up to four of them while it is
+   * being changed (the first is offered, a member accepts all).
+   */
+  readonly secret?: Secret | undefined
+  /** Certificates. Those of members, and no others, have the `clusterId` among their names. */
+  readonly tls?: MutualTls | undefined
+  /** Must be the same for all members and clients. Default `holdfast`. */
+  readonly clusterId?: string | undefined
+}
+
+export type Role = 'clients' | 'operators'
+
+export interface MemberCredentials extends ClusterCredentials {
+  /** With `secret`: what clients give as their `secret`. */
+  readonly clientSecret?: Secret | undefined
+  /** With `secret`: what operators give as their `secret`. */
+  readonly operatorSecret?: Secret | undefined
+  /** With `tls`: who has a role, by the first name in the certificate. Default: nobody. */
+  readonly allow?: { readonly [Name in Role]?: readonly string[] | undefined } | undefined
+}
+
+export const defaultClusterId: string = 'holdfast'
+
+/** @throws {InvalidArgumentError | ConfigurationError} */
+export function tlsOf(credentials: MemberCredentials): NetworkTls | undefined {
+  const { tls, secret, clientSecret, operatorSecret, clusterId = defaultClusterId } = credentials
+  requireText('clusterId', clusterId, 128)
+  if (tls !== undefined) requireTls('tls of the cluster', tls, 'mutual')
+  const keys = [
+    ...keysOf('secret', secret, clusterId),
+    ...keysOf('clientSecret', clientSecret, keyName('clients', clusterId)),
+    ...keysOf('operatorSecret', operatorSecret, keyName('operators', clusterId)),
+  ]
+  if (keys.length === 0) return tls
+  if (tls !== undefined)
+    throw new ConfigurationError('both tls and a secret are given; expected one')
+  if (secret === undefined) {
+    throw new ConfigurationError(
+      'only clients or operators have a secret; expected one for members, too',
+    )
+  }
+  if (new Set(keys.map((key) => key.secret.join())).size < keys.length) {
+    throw new ConfigurationError('a secret is given twice; expected different ones for each role')
+  }
+  return { scope: clusterId, keys }
+}
+
+const keyName = (role: Role, clusterId: string): string => `${role} of ${clusterId}`
+
+function keysOf(subject: string, given: Secret | undefined, name: string): PreSharedKey[] {
+  if (given === undefined) return []
+  const texts = typeof given === 'string' ? [given] : given
+  requireList(subject, texts, 4)
+  return texts.map((text) => {
+    // Only the length may stand in a message.
+    const secret = new TextEncoder().encode(typeof text === 'string' ? text : '')
+    requireInteger(`length of ${subject} in bytes of text`, secret.length, 16, 1_024)
+    return { name, secret }
+  })
+}
+
+/** @throws {ConfigurationError} the other side of the stream does not have this role. */
+export type RoleCheck = (stream: ByteStream, role: Role) => void
+
+/** @throws {InvalidArgumentError | ConfigurationError} */
+export function roleCheck({
+  tls,
+  secret,
+  allow,
+  clusterId = defaultClusterId,
+}: MemberCredentials): RoleCheck {
+  requireOptions('allow', allow)
+  for (const [role, names] of Object.entries(allow ?? {})) {
+    requireOneOf('a role in allow', role, ['clients', 'operators'])
+    if (names === undefined) continue
+    requireList(`allow.${role}`, names, 1_000)
+    for (const name of names) requireText(`a name in allow.${role}`, name, 300)
+    if (tls === undefined)
+      throw new ConfigurationError('allow names certificates; expected tls, too')
+  }
+  if (tls === undefined && secret === undefined) return () => {}
+  return ({ peerNames = [] }, role) => {
+    if (peerNames.includes(clusterId)) return
+    const [name = ''] = peerNames
+    if (tls === undefined ? name === keyName(role, clusterId) : allow?.[role]?.includes(name))
+      return
+    throw new ConfigurationError(
+      `the credentials are those of "${name}"; expected those of the cluster's ${role}`,
+    )
+  }
+}

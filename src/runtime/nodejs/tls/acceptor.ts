@@ -1,0 +1,61 @@
+/**
+ * Accepts TLS connections for a listener, and limits the number and the time of handshakes under way.
+ */
+import type { Socket } from 'node:net'
+import type { ListenOptions } from '../../network.ts'
+import type { NetworkTls } from '../../tls/credentials.ts'
+import { handshakeFailed } from '../../tls/refusals.ts'
+import { formatAddress } from '../network-address.ts'
+import { requireUsable, type Secured, serverHandshake } from './handshake.ts'
+
+export interface TlsAcceptor {
+  accept(raw: Socket): void
+  /** Ends the handshakes under way. */
+  close(): void
+}
+
+const handshakeMs = 10_000
+/** Beyond it the oldest is dropped, so that silent strangers cannot keep everybody else out. */
+const handshakesMax = 1_024
+
+/** @throws {ConfigurationError} the own certificates are of no use. */
+export async function tlsAcceptor(
+  tls: NetworkTls,
+  accepted: (secured: Secured) => void,
+  refused: ListenOptions['refused'],
+): Promise<TlsAcceptor> {
+  await requireUsable(tls)
+  /** Each ends one handshake; the oldest first. */
+  const pending = new Set<(error?: Error) => void>()
+
+  function accept(raw: Socket): void {
+    const remote = formatAddress(raw.remoteAddress, raw.remotePort)
+    const settle = (): boolean => {
+      clearTimeout(timer)
+      return pending.delete(drop)
+    }
+    const drop = (error?: Error): void => {
+      raw.destroy()
+      if (settle() && error !== undefined) refused?.(remote, error)
+    }
+    const late = (): void => drop(handshakeFailed(remote, `no handshake in ${handshakeMs} ms`))
+    const timer = setTimeout(late, handshakeMs)
+    if (pending.size >= handshakesMax) pending.values().next().value?.()
+    pending.add(drop)
+    raw.setNoDelay(true)
+    raw.on('error', () => {}) // the handshake reports them
+    // Half open, a socket that a port check has ended would stay until its time is up.
+    raw.allowHalfOpen = false
+    serverHandshake(raw, remote, tls).then((secured) => {
+      secured.socket.allowHalfOpen = true
+      if (settle()) accepted(secured)
+    }, drop)
+  }
+
+  return {
+    accept,
+    close() {
+      for (const drop of pending) drop()
+    },
+  }
+}

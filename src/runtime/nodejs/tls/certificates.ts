@@ -1,0 +1,73 @@
+/**
+ * Reads X.509 certificates for their names and for errors that say what is wrong. OpenSSL alone verifies them.
+ */
+import { X509Certificate } from 'node:crypto'
+import type { TLSSocket } from 'node:tls'
+import { ConfigurationError } from '../../../errors.ts'
+import type { Tls } from '../../tls/credentials.ts'
+import { authorityProblem, type CertificateFacts, validityProblem } from '../../tls/refusals.ts'
+
+export function factsOf(encoded: string | Uint8Array): CertificateFacts {
+  const { subjectAltName = '', validFrom, validTo } = new X509Certificate(encoded)
+  // Node quotes a name that holds a comma, and escapes the comma. Such a name does not count.
+  const names = subjectAltName
+    .split(', ')
+    .flatMap((entry) => /^(?:DNS|URI):([^"]+)$/.exec(entry)?.[1] ?? [])
+  return { names, validFromMs: Date.parse(validFrom), validUntilMs: Date.parse(validTo) }
+}
+
+/** `undefined`: the other side has shown no certificate. */
+export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
+  const raw: Uint8Array | undefined = socket.getPeerCertificate()?.raw
+  return raw && factsOf(raw)
+}
+
+/**
+ * Checks the own side before it connects: the other side would only hang up.
+ * @returns until when the answer holds, by the wall clock. @throws {ConfigurationError}
+ */
+export function requireValid({ ca, cert }: Tls): number {
+  read('ca', ca)
+  if (cert === undefined) return Number.POSITIVE_INFINITY
+  const facts = read('cert', cert)
+  const problem = validityProblem(facts, Date.now())
+  if (problem !== undefined) throw new ConfigurationError(`tls.cert: ${problem}`)
+  return facts.validUntilMs
+}
+
+/** `requireValid` for each request: it reads certificates again only when they have changed or expired. */
+export function validityCheck(): (tls: Tls) => void {
+  let last: Tls | undefined
+  let untilMs = 0
+  return (tls) => {
+    if (tls.ca === last?.ca && tls.cert === last.cert && Date.now() < untilMs) return
+    untilMs = requireValid(tls)
+    last = tls
+  }
+}
+
+function read(field: string, pem: string): CertificateFacts {
+  try {
+    return factsOf(pem)
+  } catch (cause) {
+    const expected = 'expected a certificate in PEM, not the name of its file'
+    throw new ConfigurationError(`tls.${field} cannot be read; ${expected}`, { cause })
+  }
+}
+
+/**
+ * Keeps the certificate of a server, which is gone when its socket reports an error.
+ * @returns says why that certificate was refused, if it was.
+ */
+export function serverProblem(socket: TLSSocket): () => string | undefined {
+  let facts: CertificateFacts | undefined
+  socket.prependOnceListener('secure', () => {
+    facts = peerFacts(socket)
+  })
+  return () => {
+    if (facts === undefined || !socket.authorizationError) return undefined
+    const reason = String(socket.authorizationError)
+    if (reason === 'ERR_TLS_CERT_ALTNAME_INVALID') return undefined // the error itself says more
+    return validityProblem(facts, Date.now()) ?? authorityProblem(facts, reason)
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * The TLS handshake of a world: it refuses wrong credentials as a real one does, and encrypts nothing. A certificate is a
+ * description of one, since X.509 cannot be read on every platform that worlds run on.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import {
+  isPreShared,
+  loadTls,
+  type NetworkTls,
+  type PreSharedKeys,
+  type Tls,
+} from '../../../runtime/tls/credentials.ts'
+import {
+  authorityProblem,
+  type CertificateFacts,
+  handshakeFailed,
+  keyRefused,
+  nameProblem,
+  notAccepted,
+  validityProblem,
+} from '../../../runtime/tls/refusals.ts'
+
+export interface SimulatedCertificateOptions {
+  /** Signs it, and is the one that its holder trusts. Default `authority`. */
+  readonly authority?: string
+  /** By the wall clock of the machine that looks at it. Default: for ever. */
+  readonly validUntilMs?: number
+}
+
+const prefix = 'simulated '
+
+/** What `tls` takes in a world. The first name is the caller's name. */
+export function simulatedCertificate(
+  names: readonly string[],
+  {
+    authority = 'authority',
+    validUntilMs = Number.MAX_SAFE_INTEGER,
+  }: SimulatedCertificateOptions = {},
+): Required<Tls> {
+  const cert = prefix + JSON.stringify({ names, authority, validFromMs: 0, validUntilMs })
+  return { ca: `${authority}\n`, cert, key: 'simulated' }
+}
+
+interface Certified extends CertificateFacts {
+  readonly authority: string
+  readonly trusted: readonly string[]
+  /** Of its holder. */
+  readonly nowMs: number
+}
+
+/** What one side brings to a handshake. */
+export type Presented = PreSharedKeys | Certified
+
+/** @throws {ConfigurationError} the own certificates are of no use. */
+export async function present(tls: NetworkTls, wallMs: () => number): Promise<Presented> {
+  if (isPreShared(tls)) return tls
+  const { ca, cert = '' } = await loadTls(tls, 'mutual')
+  if (!cert.startsWith(prefix)) {
+    throw new ConfigurationError(
+      'tls.cert cannot be read in a world; expected simulatedCertificate(…)',
+    )
+  }
+  const own: Certified = {
+    ...JSON.parse(cert.slice(prefix.length)),
+    trusted: ca.split('\n'),
+    nowMs: wallMs(),
+  }
+  const problem = validityProblem(own, own.nowMs) ?? nameProblem(own)
+  if (problem !== undefined) throw new ConfigurationError(`tls.cert: ${problem}`)
+  return own
+}
+
+export interface Side {
+  readonly address: string
+  /** `undefined`: it does not speak TLS. */
+  readonly presented: Presented | undefined
+}
+
+/** What each side learns: the names of the other, or an error. */
+export type Verdict = Readonly<Record<'client' | 'server', readonly string[] | Error>>
+
+export function handshake(client: Side, server: Side, serverName: string): Verdict {
+  const [offered, own] = [client.presented, server.presented]
+  const refused = (byClient = notAccepted, byServer = notAccepted): Verdict => ({
+    client: handshakeFailed(server.address, byClient),
+    server: handshakeFailed(client.address, byServer),
+  })
+  if (offered === undefined || own === undefined) return refused()
+  if ('keys' in offered && 'keys' in own) {
+    const [first] = offered.keys
+    const key = own.keys.find(({ secret }) => secret.join() === first?.secret.join())
+    if (first && key && own.scope === offered.scope)
+      return { client: [first.name], server: [key.name] }
+    const unknown = handshakeFailed(client.address, 'expected one of our pre-shared keys')
+    return { client: keyRefused(server.address), server: unknown }
+  }
+  if ('keys' in offered || 'keys' in own) return refused()
+  const byClient = problemOf(own, offered) ?? nameProblem(own, serverName)
+  const byServer = problemOf(offered, own)
+  if (byClient !== undefined || byServer !== undefined) return refused(byClient, byServer)
+  return { client: own.names, server: offered.names }
+}
+
+function problemOf(shown: Certified, verifier: Certified): string | undefined {
+  if (verifier.trusted.includes(shown.authority)) return validityProblem(shown, verifier.nowMs)
+  return authorityProblem(shown, `signed by "${shown.authority}"`)
+}
