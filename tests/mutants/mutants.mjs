@@ -10,6 +10,7 @@
  *   least    the fewest faults with which it can show, worked out by hand; `why` says what it needs
  */
 import { blind } from './blind.mjs'
+import { commits } from './commits.mjs'
 import { drivers } from './drivers.mjs'
 import { features } from './features.mjs'
 import { least } from './fewest-faults.mjs'
@@ -42,6 +43,7 @@ export const mutants = [
   ...features,
   ...logs,
   ...once,
+  ...commits,
   ...simulated,
   ...judges,
   ...blind,

@@ -42,6 +42,8 @@ export const trials = {
     'src/testing/scenarios/idempotency/idempotency.sim.test.ts',
     'one answer and one effect',
   ),
+  commit: scenario('src/testing/scenarios/commit/commit.sim.test.ts', 'money is conserved'),
+  commitMatrix: test('src/testing/scenarios/commit/crash-matrix.sim.test.ts', 'TC-2'),
   ids: scenario('src/testing/scenarios/ids/ids.sim.test.ts', 'no id comes twice'),
   badDay: scenario('src/testing/scenarios/rpc/rpc.sim.test.ts', 'nothing reported not-applied'),
   rollingRestart: scenario(

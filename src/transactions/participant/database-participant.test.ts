@@ -77,3 +77,20 @@ describe('participant on a database', () => {
     }),
   )
 })
+
+it(
+  'TC-2, TC-7: confirms once, and keeps its notes while another participant purges',
+  withNode(async ({ node }) => {
+    const { database, free } = await shelf(node)
+    const holds = participant(node, 'holds')
+    await expect(holds.confirm(database, 'o-1', take(1))).rejects.toThrow('was never applied')
+    await holds.apply(database, 'o-1', take(1))
+    await expect(holds.confirm(database, 'o-1', take(9))).rejects.toThrow('nothing was changed')
+    for (let time = 0; time < 2; time += 1) await holds.confirm(database, 'o-1', take(1))
+    await sleep(node.runtime.timers, 2_000)
+    await participant(node, 'brief', { retainMs: 1_000 }).apply(database, 'o-2', take(0))
+    expect(await holds.apply(database, 'o-1', take(1))).toBe('applied')
+    await expect(holds.undo(database, 'o-1', giveBack)).rejects.toThrow('is confirmed')
+    expect(await free()).toBe(1)
+  }),
+)

@@ -56,6 +56,7 @@ export function sagaEngine(
   const kinds = new Map<string, SagaKind>()
   const recent: StoredSaga[] = []
   let closed = false
+  let isRereading = false
   /** Sagas that were begun here without an id. */
   let born = 0
 
@@ -170,7 +171,18 @@ export function sagaEngine(
     return own
   }
 
+  /** An operator, or another process, may have ended what was parked here. The next snapshot shows it. */
+  async function rereadParked(): Promise<void> {
+    isRereading = true
+    for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
+      const found = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
+      if (found !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = found
+    }
+    isRereading = false
+  }
+
   const withdraw = observer.snapshot('sagas', () => {
+    if (!isRereading) void rereadParked()
     const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
     return {
       running: running.slice(0, snapshotMax).map((own) => viewOf(own as SagaOwnership)),

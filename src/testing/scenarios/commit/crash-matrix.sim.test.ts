@@ -101,6 +101,14 @@ describe.each([
   })
 })
 
+it('TC-2: the try of a paused coordinator comes after its cancel, and reserves nothing', () =>
+  afterFault(
+    { way: 'tcc', at: 'before source apply', strike: strikes['the coordinator stands still'] },
+    async ({ banks, heard }) => {
+      expect([heard, faultInBooks(banks, 't', 'rolled-back')]).toEqual([['rolled-back'], undefined])
+    },
+  ))
+
 describe('the coordinator dies, and nobody reaches its log', () => {
   function strike({ world, coordinator }: Fixture): void {
     coordinator.kill()

@@ -1,0 +1,25 @@
+/** Two-phase commit: one transaction over two databases. `node two-phase-commit.mjs postgres sqlite` */
+import { holdfast, refuse } from 'holdfast'
+import { twoPhaseCommit } from 'holdfast/transactions'
+import { balances, closeBanks, namespace, records, source, target } from './banks.mjs'
+
+const node = holdfast({ namespace, records })
+const transfer = twoPhaseCommit(node, 'transfer', { version: 1 })
+  .step('debit', {
+    database: source.database,
+    run: async ({ cents }, { tx }) => (await source.add(tx, -cents)) || refuse('too little money'),
+  })
+  .step('credit', {
+    database: target.database, // the last one may be SQLite
+    run: ({ cents }, { tx }) => (cents > 50 ? refuse('above the limit') : target.add(tx, cents)),
+  })
+await node.start() // checks the databases, and finishes what a dead process has left prepared
+
+const first = await transfer.run({ cents: 30 }, { id: 'transfer-1' })
+await transfer.run({ cents: 30 }, { id: 'transfer-1' }) // the same id: nothing happens twice
+console.log(`${first.status}: ${await balances()}`)
+
+const second = await transfer.run({ cents: 60 }, { id: 'transfer-2' })
+console.log(`${second.status}, ${second.reason}: ${await balances()}`)
+await node.stop()
+await closeBanks()

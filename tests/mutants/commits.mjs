@@ -1,0 +1,60 @@
+/** Bugs in atomic commitment: TCC, two-phase and three-phase commit. */
+const mutant = (id, trial, file, from, to, breaks) => ({
+  id,
+  trial,
+  file: `src/transactions/${file}`,
+  from,
+  to,
+  breaks,
+})
+
+export const commits = [
+  mutant(
+    'decision-saved-after-commit',
+    'commit',
+    'coordinator/phases.ts',
+    'if (own.outcome === undefined && !(await own.resolve(',
+    'await finish(round, participants, verdict.status)\nif (own.outcome === undefined && !(await own.resolve(',
+    'participants commit before the decision is stored',
+  ),
+  mutant(
+    'cancel-without-tombstone',
+    'commitMatrix',
+    'participant/node-participant.ts',
+    "if (state === 'undone' || state === 'refused') return",
+    "if (state !== 'applied') return",
+    'a try that comes after its cancel reserves for ever',
+  ),
+  mutant(
+    'cancel-not-remembered',
+    'commit',
+    'participant/node-participant.ts',
+    "if (state === 'applied') yield work()",
+    "if (state === 'applied') return yield work()",
+    'a cancel that comes twice gives back twice',
+  ),
+  mutant(
+    'confirm-not-remembered',
+    'commit',
+    'participant/node-participant.ts',
+    "yield change({ state: 'confirmed', result })",
+    '',
+    'a confirm that comes twice books twice',
+  ),
+  mutant(
+    'successor-trusts-old-log',
+    'commit',
+    'coordinator/phases.ts',
+    'for (const step of state.steps) step.doubt = true',
+    '',
+    'a new coordinator cancels nothing, since the log shows no try',
+  ),
+  mutant(
+    'abort-presumed-after-last-resource',
+    'commit',
+    'coordinator/phases.ts',
+    "if (state.arbiter !== undefined) return arbitrate(round, participants, 'rolled-back')",
+    '',
+    'a new coordinator rolls back although the last resource has committed',
+  ),
+]
