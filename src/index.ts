@@ -14,4 +14,4 @@ export type {
   Waiting,
 } from './ports/node.ts'
 export type { Schema, SchemaResult, Versioned } from './ports/schema.ts'
-export type { Joined, SyncTransaction, Transaction } from './ports/transaction.ts'
+export type { Database, Joined, SyncTransaction, Transaction } from './ports/transaction.ts'

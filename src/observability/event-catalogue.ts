@@ -171,6 +171,9 @@ const commits: Section = {
 }
 
 const sagas: Section = {
+  choreographyTimedOut: error(
+    '{choreography}: {id} has not ended in time; it waits for an event or an operator',
+  ),
   sagaBegun: debug('{saga}: {id} begun[, version {version}]'),
   sagaEnded: debug('{saga}: {id} ended[: {status}]'),
   sagaStepFailed: {

@@ -48,3 +48,48 @@ export interface PartAnswer {
 
 /** The tables that a part needs, as statements to run in this order. Each may run again. */
 export type PartTables = Readonly<Record<SqlDialect, readonly string[]>>
+
+export type Isolation = 'read committed' | 'repeatable read' | 'serializable'
+export const isolations: readonly Isolation[] = [
+  'read committed',
+  'repeatable read',
+  'serializable',
+]
+
+/**
+ * Database is the user's own database where Holdfast opens the transactions: `postgres(pool)`, `mariadb(pool)` and
+ * `sqlite(connection)`.
+ *
+ * Guaranteed: all statements on `tx` run on one connection and commit together; `tx` refuses calls after the end.
+ * Not guaranteed: any retry or time limit, which `transaction()` adds. A call inside the work of another is a
+ * transaction of its own: pass `tx` on to join.
+ */
+export interface Database<Tx> {
+  readonly dialect: SqlDialect
+  /**
+   * Commits if the work returns. What it throws rolls back and passes through. On SQLite the work must be synchronous:
+   * it would hold up every other writer.
+   * @throws {OutcomeUnknownError} the commit got no answer, and the database cannot tell.
+   */
+  transaction<Result>(
+    work: (tx: Tx) => Result | Promise<Result>,
+    options?: DatabaseTransactionOptions,
+  ): Promise<Result>
+  /** For tools: one connection, until it is released. */
+  session(): Promise<DatabaseSession<Tx>>
+}
+
+export interface DatabaseTransactionOptions {
+  /** Default: that of the connection. SQLite is always serializable. */
+  readonly isolation?: Isolation
+  /** Closes the connection: before the commit, that rolls back. */
+  readonly signal?: AbortSignal
+}
+
+export interface DatabaseSession<Tx> {
+  readonly tx: Tx
+  /** One statement, with `?` for each value. Errors are those of the client. */
+  readonly ask: (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
+  /** @param isClean `false` closes it: the pool must not hand it out again. */
+  release(isClean: boolean): void
+}

@@ -9,6 +9,8 @@ export {
   type EngineClientOptions,
   embeddedEngine,
 } from './engine-models/embedded-engine.ts'
+export { type IsolationMatrix, isolationMatrix } from './isolation-matrix/isolation-matrix.ts'
+export type { Anomaly } from './isolation-matrix/schedules.ts'
 export {
   type SimulationTest,
   type SimulationTestOptions,

@@ -1,6 +1,15 @@
+export type { Isolation } from '../ports/transaction.ts'
+export type { Choreography, ChoreographyOptions } from './choreography/choreography.ts'
+export { choreography } from './choreography/choreography.ts'
 export type { VersionedRow } from './compare-and-set/compare-and-set.ts'
 export { compareAndSet } from './compare-and-set/compare-and-set.ts'
 export type { OperatorActions } from './coordinator/operator.ts'
+export type { ByValueOptions } from './countermeasures/by-value.ts'
+export { byValue } from './countermeasures/by-value.ts'
+export type { CommutativeUpdate } from './countermeasures/commutative-update.ts'
+export { commutativeUpdate } from './countermeasures/commutative-update.ts'
+export type { SemanticLock } from './countermeasures/semantic-lock.ts'
+export { acquireSemanticLock, releaseSemanticLock } from './countermeasures/semantic-lock.ts'
 export { findTransactions } from './find-transactions/find-transactions.ts'
 export type {
   Idempotency,
@@ -10,6 +19,12 @@ export type {
 } from './idempotency/idempotency.ts'
 export { idempotency } from './idempotency/idempotency.ts'
 export type { IdempotentAnswer } from './idempotency/idempotent-keys.ts'
+export type {
+  TransactionAttempt,
+  TransactionRunner,
+  TransactionRunnerOptions,
+} from './isolation/transaction.ts'
+export { transaction } from './isolation/transaction.ts'
 export type { Applied, DatabaseParticipant } from './participant/database-participant.ts'
 export type {
   AsyncParticipant,
@@ -22,7 +37,9 @@ export { participant } from './participant/node-participant.ts'
 export type { TransactionOptions } from './saga/definition.ts'
 export type {
   Answer,
+  Branch,
   CompensateContext,
+  NestedSaga,
   Saga,
   SagaStep,
   StepContext,
@@ -36,3 +53,15 @@ export { threePhaseCommit } from './three-phase-commit/three-phase-commit.ts'
 export type { AtomicStep } from './two-phase-commit/resources.ts'
 export type { Atomic } from './two-phase-commit/two-phase-commit.ts'
 export { twoPhaseCommit } from './two-phase-commit/two-phase-commit.ts'
+export type { MvccOptions } from './transactional-store/mvcc.ts'
+export { mvcc } from './transactional-store/mvcc.ts'
+export { optimistic } from './transactional-store/optimistic.ts'
+export type { ConcurrencyControl } from './transactional-store/scheduler.ts'
+export type { StoreTransaction } from './transactional-store/store-attempt.ts'
+export { timestampOrdering } from './transactional-store/timestamp-ordering.ts'
+export type {
+  TransactionalStore,
+  TransactionalStoreOptions,
+} from './transactional-store/transactional-store.ts'
+export { transactionalStore } from './transactional-store/transactional-store.ts'
+export { twoPhaseLocking } from './transactional-store/two-phase-locking.ts'

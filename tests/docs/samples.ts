@@ -23,7 +23,10 @@ export function pages(): readonly string[] {
   const below = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
     .filter(({ name }) => name === 'README.md')
     .map(({ parentPath, name }) => relative(root, join(parentPath, name)))
-  return ['README.md', ...guides(), ...below.sort()]
+  const anomalies = readdirSync(join(root, 'docs/saga-anomalies')).map(
+    (name) => `docs/saga-anomalies/${name}`,
+  )
+  return ['README.md', ...guides(), ...anomalies, ...below.sort()]
 }
 
 export function guides(): readonly string[] {

@@ -69,6 +69,13 @@ ids grow with time: true
 customers 1n 2n
 of 64 buyers 3 got one
 asked again: 2n and there are 0n`,
+  'isolation.mjs': `
+paid 2 of 3
+two-phase locking: 1 on call
+timestamp ordering: 1 on call
+optimistic: 1 on call
+mvcc, serializable: 1 on call
+mvcc, snapshot: 0 on call`,
   'limiter.mjs': `
 ann true, ann true, bob true, ann true, bob false
 bob has 2 left: he was not charged
@@ -265,6 +272,18 @@ engineSuite('postgres', 'on Postgres', () => {
     expectPrinted('outbox.mjs', server.url, '--database', server.url)
   })
 })
+
+for (const [engine, start] of [
+  ['postgres', postgresServer],
+  ['mariadb', mariadbServer],
+] as const) {
+  engineSuite(engine, `with its tables in ${engine}`, () => {
+    it('isolation.mjs', async () => {
+      await using server = await start()
+      expectPrinted('isolation.mjs', server.url, '--database', server.url)
+    })
+  })
+}
 
 engineSuite('valkey', 'on Valkey', () => {
   it.each(['lock.mjs', 'queue.mjs', 'topic.mjs', 'saga.mjs'])('%s', async (name) => {

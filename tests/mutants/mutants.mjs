@@ -15,6 +15,7 @@ import { drivers } from './drivers.mjs'
 import { features } from './features.mjs'
 import { least } from './fewest-faults.mjs'
 import { once } from './idempotency.mjs'
+import { concurrencyControl } from './isolation.mjs'
 import { logs } from './logs.mjs'
 import { kernels } from './primitives.mjs'
 import { rights } from './rights.mjs'
@@ -44,6 +45,7 @@ export const mutants = [
   ...logs,
   ...once,
   ...commits,
+  ...concurrencyControl,
   ...simulated,
   ...judges,
   ...blind,

@@ -6,6 +6,7 @@
  */
 const scenario = (file, name) => ({ kind: 'scenario', file, name })
 const test = (file, name) => ({ kind: 'test', file, name })
+const store = (name) => scenario('src/testing/scenarios/isolation/store.sim.test.ts', name)
 
 export const trials = {
   lease: scenario('src/testing/scenarios/lease/lease.sim.test.ts', 'no old token is accepted'),
@@ -45,6 +46,13 @@ export const trials = {
   commit: scenario('src/testing/scenarios/commit/commit.sim.test.ts', 'money is conserved'),
   commitMatrix: test('src/testing/scenarios/commit/crash-matrix.sim.test.ts', 'TC-2'),
   ids: scenario('src/testing/scenarios/ids/ids.sim.test.ts', 'no id comes twice'),
+  sagaBranches: scenario('src/testing/scenarios/saga/saga.sim.test.ts', 'with parallel branches'),
+  choreography: scenario('src/testing/scenarios/saga/saga.sim.test.ts', 'each choreography ends'),
+  storeLocking: store('with two-phase locking'),
+  storeTimestamps: store('with timestamp ordering'),
+  storeOptimistic: store('with optimistic'),
+  storeMvcc: store('with mvcc'),
+  storeSnapshots: store('snapshots are whole'),
   badDay: scenario('src/testing/scenarios/rpc/rpc.sim.test.ts', 'nothing reported not-applied'),
   rollingRestart: scenario(
     'src/testing/scenarios/rpc/rpc.sim.test.ts',

@@ -16,6 +16,7 @@ import * as transactions from '../../src/transactions/index.ts'
 import { ofCommits } from './public-commits.ts'
 import { ofCoordination } from './public-coordination.ts'
 import { ofIds } from './public-ids.ts'
+import { ofIsolation } from './public-isolation.ts'
 import { type Connection, ofJoined } from './public-joined.ts'
 import { ofLimits } from './public-limits.ts'
 import { ofNotifications } from './public-notifications.ts'
@@ -164,6 +165,11 @@ function ofTransactions(node: HoldfastNode): { calls: Calls; objects: Record<str
     'saga().find': row(order.find, () => [text()]),
     'saga().cancel': row(order.cancel, () => [text(), text('why')]),
     'saga().retry': row(order.retry, () => [text()]),
+    'saga().force': row(order.force, () => [text(), text('why')]),
+    'saga().parallel': row(
+      (branches: never) => fresh().parallel(branches),
+      () => [options({ a: only({ run: work }), b: only({ run: work }) })],
+    ),
     'saga().skip': row(order.skip, () => [text(), optional(text('pay'))]),
   }
   const objects = { 'idempotency()': once, 'saga()': order }
@@ -302,6 +308,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofNode(node),
     ofDrivers(node),
     ofServers(node),
+    ofIsolation(node, db as Connection),
     ofLimits(node),
     ofCommits(node),
     ofJoined(node, db as Connection),
@@ -312,6 +319,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     harmless: [
       ...['HoldfastError', 'isHoldfastError', 'outcomeOf', 'NodeRefusedError'],
       ...['ipHash', 'leastActive', 'leastConnections', 'leastLoad', 'leastResponseTime'],
+      ...['optimistic', 'timestampOrdering', 'twoPhaseLocking'],
       ...['powerOfTwo', 'roundRobin', 'smoothWeighted', 'weightedRandom'],
       ...['current', 'list', 'recheck', 'start', 'stop', 'stats'],
       ...['current', 'next', 'recheck', 'start', 'stop', 'stats'],

@@ -5,17 +5,13 @@ import { ConfigurationError } from '../../errors.ts'
 import type { BranchId, BranchStore } from '../../ports/database-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Ask } from '../shared/branches/branch-notes.ts'
-import { type BranchConnection, sqlBranches } from '../shared/branches/sql-branches.ts'
+import { sqlBranches } from '../shared/branches/sql-branches.ts'
 import { type Mysql2Pool, mariadbError } from './client.ts'
-
-/** A connection of mysql2, with promises, on which the branch is open. */
-export interface Mysql2Branch {
-  query(text: string, values?: unknown[]): Promise<readonly [unknown, ...unknown[]]>
-}
+import { type Mysql2Transaction, mariadbSession } from './database.ts'
 
 const unknownXid = 1397
 
-export function mariadbBranches(pool: Mysql2Pool, runtime: Runtime): BranchStore<Mysql2Branch> {
+export function mariadbBranches(pool: Mysql2Pool, runtime: Runtime): BranchStore<Mysql2Transaction> {
   /** `XA RECOVER` lists the whole server, so the format of an xid names the database. `check` sets it. */
   let format = 0
   const xid = ({ key, label }: BranchId): string => `'${key}', '${label}', ${format}`
@@ -25,7 +21,7 @@ export function mariadbBranches(pool: Mysql2Pool, runtime: Runtime): BranchStore
     pool: inner ?? pool,
     // 0 means no limit.
     poolSize: (inner?.config?.connectionLimit ?? 10) || Number.POSITIVE_INFINITY,
-    connect: () => connect(pool),
+    connect: () => mariadbSession(pool),
     error: (cause) => mariadbError(cause, 'sent'),
     async check(ask) {
       format = await checkedFormat(ask)
@@ -64,18 +60,6 @@ export function mariadbBranches(pool: Mysql2Pool, runtime: Runtime): BranchStore
       })
     },
   })
-}
-
-async function connect(pool: Mysql2Pool): Promise<BranchConnection<Mysql2Branch>> {
-  const connection = await pool.getConnection()
-  return {
-    tx: connection as unknown as Mysql2Branch,
-    async ask(sql, ...values) {
-      const [found] = await connection.query({ sql, values, rowsAsArray: false })
-      return Array.isArray(found) ? found : []
-    },
-    release: (isClean) => (isClean ? connection.release() : connection.destroy()),
-  }
 }
 
 /** @throws {ConfigurationError} */

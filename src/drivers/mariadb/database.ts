@@ -1,8 +1,12 @@
 /**
- * The user's own database on MariaDB or MySQL, for what runs by itself.
+ * The user's own database on MariaDB or MySQL, for what runs by itself and for transactions that Holdfast opens.
  */
+
+import { InvalidArgumentError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
+import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
+import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import { type Mysql2Pool, mariadbError } from './client.ts'
 
 export function mariadbDatabase(pool: Mysql2Pool): DatabaseStore {
@@ -18,5 +22,52 @@ export function mariadbDatabase(pool: Mysql2Pool): DatabaseStore {
     },
     listen: topics.add,
     notify: topics.notify,
+  }
+}
+
+/** A connection of mysql2, with promises, on which a transaction is open. */
+export interface Mysql2Transaction {
+  query(text: string, values?: unknown[]): Promise<readonly [unknown, ...unknown[]]>
+}
+
+const deadlock = 1213
+const noSavepoint = 1305
+const errnoOf = (cause: unknown): unknown => (cause as { errno?: unknown } | undefined)?.errno
+
+export function mariadbTransactions(pool: Mysql2Pool): Database<Mysql2Transaction> {
+  return pooledDatabase({
+    dialect: 'mysql',
+    session: () => mariadbSession(pool),
+    error: (cause) =>
+      errnoOf(cause) === noSavepoint
+        ? new InvalidArgumentError(
+            'the work caught a deadlock, or committed by itself as DDL does; expected it to leave the transaction open',
+            { cause },
+          )
+        : mariadbError(cause, 'sent'),
+    async begin(ask, isolation) {
+      // A deadlock ends the transaction. With autocommit, a statement that is queued behind it would commit alone.
+      await ask('SET @holdfast_autocommit = @@autocommit, autocommit = 0')
+      if (isolation) await ask(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
+      await ask('BEGIN')
+      await ask('SAVEPOINT holdfast')
+    },
+    beforeCommit: (ask) => ask('RELEASE SAVEPOINT holdfast').then(() => undefined),
+    isRolledBack: (cause) => errnoOf(cause) === deadlock,
+    reset: (ask) => ask('SET autocommit = @holdfast_autocommit'),
+  })
+}
+
+export async function mariadbSession(
+  pool: Mysql2Pool,
+): Promise<DatabaseSession<Mysql2Transaction>> {
+  const connection = await pool.getConnection()
+  return {
+    tx: connection as unknown as Mysql2Transaction,
+    async ask(sql, ...values) {
+      const [found] = await connection.query({ sql, values, rowsAsArray: false })
+      return Array.isArray(found) ? found : []
+    },
+    release: (isClean) => (isClean ? connection.release() : connection.destroy()),
   }
 }

@@ -6,9 +6,10 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { type Mysql2Branch, mariadbBranches } from './branches.ts'
+import { mariadbBranches } from './branches.ts'
+import type { Database } from '../../ports/transaction.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
-import { mariadbDatabase } from './database.ts'
+import { type Mysql2Transaction, mariadbDatabase, mariadbTransactions } from './database.ts'
 import { leaseTables } from './lease-tables.ts'
 import { mariadbLeases } from './leases.ts'
 import { logTables, mariadbLogs } from './logs/logs.ts'
@@ -32,13 +33,14 @@ export interface Mysql2CallbackPool {
 export function mariadb(
   pool: Mysql2Pool | Mysql2CallbackPool,
 ): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
-  BranchDatabase<Mysql2Branch> {
+  BranchDatabase<Mysql2Transaction> & Database<Mysql2Transaction> {
   requireGiven('pool of mariadb()', pool)
   const promised = 'promise' in pool ? pool.promise() : pool
   if (typeof promised.query !== 'function' || typeof promised.getConnection !== 'function') {
     throw new InvalidArgumentError('pool of mariadb() has no query; expected a pool of mysql2')
   }
   return {
+    ...mariadbTransactions(promised),
     name: 'mariadb',
     offers: { leases: true, records: true, queues: true, logs: true, rates: true, database: true },
     branches: (runtime) => mariadbBranches(promised, runtime),

@@ -1,9 +1,14 @@
 /**
- * The user's own database on Postgres, for what runs by itself.
+ * The user's own database on Postgres, for what runs by itself and for transactions that Holdfast opens.
  */
+
+import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
+import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import { numbered } from '../../runtime/sql-text.ts'
-import type { PostgresConnection } from './client.ts'
+import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
+import type { PostgresClient, PostgresConnection } from './client.ts'
+import { postgresError } from './server/errors.ts'
 
 const channel = 'holdfast_database'
 
@@ -24,6 +29,74 @@ export function postgresDatabase(connection: PostgresConnection): DatabaseStore 
     },
     notify(topic) {
       connection.query('select pg_notify($1, $2)', [channel, topic]).catch(() => {})
+    },
+  }
+}
+
+/** A client of pg on which a transaction is open. */
+export interface PgTransaction {
+  query(
+    text: string,
+    values?: unknown[],
+  ): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>
+}
+
+/** Changes with a restart, a crash or a failover, after which the id of a lost transaction can be given out again. */
+const serverLife = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ',
+  extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))`
+
+const codeOf = (cause: unknown): string => String((cause as { code?: unknown } | undefined)?.code)
+
+export function postgresTransactions(client: PostgresClient): Database<PgTransaction> {
+  async function hasCommitted(id: string, life: unknown): Promise<boolean | undefined> {
+    const { ask, release } = await postgresSession(client)
+    const [found] = await ask(`SELECT txid_status(?) AS status, ${serverLife} AS life`, id).finally(
+      () => release(true),
+    )
+    if (found === undefined || found.life !== life) return undefined
+    if (found.status === 'aborted') return false
+    return found.status === 'committed' ? true : undefined
+  }
+  return pooledDatabase({
+    dialect: 'postgres',
+    session: () => postgresSession(client),
+    error: (cause) =>
+      codeOf(cause) === '25P02'
+        ? new InvalidArgumentError(
+            'the work caught an error that rolled its transaction back; expected it to throw',
+            { cause },
+          )
+        : postgresError(cause),
+    begin: (ask, isolation) => ask(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : 'BEGIN'),
+    async beforeCommit(ask) {
+      const [own] = await ask(
+        `SELECT txid_current_if_assigned()::text AS id, ${serverLife} AS life`,
+      )
+      return own?.id ? () => hasCommitted(String(own.id), own.life) : undefined
+    },
+    isRolledBack: (cause) => /^(40001|40P01|23...)$/.test(codeOf(cause)),
+  })
+}
+
+export async function postgresSession(
+  pool: PostgresClient,
+): Promise<DatabaseSession<PgTransaction>> {
+  if ('unsafe' in pool) {
+    throw new CapabilityMissingError(
+      'postgres.js cannot close a single connection, which a time limit needs; expected a pool of pg',
+    )
+  }
+  const client = await pool.connect()
+  const tx = client as unknown as PgTransaction & { off(event: string, listener: () => void): void }
+  // Without a listener a lost connection ends the process. The next statement reports the loss.
+  const ignore = (): void => {}
+  client.on('error', ignore)
+  return {
+    tx,
+    ask: async (text, ...values) => (await tx.query(numbered(text, '$'), values)).rows,
+    release(isClean) {
+      if (isClean) tx.off('error', ignore)
+      client.release(!isClean)
     },
   }
 }

@@ -6,9 +6,10 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
+import type { Database } from '../../ports/transaction.ts'
 import { type AdvisoryLeasesOptions, advisoryLeases } from './advisory/leases.ts'
 import { advisoryTables } from './advisory/tables.ts'
-import { type PgBranch, postgresBranches } from './branches/branches.ts'
+import { postgresBranches } from './branches/branches.ts'
 import {
   type PgPool,
   type PostgresClient,
@@ -16,7 +17,7 @@ import {
   type PostgresJs,
   postgresConnection,
 } from './client.ts'
-import { postgresDatabase } from './database.ts'
+import { type PgTransaction, postgresDatabase, postgresTransactions } from './database.ts'
 import { leaseTables } from './lease-tables.ts'
 import { postgresLeases } from './leases.ts'
 import { logTables, postgresLogs } from './logs/logs.ts'
@@ -63,7 +64,7 @@ export function postgres(
   client: PostgresClient,
   options: PostgresOptions = {},
 ): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
-  BranchDatabase<PgBranch> {
+  BranchDatabase<PgTransaction> & Database<PgTransaction> {
   // postgres.js is a function.
   const known = client as Partial<PgPool & PostgresJs> | null | undefined
   if (typeof (known?.unsafe ?? known?.connect) !== 'function') {
@@ -75,6 +76,7 @@ export function postgres(
   const { locks = 'lease' } = options
   requireOneOf('locks', locks, ['lease', 'advisory'])
   return {
+    ...postgresTransactions(client),
     name: 'postgres',
     offers: {
       leases: true,

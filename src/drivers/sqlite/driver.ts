@@ -5,11 +5,13 @@
 import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
+import type { Database } from '../../ports/transaction.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SyncSqlite } from '../../runtime/sqlite.ts'
 import { databaseOfConnection } from './database.ts'
 import { sqliteLastResource } from './last-resource.ts'
 import { openSqliteStores } from './stores.ts'
+import { sqliteTransactions } from './transactions.ts'
 
 export interface SqliteOptions {
   /**
@@ -31,7 +33,7 @@ export function sqlite(
  * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
  * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
  */
-export function sqlite(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite>
+export function sqlite(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite>
 export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions = {},
@@ -61,9 +63,10 @@ export function sqlite(
   }
 }
 
-function connectionDriver(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite> {
+function connectionDriver(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
   const topics = topicSubscribers()
   return {
+    ...sqliteTransactions(connection),
     name: 'sqlite',
     offers: { database: true },
     branches: (runtime) => sqliteLastResource(connection, runtime),

@@ -9,18 +9,12 @@ import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
   requireInteger,
-  requireText,
   requireWellFormed,
   shownValue,
 } from '../../ports/arguments.ts'
-import type {
-  Joined,
-  PartValue,
-  SqlDialect,
-  Transaction,
-  TransactionPart,
-} from '../../ports/transaction.ts'
+import type { Joined, PartValue, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
+import { quotedName, requireName, requireRowId } from './row-arguments.ts'
 
 export interface VersionedRow {
   /** The column `id`. */
@@ -48,10 +42,7 @@ export function compareAndSet<Tx extends Transaction>(
   requireName('table', table)
   requireGiven('row', row)
   const { id, version } = row
-  if (typeof id === 'string') requireText('id', id, 10_000)
-  else if (typeof id !== 'number' && typeof id !== 'bigint') {
-    throw new InvalidArgumentError(`id is ${shownValue(id)}; expected text or a number`)
-  }
+  requireRowId(id)
   requireInteger('version', version, 0, Number.MAX_SAFE_INTEGER - 1)
   requireGiven('changes', changes)
   const columns = Object.keys(changes)
@@ -69,15 +60,6 @@ export function compareAndSet<Tx extends Transaction>(
   })
 }
 
-/** A name of a table or a column comes from code, and still never ends its quotes. */
-function requireName(subject: string, name: string): void {
-  requireText(subject, name, 200)
-  if (!/["`?\0]/.test(name)) return
-  throw new InvalidArgumentError(
-    `${subject} is ${shownValue(name)}; expected a name without quotes`,
-  )
-}
-
 function requireChange(column: string, value: unknown): void {
   requireName('column', column)
   if (column === 'id' || column === 'version') {
@@ -89,12 +71,4 @@ function requireChange(column: string, value: unknown): void {
   throw new InvalidArgumentError(
     `change of "${column}" is ${shownValue(value)}; expected text, a number, a boolean, bytes or null`,
   )
-}
-
-function quotedName(dialect: SqlDialect, name: string): string {
-  const quote = dialect === 'mysql' ? '`' : '"'
-  return name
-    .split('.')
-    .map((part) => `${quote}${part}${quote}`)
-    .join('.')
 }

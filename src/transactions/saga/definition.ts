@@ -10,7 +10,7 @@
 import { InvalidArgumentError, type Refusal } from '../../errors.ts'
 import { requireFunction, requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Schema } from '../../ports/schema.ts'
-import { requireSchema } from '../../ports/schema.ts'
+import { parseWith, requireSchema } from '../../ports/schema.ts'
 
 /**
  * `compensatable`: can be undone, or needs no undoing. `pivot`: the point of no return; at most one.
@@ -24,8 +24,22 @@ export interface SagaDefinition<Input, Results> extends SagaPlan {
   /** Adds a step at the end. @throws {InvalidArgumentError} it cannot come here. */
   step<Name extends string, Result>(
     name: Name,
-    options: StepOptions<Input, Results, Result>,
+    options: Branch<Input, Results, Result>,
   ): SagaDefinition<Input, Results & { readonly [K in Name]: Result }>
+  /** Adds branches that run at the same time. @throws {InvalidArgumentError} */
+  parallel(
+    branches: Readonly<Record<string, Branch<Input, Results>>>,
+  ): SagaDefinition<Input, Results>
+}
+
+export type Branch<Input, Results, Result = unknown> =
+  | StepOptions<Input, Results, Result>
+  | NestedOptions
+
+/** The steps of another saga become steps of this one, named `outer:inner`. (docs/decisions/0034) */
+export interface NestedOptions {
+  readonly saga: SagaPlan
+  readonly input?: (input: unknown, context: { readonly results: unknown }) => unknown
 }
 
 /** The definition without the types of its author: what the engine works with. */
@@ -49,7 +63,7 @@ export interface TransactionOptions<Input> {
   readonly input?: Schema<Input>
   /**
    * Rolls back if the pivot has not begun this long after the start, by the wall clocks of the machines
-   * involved. 1 to one year. Default: never.
+   * involved; a step that runs then is cut short. 1 to one year. Default: never.
    */
   readonly timeoutMs?: number
   /** How many at a time in this process? 1 to 1_000. Default 16. */
@@ -128,6 +142,8 @@ export interface UndoContext<Results, Result> extends StepContext<Results> {
 export interface PlannedStep {
   readonly name: string
   readonly kind: StepKind
+  /** The steps that may run at the same time. Absent outside of parallel branches. */
+  readonly beside?: readonly string[]
   readonly timeoutMs: number
   readonly retry: Required<StepRetry>
   readonly run: (input: unknown, context: StepContext<unknown>) => unknown
@@ -176,9 +192,94 @@ function extended<Input, Results>(plan: SagaPlan): SagaDefinition<Input, Results
   return {
     ...(plan as SagaPlan & { readonly input?: Schema<Input> }),
     step(name, options) {
-      return extended({ ...plan, steps: [...plan.steps, planned(plan, name, options)] })
+      return extended({ ...plan, steps: [...plan.steps, ...stepsOf(plan, name, options)] })
     },
+    parallel: (branches) =>
+      extended({ ...plan, steps: [...plan.steps, ...sideBySide(plan, branches)] }),
   }
+}
+
+function stepsOf(plan: SagaPlan, name: string, options: object): readonly PlannedStep[] {
+  requireName(`name of a step of saga "${plan.name}"`, name)
+  const subject = `step "${name}" of saga "${plan.name}"`
+  if (plan.steps.some((step) => step.name.split(':')[0] === name))
+    refuseOrder(`${subject} is there twice`)
+  const isNested = (options as Partial<NestedOptions> | undefined)?.saga !== undefined
+  const added = isNested
+    ? nested(plan, name, options as NestedOptions)
+    : [planned(plan, name, options as StepOptions<unknown, unknown, unknown>)]
+  if (plan.steps.length + added.length > stepsMax)
+    refuseOrder(`${subject} is one too many; at most ${stepsMax}`)
+  return added
+}
+
+function sideBySide(
+  plan: SagaPlan,
+  branches: Readonly<Record<string, object>>,
+): readonly PlannedStep[] {
+  requireInteger(
+    `number of branches of saga "${plan.name}"`,
+    Object.keys(branches).length,
+    2,
+    stepsMax,
+  )
+  const all: (readonly PlannedStep[])[] = []
+  for (const [name, options] of Object.entries(branches)) {
+    const steps = stepsOf({ ...plan, steps: [...plan.steps, ...all.flat()] }, name, options)
+    if (steps.some(({ kind }) => kind === 'pivot')) {
+      refuseOrder(
+        `branch "${name}" of saga "${plan.name}" has a pivot; expected it before or after the branches`,
+      )
+    }
+    all.push(steps)
+  }
+  return all.flatMap((own) => {
+    const others = all.flatMap((steps) => (steps === own ? [] : steps.map(({ name }) => name)))
+    return own.map((step) => ({ ...step, beside: [...(step.beside ?? []), ...others] }))
+  })
+}
+
+function nested(
+  outer: SagaPlan,
+  name: string,
+  { saga, input = (same) => same }: NestedOptions,
+): readonly PlannedStep[] {
+  const subject = `saga "${saga.name}" in saga "${outer.name}"`
+  requireFunction(`input of ${subject}`, input)
+  requireInteger(`number of steps of ${subject}`, saga.steps.length, 1, stepsMax)
+  if (saga.timeoutMs !== undefined)
+    refuseOrder(`${subject} has a timeoutMs; expected it on the outer saga`)
+  const named = (inner: string): string => `${name}:${inner}`
+  /** The inner step sees its own input and results. */
+  const scoped =
+    <Context extends StepContext<unknown>>(call: (input: unknown, context: Context) => unknown) =>
+    async (outerInput: unknown, context: Context): Promise<unknown> => {
+      const all = context.results as Record<string, unknown>
+      const given = await input(outerInput, { results: all })
+      const own = saga.input ? await parseWith(saga.input, given, `input of ${subject}`) : given
+      const results = Object.hasOwn(all, name) ? all[name] : {}
+      return call(own, { ...context, signal: context.signal, results })
+    }
+  const added: PlannedStep[] = []
+  for (const step of saga.steps) {
+    const { run, compensate, beside } = step
+    const inner = `step "${step.name}" of ${subject}`
+    requireText(`whole name of ${inner}`, named(step.name), 100)
+    added.push({
+      ...step,
+      ...(beside && { beside: beside.map(named) }),
+      name: named(step.name),
+      kind: kindOf(
+        inner,
+        [...outer.steps, ...added],
+        step.kind === 'pivot',
+        compensate !== undefined,
+      ),
+      run: scoped(run),
+      compensate: compensate && scoped(compensate),
+    })
+  }
+  return added
 }
 
 function planned<Input, Results, Result>(
@@ -187,9 +288,6 @@ function planned<Input, Results, Result>(
   options: StepOptions<Input, Results, Result>,
 ): PlannedStep {
   const subject = `step "${name}" of saga "${sagaName}"`
-  requireName(`name of a step of saga "${sagaName}"`, name)
-  if (steps.length >= stepsMax) refuseOrder(`${subject} is one too many; at most ${stepsMax}`)
-  if (steps.some((step) => step.name === name)) refuseOrder(`${subject} is there twice`)
   const { run, compensate, pivot = false, timeoutMs = 30_000, retry = {} } = optionsOf(options)
   requireFunction(`run of ${subject}`, run)
   if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)

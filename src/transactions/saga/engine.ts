@@ -153,7 +153,7 @@ export function sagaEngine(
   const wait = (name: string, id: string, signal?: AbortSignal): Promise<SagaOutcome<unknown>> =>
     waits.wait(keyOf(name, id), signal)
 
-  const act = operator(runtime, stored, runner.owned)
+  const act = operator({ runtime, observer }, stored, runner.owned)
 
   function handle<Input, Results>({ name, version }: SagaDefinition<Input, Results>) {
     const own: SagaHandle<Input, Results> = {

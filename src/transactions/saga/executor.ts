@@ -3,30 +3,16 @@
  * writes for N steps. A crash between any two of these resumes at the last intent, and an executor that lost the
  * ownership is refused at its next write.
  */
-import { isHoldfastError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
-import { type Deadlines, deadlineOf } from '../../primitives/decision/deadlines.ts'
+import type { Deadlines } from '../../primitives/decision/deadlines.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { runBranches } from './branches.ts'
 import type { SagaPlan } from './definition.ts'
 import type { SagaInputs } from './inputs.ts'
 import type { SagaEnd, SagaState } from './state.ts'
-import type { AttemptEnding } from './step-attempt.ts'
-import { performStep } from './step-call.ts'
-import {
-  begun,
-  cancelled,
-  type Ending,
-  type Move,
-  mustGoForward,
-  nextMove,
-  resumed,
-  runEnded,
-  skipped,
-  undoEnded,
-  unparked,
-} from './transitions.ts'
+import { after, isLost, pause, pauseAfter, performStep, tellEnding, timedOut } from './step-call.ts'
+import { begun, cancelled, type Move, nextMove, resumed, skipped, unparked } from './transitions.ts'
 
 export type SagaOwnership = Ownership<SagaState, SagaEnd>
 
@@ -94,6 +80,10 @@ export async function execute(
       state = intent
       move = next
     }
+    if (move.kind === 'run' && plan.steps[move.index]?.beside !== undefined) {
+      state = await runBranches(execution, own, { state, move, input })
+      continue
+    }
     const ending = await performStep(execution, own, { state, move, input })
     if (isLost(own)) throw own.stopped
     state = after(plan, state, move, ending, clock.wallMs())
@@ -106,22 +96,6 @@ export async function execute(
     }
     if (pauseMs > 0) await pause(execution, own, pauseMs)
   }
-}
-
-function isLost({ stopped }: SagaOwnership): boolean {
-  return isHoldfastError(stopped) && stopped.code === 'lease-lost'
-}
-
-function after(
-  plan: SagaPlan,
-  state: SagaState,
-  { kind, index }: Move & { index: number },
-  ending: AttemptEnding,
-  nowMs: number,
-): SagaState {
-  if (ending.kind === 'cut') return resumed(plan, state, nowMs)
-  const moved = kind === 'run' ? runEnded : undoEnded
-  return moved(plan, state, index, ending, nowMs)
 }
 
 async function park(
@@ -153,17 +127,18 @@ async function conclude(
   }
   const { outcome: end, won } = await own.settle(mine, state)
   if (!won) return { kind: 'ended', end }
-  observer.event('sagaEnded', { saga: plan.name, id, status: end.outcome.status })
-  observer.count('sagasEnded', { saga: plan.name, status: end.outcome.status })
+  tellEnded(observer, plan.name, id, end)
   return { kind: 'ended', end }
 }
 
-/** The saga's own timeout, by wall clocks: it spans processes. */
-function timedOut({ runtime, plan }: Execution, state: SagaState): SagaState {
-  const { timeoutMs } = plan
-  if (timeoutMs === undefined) return state
-  if (runtime.clock.wallMs() - state.startedAtMs < timeoutMs) return state
-  return cancelled(plan, state, { kind: 'timeout', afterMs: timeoutMs })
+export function tellEnded(
+  observer: Observer,
+  saga: string,
+  id: string,
+  { outcome }: SagaEnd,
+): void {
+  observer.event('sagaEnded', { saga, id, status: outcome.status })
+  observer.count('sagasEnded', { saga, status: outcome.status })
 }
 
 function asked(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
@@ -180,69 +155,10 @@ function asked(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
   }
 }
 
-/** Full jitter under a doubling cap; none unless the step has just failed and is tried again. */
-function pauseAfter(
-  { runtime, plan }: Execution,
-  state: SagaState,
-  { index }: Move & { index: number },
-): number {
-  const failures = state.steps[index]?.failures ?? 0
-  const retry = plan.steps[index]?.retry
-  const next = nextMove(plan, state)
-  const isSameStep = 'index' in next && next.index === index
-  if (failures === 0 || retry === undefined || !isSameStep) return 0
-  return Math.ceil(backoffMs(retry, runtime.random, 'saga-backoff', failures))
-}
-
-/** Ends early on a request, and when the work must stop. */
-function pause(
-  { runtime, deadlines }: Execution,
-  own: SagaOwnership,
-  pauseMs: number,
-): Promise<void> {
-  return new Promise((resolve) => {
-    const over = (): void => {
-      deadlines.remove(end)
-      own.heed(undefined)
-      resolve()
-    }
-    const end = deadlineOf(runtime.clock.monotonicMs() + pauseMs, over)
-    own.heed(over)
-    deadlines.add(end)
-  })
-}
-
 function tellParked({ observer, plan, id, parked: tell }: Execution, { parked }: SagaState): void {
   if (parked === undefined) return
   const { step, reason: error, direction } = parked
   observer.event('sagaParked', { saga: plan.name, id, step, error, direction })
   observer.count('sagasParked', { saga: plan.name })
   tell(plan.name, id, step)
-}
-
-const nextWords: Readonly<Record<Move['kind'], string>> = {
-  run: 'another attempt',
-  undo: 'undo what was done',
-  park: 'wait for an operator',
-  end: 'rolled back',
-}
-
-function tellEnding(
-  { observer, plan, id }: Execution,
-  state: SagaState,
-  { kind, index }: Move & { index: number },
-  ending: Exclude<Ending, { kind: 'done' }>,
-  pauseMs: number,
-): void {
-  const step = plan.steps[index]
-  const progress = state.steps[index]
-  if (step === undefined || progress === undefined) return
-  const error = ending.kind === 'refused' ? ending.reason : ending.error.message
-  const name = kind === 'run' ? 'sagaStepFailed' : 'sagaCompensationFailed'
-  const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
-  const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
-  const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
-  const next = pauseMs > 0 ? { retryMs: pauseMs } : { next: nextWords[nextMove(plan, state).kind] }
-  const facts = { saga: plan.name, id, step: step.name, ending: ending.kind, error }
-  observer.event(name, { ...facts, attempt, attemptsMax, ...next })
 }

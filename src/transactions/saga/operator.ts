@@ -5,9 +5,8 @@
 
 import { requireText } from '../../ports/arguments.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import type { OperatorAnswer, SagaEngine } from './contract.ts'
-import type { SagaRequest } from './executor.ts'
+import { type Execution, type SagaRequest, tellEnded } from './executor.ts'
 import type { Parked, SagaEnd, SagaState } from './state.ts'
 import { keyOf } from './view.ts'
 
@@ -16,7 +15,7 @@ type Answer = Promise<OperatorAnswer>
 export type Operator = Pick<SagaEngine, 'cancel' | 'retry' | 'skip' | 'force'>
 
 export function operator(
-  runtime: Runtime,
+  { runtime, observer }: Pick<Execution, 'runtime' | 'observer'>,
   stored: Decisions,
   runningHere: (key: string) => { extend(): Promise<void> } | undefined,
 ): Operator {
@@ -31,11 +30,11 @@ export function operator(
     return 'asked'
   }
 
-  async function ifParked(key: string, act: (parked: Parked) => Answer): Answer {
+  async function ifParked(key: string, act: (parked: Parked, state: SagaState) => Answer): Answer {
     const found = await stored.find<SagaState | null, SagaEnd>(key)
     if (found === undefined) return 'absent'
-    if (found.status === 'settled') return 'ended'
-    return found.state?.parked ? act(found.state.parked) : 'not-parked'
+    if (found.status !== 'open') return 'ended'
+    return found.state?.parked ? act(found.state.parked, found.state) : 'not-parked'
   }
 
   return {
@@ -69,12 +68,16 @@ export function operator(
       requireText('reason', reason, 500)
       const key = keyOf(name, id)
       const outcome = { status: 'forced', reason } as const
-      return ifParked(key, async () => {
+      return ifParked(key, async (_, { inputLength }) => {
+        // An executor forgets a large input, and announces the end after that.
+        const followUp = inputLength !== undefined
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
         const forced = await stored.decide<SagaState | null, SagaEnd>(key, end, {
           when: (found) => found?.state?.parked !== undefined,
+          followUp,
         })
         if (forced === undefined) return 'not-parked'
+        if (forced.won && !followUp) tellEnded(observer, name, id, end)
         return forced.won ? 'done' : 'ended'
       })
     },

@@ -13,12 +13,23 @@ import {
   outcomeOf,
   type Refusal,
 } from '../../errors.ts'
-import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
+import {
+  requireGiven,
+  requireNode,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import type { OperatorAnswer, SagaOutcome } from './contract.ts'
-import { sagaDefinition, type TransactionOptions } from './definition.ts'
-import { type Definition, sagasOf, storedSagas } from './sagas.ts'
+import {
+  type NestedOptions,
+  type StepOptions,
+  sagaDefinition,
+  type TransactionOptions,
+} from './definition.ts'
+import { type DefinedSaga, type Definition, sagasOf, storedSagas } from './sagas.ts'
 import type { SagaEnd, SagaState } from './state.ts'
 import { isCommitted } from './transitions.ts'
 import { durableViewOf, endOf, keyOf } from './view.ts'
@@ -31,12 +42,43 @@ export interface Saga<Input, Results> extends Durable<Input, End<Results>> {
    * it is not parked, or at another `step` than the one you name.
    */
   skip(id: string, step?: string): Promise<boolean>
+  /** For operators: ends a saga that is parked as it is, as `mixed`. `false`: it is not parked. */
+  force(id: string, reason: string): Promise<boolean>
   /** Adds a step at the end. @throws {InvalidArgumentError} the saga is complete, or it cannot come here. */
   step<Name extends string, Result>(
     name: Name,
     step: SagaStep<Input, Results, Result>,
   ): Saga<Input, With<Results, Name, Result>>
+  /** Adds the steps of another saga. They are undone with this one, and their pivot is the pivot of this one. */
+  step<Name extends string, Inner, Result>(
+    name: Name,
+    step: NestedSaga<Input, Results, Inner, Result>,
+  ): Saga<Input, With<Results, Name, Result>>
+  /**
+   * Adds branches that run at the same time, each a step or a nested saga, without a pivot. What follows waits for all
+   * of them. If one fails, calls in flight end first; then all are undone, one after the other.
+   */
+  parallel<Branches extends Readonly<Record<string, Branch<Input, Results>>>>(
+    branches: Branches,
+  ): Saga<Input, Results & { readonly [Name in keyof Branches]: ResultOf<Branches[Name]> }>
 }
+
+export interface NestedSaga<Input, Results, Inner, Result> {
+  /** What `saga()` returns, without a `timeoutMs`. If its steps change, raise the `version` of the outer saga, too. */
+  readonly saga: Durable<Inner, End<Result>>
+  /** Called for each of its calls, so it must be pure. Default: the input of the outer saga. */
+  readonly input?: (input: Input, context: { readonly results: Results }) => NoInfer<Inner>
+}
+
+export type Branch<Input, Results> =
+  | SagaStep<Input, Results, unknown>
+  | NestedSaga<Input, Results, unknown, unknown>
+
+type ResultOf<Step> = Step extends { readonly saga: Durable<never, End<infer Result>> }
+  ? Result
+  : Step extends { readonly run: (...values: never[]) => infer Result }
+    ? Exclude<Awaited<Result>, Refusal>
+    : never
 
 export type With<Results, Name extends string, Result> = Results & {
   readonly [Key in Name]: Result
@@ -95,18 +137,44 @@ export function saga<Input = unknown>(
 ): Saga<Input, Record<never, never>> {
   requireNode(node)
   let current = sagaDefinition(name, options) as unknown as Definition
-  const all = sagasOf(node)
-  const defined = all.define(() => current)
+  const defined = sagasOf(node).define(() => current)
+  let isNested = false
+  function extend(what: string, next: () => Definition): never {
+    if (defined.isComplete() || isNested) {
+      const since = isNested ? 'another saga has nested it' : "the node's start or its first run"
+      throw new InvalidArgumentError(
+        `saga "${name}" is complete since ${since}; define ${what} before`,
+      )
+    }
+    current = next()
+    return made as never
+  }
   const made: Saga<Input, Record<never, never>> = {
-    step(stepName, step) {
-      if (defined.isComplete()) {
-        throw new InvalidArgumentError(
-          `saga "${name}" is complete since the node's start or its first run; define step "${stepName}" before`,
-        )
-      }
-      current = current.step(stepName, planned(step as SagaStep<unknown, unknown, unknown>))
-      return made as unknown as Saga<Input, With<Record<never, never>, typeof stepName, never>>
+    ...verbs(node, defined, () => current),
+    step: (stepName: string, step: object) =>
+      extend(`step "${stepName}"`, () => current.step(stepName, planned(step))),
+    parallel(branches) {
+      requireGiven('branches', branches)
+      const all = Object.entries(branches).map(([branch, step]) => [branch, planned(step)])
+      return extend('branches', () => current.parallel(Object.fromEntries(all)))
     },
+  }
+  nestings.set(made, () => {
+    isNested = true
+    return current
+  })
+  return made
+}
+
+/** By saga: completes it, and gives its definition. */
+const nestings = new WeakMap<object, () => Definition>()
+
+type Verbs = Omit<Saga<unknown, Record<never, never>>, 'step' | 'parallel'>
+
+function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definition): Verbs {
+  const all = sagasOf(node)
+  const { name, version } = current()
+  const made: Verbs = {
     async run(input, runOptions) {
       requireBegin(runOptions)
       const signal = runOptions?.signal
@@ -140,7 +208,7 @@ export function saga<Input = unknown>(
       requireText('reason', reason, 500)
       const found = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(keyOf(name, id))
       const state = found?.status === 'open' ? found.state : null
-      if (state?.version === current.version && isCommitted(current, state)) return false
+      if (state?.version === version && isCommitted(current(), state)) return false
       return accepted(name, id, await (await all.engine()).cancel(name, id, reason))
     },
     async retry(id) {
@@ -151,6 +219,11 @@ export function saga<Input = unknown>(
       requireText('id', id, 200)
       if (step !== undefined) requireText('step', step, 100)
       return accepted(name, id, await (await all.engine()).skip(name, id, step))
+    },
+    async force(id, reason) {
+      requireText('id', id, 200)
+      requireText('reason', reason, 500)
+      return accepted(name, id, await (await all.engine()).force(name, id, reason))
     },
   }
   return made
@@ -169,18 +242,31 @@ function requireBegin(options: BeginOptions | undefined): void {
   if (id !== undefined) requireText('id', id, 200)
 }
 
-type Planned = Parameters<Definition['step']>[1]
+type Planned = StepOptions<unknown, unknown, unknown>
 
 /** The step as the engine calls it: with a wider context. What is no step is refused by the definition. */
-function planned(step: SagaStep<unknown, unknown, unknown>): Planned {
+function planned(step: object): Planned | NestedOptions {
   requireGiven('step', step)
-  const { run, compensate, attemptsMax, ...rest } = step
+  if ('saga' in step) return nested(step)
+  const { run, compensate, attemptsMax, ...rest } = step as SagaStep<unknown, unknown, unknown>
   return {
     ...rest,
     run: typeof run === 'function' ? running(run) : run,
     ...(attemptsMax === undefined ? {} : { retry: { attemptsMax } }),
     ...(compensate === undefined ? {} : { compensate: undoing(compensate) }),
   }
+}
+
+function nested(step: { readonly saga: unknown }): NestedOptions {
+  const other = Object.keys(step).find((key) => key !== 'saga' && key !== 'input')
+  if (other !== undefined) {
+    throw new InvalidArgumentError(
+      `a nested saga has ${shownValue(other)}; expected only saga and input`,
+    )
+  }
+  const definition = nestings.get(step.saga as object)
+  if (definition !== undefined) return { ...step, saga: definition() }
+  throw new InvalidArgumentError(`saga is ${shownValue(step.saga)}; expected what saga() returns`)
 }
 
 function running(run: SagaStep<unknown, unknown, unknown>['run']): Planned['run'] {

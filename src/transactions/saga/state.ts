@@ -114,7 +114,19 @@ const withResult: readonly StepStatus[] = ['done', 'undoing', 'undone', 'skipped
 export function results({ steps }: SagaState): Record<string, unknown> {
   const all: Record<string, unknown> = {}
   for (const { name, status, result } of steps) {
-    if (withResult.includes(status)) all[name] = result ?? null
+    if (withResult.includes(status)) place(all, name, result ?? null)
   }
   return all
+}
+
+/** The result of `parcel:label`, a step of a nested saga, is `parcel.label`. */
+function place(into: Record<string, unknown>, name: string, result: unknown): void {
+  const colon = name.indexOf(':')
+  if (colon === -1) {
+    into[name] = result
+    return
+  }
+  const outer = name.slice(0, colon)
+  if (!Object.hasOwn(into, outer)) into[outer] = {}
+  place(into[outer] as Record<string, unknown>, name.slice(colon + 1), result)
 }

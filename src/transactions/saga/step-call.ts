@@ -1,13 +1,30 @@
 /**
- * The call of a step's `run` or `compensate`, with what it may know, as one span of the trace.
+ * The call of a step's `run` or `compensate`, with what it may know, as one span of the trace; and what follows a
+ * call: the next state, the pause before another attempt, and the event of a failure.
  */
+
+import { isHoldfastError } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { parseWith } from '../../ports/schema.ts'
-import type { PlannedStep, StepContext } from './definition.ts'
+import { deadlineOf } from '../../primitives/decision/deadlines.ts'
+import { backoffMs } from '../../runtime/backoff.ts'
+import type { PlannedStep, SagaPlan, StepContext } from './definition.ts'
 import type { Execution, SagaOwnership, SagaRequest } from './executor.ts'
 import { results, type SagaState, type StepState, stepError } from './state.ts'
 import { type AttemptEnding, type AttemptLimit, attempt, withinRecord } from './step-attempt.ts'
-import type { Move } from './transitions.ts'
+import {
+  cancelled,
+  type Ending,
+  interrupted,
+  type Move,
+  mustGoForward,
+  nextMove,
+  runEnded,
+  undoEnded,
+} from './transitions.ts'
+
+/** What a call needs of the ownership. Each parallel branch has its own. */
+export type CallOwner = Pick<SagaOwnership, 'epoch' | 'requests' | 'stopped' | 'heed'>
 
 export interface StepCall {
   readonly state: SagaState
@@ -18,7 +35,7 @@ export interface StepCall {
 
 export async function performStep(
   execution: Execution,
-  own: SagaOwnership,
+  own: CallOwner,
   { state, move: { kind, index }, input: stored }: StepCall,
 ): Promise<AttemptEnding> {
   const { runtime, observer, plan, id, deadlines } = execution
@@ -43,7 +60,7 @@ export async function performStep(
   const options = {
     clock: runtime.clock,
     deadlines,
-    timeoutMs: step.timeoutMs,
+    timeoutMs: isCancellable ? Math.min(step.timeoutMs, leftMs(execution, state)) : step.timeoutMs,
     own,
     isCancelled: () => isCancellable && own.requests.some(isCancel),
   }
@@ -92,7 +109,7 @@ class CallContext implements StepContext<unknown> {
 
   constructor(
     { plan, id }: Execution,
-    own: SagaOwnership,
+    own: CallOwner,
     state: SagaState,
     step: PlannedStep,
     number: number,
@@ -111,4 +128,97 @@ class CallContext implements StepContext<unknown> {
   get signal(): AbortSignal {
     return this.#limit.signal
   }
+}
+
+export function isLost({ stopped }: SagaOwnership): boolean {
+  return isHoldfastError(stopped) && stopped.code === 'lease-lost'
+}
+
+export function after(
+  plan: SagaPlan,
+  state: SagaState,
+  { kind, index }: Move & { index: number },
+  ending: AttemptEnding,
+  nowMs: number,
+): SagaState {
+  if (ending.kind === 'cut') return interrupted(plan, state, index, nowMs)
+  const moved = kind === 'run' ? runEnded : undoEnded
+  return moved(plan, state, index, ending, nowMs)
+}
+
+/** The saga's own timeout, by wall clocks: it spans processes. */
+export function timedOut({ runtime, plan }: Execution, state: SagaState): SagaState {
+  const { timeoutMs } = plan
+  if (timeoutMs === undefined) return state
+  if (runtime.clock.wallMs() - state.startedAtMs < timeoutMs) return state
+  return cancelled(plan, state, { kind: 'timeout', afterMs: timeoutMs })
+}
+
+/** Until the saga's own timeout has surely passed. */
+function leftMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): number {
+  if (plan.timeoutMs === undefined) return Number.POSITIVE_INFINITY
+  return Math.max(0, Math.ceil(startedAtMs + plan.timeoutMs - runtime.clock.wallMs())) + 1
+}
+
+/** Full jitter under a doubling cap; none unless the step has just failed and is tried again. */
+export function pauseAfter(
+  execution: Execution,
+  state: SagaState,
+  { kind, index }: Move & { index: number },
+): number {
+  const failures = state.steps[index]?.failures ?? 0
+  const step = execution.plan.steps[index]
+  const isRepeated =
+    state.parked === undefined && (kind === 'undo' || state.direction === 'forward')
+  if (failures === 0 || step === undefined || !isRepeated) return 0
+  const pauseMs = Math.ceil(
+    backoffMs(step.retry, execution.runtime.random, 'saga-backoff', failures),
+  )
+  const canTimeOut = kind === 'run' && step.kind === 'compensatable'
+  return canTimeOut ? Math.min(pauseMs, leftMs(execution, state)) : pauseMs
+}
+
+/** Ends early on a request, and when the work must stop. */
+export function pause(
+  { runtime, deadlines }: Execution,
+  own: CallOwner,
+  pauseMs: number,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const over = (): void => {
+      deadlines.remove(end)
+      own.heed(undefined)
+      resolve()
+    }
+    const end = deadlineOf(runtime.clock.monotonicMs() + pauseMs, over)
+    own.heed(over)
+    deadlines.add(end)
+  })
+}
+
+const nextWords: Readonly<Record<Move['kind'], string>> = {
+  run: 'another attempt',
+  undo: 'undo what was done',
+  park: 'wait for an operator',
+  end: 'rolled back',
+}
+
+export function tellEnding(
+  { observer, plan, id }: Execution,
+  state: SagaState,
+  { kind, index }: Move & { index: number },
+  ending: Exclude<Ending, { kind: 'done' }>,
+  pauseMs: number,
+): void {
+  const step = plan.steps[index]
+  const progress = state.steps[index]
+  if (step === undefined || progress === undefined) return
+  const error = ending.kind === 'refused' ? ending.reason : ending.error.message
+  const name = kind === 'run' ? 'sagaStepFailed' : 'sagaCompensationFailed'
+  const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
+  const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
+  const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
+  const next = pauseMs > 0 ? { retryMs: pauseMs } : { next: nextWords[nextMove(plan, state).kind] }
+  const facts = { saga: plan.name, id, step: step.name, ending: ending.kind, error }
+  observer.event(name, { ...facts, attempt, attemptsMax, ...next })
 }

@@ -39,13 +39,28 @@ function fresh(name: string): StepState {
 export function nextMove(plan: SagaPlan, state: SagaState): Move {
   if (state.parked) return { kind: 'park' }
   if (state.direction === 'forward') {
-    const index = state.steps.findIndex(({ status }) => status !== 'done' && status !== 'skipped')
+    const index = state.steps.findIndex(isAhead)
     return index === -1 ? { kind: 'end', outcome: { status: 'completed' } } : { kind: 'run', index }
   }
   const index = state.steps.findLastIndex((step, i) => mustUndo(plan.steps[i], step))
   if (index !== -1) return { kind: 'undo', index }
   const cause = state.cause ?? { kind: 'cancelled', reason: 'unknown' }
   return { kind: 'end', outcome: { status: 'compensated', cause } }
+}
+
+function isAhead({ status }: StepState): boolean {
+  return status !== 'done' && status !== 'skipped'
+}
+
+/** The steps of parallel branches that may run now: all before them are done, but for those beside them. */
+export function readyBranches(plan: SagaPlan, { steps, direction, parked }: SagaState): number[] {
+  if (direction === 'back' || parked !== undefined) return []
+  return steps.flatMap((step, index) => {
+    const beside = plan.steps[index]?.beside
+    if (beside === undefined || !isAhead(step)) return []
+    const open = steps.slice(0, index).filter(isAhead)
+    return open.every(({ name }) => beside.includes(name)) ? [index] : []
+  })
 }
 
 function mustUndo(planned: PlannedStep | undefined, step: StepState): boolean {
@@ -95,7 +110,20 @@ function withoutFailures({ failures: _, crashes: __, ...step }: StepState): Step
 
 /** After a change of executor: what was running may have taken effect. */
 export function resumed(plan: SagaPlan, before: SagaState, nowMs: number): SagaState {
-  const index = before.steps.findIndex(({ status }) => status === 'running' || status === 'undoing')
+  let state = before
+  for (const [index, { status }] of before.steps.entries()) {
+    if (status === 'running' || status === 'undoing') state = interrupted(plan, state, index, nowMs)
+  }
+  return state
+}
+
+/** One call was cut short. */
+export function interrupted(
+  plan: SagaPlan,
+  before: SagaState,
+  index: number,
+  nowMs: number,
+): SagaState {
   const planned = plan.steps[index]
   if (planned === undefined) return before
   const state = withStep(before, index, (step) =>
@@ -213,7 +241,8 @@ export function cancelled(plan: SagaPlan, state: SagaState, cause: TurnCause): S
 }
 
 function turnBack(state: SagaState, cause: TurnCause): SagaState {
-  return { ...state, direction: 'back', cause }
+  // Of several branches that fail, the first is the cause.
+  return { ...state, direction: 'back', cause: state.cause ?? cause }
 }
 
 function park(state: SagaState, step: string, reason: string, nowMs: number): SagaState {

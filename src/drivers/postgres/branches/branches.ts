@@ -4,25 +4,17 @@
 import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
 import type { BranchId, BranchStore } from '../../../ports/database-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { numbered } from '../../../runtime/sql-text.ts'
+import { type PgTransaction, postgresSession } from '../database.ts'
 import type { Ask } from '../../shared/branches/branch-notes.ts'
-import { type BranchConnection, sqlBranches } from '../../shared/branches/sql-branches.ts'
+import { sqlBranches } from '../../shared/branches/sql-branches.ts'
 import { type PgPool, type PostgresClient, postgresConnection } from '../client.ts'
 import { postgresError } from '../server/errors.ts'
 import { ownConnections } from '../server/own-connections.ts'
 import { checkNotifications } from '../server/preflight.ts'
 
-/** A client of pg on which the branch is open. */
-export interface PgBranch {
-  query(
-    text: string,
-    values?: unknown[],
-  ): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>
-}
-
 const gid = ({ key, label }: BranchId): string => `'${key}:${label}'`
 
-export function postgresBranches(client: PostgresClient, runtime: Runtime): BranchStore<PgBranch> {
+export function postgresBranches(client: PostgresClient, runtime: Runtime): BranchStore<PgTransaction> {
   if ('unsafe' in client) {
     throw new CapabilityMissingError(
       'postgres.js cannot close a single connection, which a two-phase commit needs; expected a pool of pg',
@@ -32,7 +24,7 @@ export function postgresBranches(client: PostgresClient, runtime: Runtime): Bran
     dialect: 'postgres',
     pool: client,
     poolSize: (client as { options?: { max?: number } }).options?.max ?? 10,
-    connect: () => connect(client),
+    connect: () => postgresSession(client),
     error: postgresError,
     check: (ask) => check(ask, client, runtime),
     begin: (ask, { key }) => ask(`BEGIN; SET LOCAL application_name = '${key}'`),
@@ -58,22 +50,6 @@ export function postgresBranches(client: PostgresClient, runtime: Runtime): Bran
       })
     },
   })
-}
-
-async function connect(pool: PgPool): Promise<BranchConnection<PgBranch>> {
-  const client = await pool.connect()
-  const tx = client as unknown as PgBranch & { off(event: string, listener: () => void): void }
-  // Without a listener a lost connection ends the process. The next statement reports the loss.
-  const ignore = (): void => {}
-  client.on('error', ignore)
-  return {
-    tx,
-    ask: async (text, ...values) => (await tx.query(numbered(text, '$'), values)).rows,
-    release(isClean) {
-      if (isClean) tx.off('error', ignore)
-      client.release(!isClean)
-    },
-  }
 }
 
 async function check(ask: Ask, pool: PgPool, runtime: Runtime): Promise<void> {

@@ -8,24 +8,17 @@ import {
   StoreBusyError,
 } from '../../../errors.ts'
 import type { Branch, BranchId, BranchOutcome, BranchStore } from '../../../ports/database-store.ts'
-import type { SqlDialect } from '../../../ports/transaction.ts'
+import type { DatabaseSession, SqlDialect } from '../../../ports/transaction.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { answerWithin } from '../answer-within.ts'
 import { type Ask, branchNotes, insertNote } from './branch-notes.ts'
 import { poolPermit } from './pool-share.ts'
 
-export interface BranchConnection<Tx> {
-  readonly tx: Tx
-  readonly ask: Ask
-  /** @param isClean `false` closes it: the pool must not hand it out again. */
-  release(isClean: boolean): void
-}
-
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect
   readonly pool: object
   readonly poolSize: number
-  connect(): Promise<BranchConnection<Tx>>
+  connect(): Promise<DatabaseSession<Tx>>
   error(cause: unknown): HoldfastError
   check(ask: Ask): Promise<void>
   /** Also marks the connection, for `evict`. */
@@ -91,7 +84,7 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
 function branchOn<Tx>(
   { clock }: Runtime,
   engine: BranchEngine<Tx>,
-  { tx, ask, release }: BranchConnection<Tx>,
+  { tx, ask, release }: DatabaseSession<Tx>,
   id: BranchId,
 ): Branch<Tx> {
   let isPrepared = false
@@ -117,7 +110,7 @@ async function connect<Tx>(
   { timers }: Runtime,
   engine: BranchEngine<Tx>,
   released?: () => void,
-): Promise<BranchConnection<Tx>> {
+): Promise<DatabaseSession<Tx>> {
   const connecting = engine.connect()
   const late = (): void => void connecting.then((one) => one.release(true)).catch(() => {})
   const inner = await answerWithin(timers, answerWithinMs, connecting, late).catch(

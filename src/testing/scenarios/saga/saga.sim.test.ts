@@ -5,6 +5,7 @@ import { effectNotes } from '../../../transactions/idempotency/idempotent-effect
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
+import { choreographyFaults, choreographyTrial } from './choreography.sim.ts'
 import { faultsMs, type SagaPlant, sagaTrial } from './saga.sim.ts'
 
 const seeds = seedBudget({ short: 60, long: 300 })
@@ -22,6 +23,35 @@ describe('sagas under faults', () => {
       // One seed in a hundred gets there; the planted bug below shows that it is judged.
       if (seeds < 300) return
       expect(report.reached['a tombstone refused an original'] ?? 0).toBeGreaterThan(0)
+    },
+    60_000 + seeds * 500,
+  )
+
+  it(
+    'SG-4, SG-6: the same with parallel branches, a nested saga, a timeout and operators',
+    async () => {
+      const some = seedBudget({ short: 25, long: 100 })
+      const report = await simulate({ ...options, seeds: some }, sagaTrial({ branches: true }))
+      expectClean(report)
+      for (const end of ['completed', 'compensated', 'timeout', 'forced']) {
+        expect(report.reached[end] ?? 0, end).toBeGreaterThan(0)
+      }
+    },
+    60_000 + seeds * 500,
+  )
+
+  it(
+    'SG-8: each choreography ends as its events say, also where a service forgets it',
+    async () => {
+      const some = seedBudget({ short: 5, long: 25 })
+      const report = await simulate(
+        { ...options, faults: choreographyFaults, seeds: some },
+        choreographyTrial(),
+      )
+      expectClean(report)
+      expect(Object.keys(report.reached)).toEqual(
+        expect.arrayContaining(['committed', 'rolled-back']),
+      )
     },
     60_000 + seeds * 500,
   )

@@ -2,9 +2,10 @@
  * Sagas on trial. Two orchestrators of one machine run orders through a store room and a bank on two other
  * machines, over streams that break, while processes are killed and stopped, machines lose power and the
  * network parts. Originals are sent again long after they were given up. At the end, on quiet ground:
- *   lost-saga       Every saga whose `begin` returned has ended (nobody parks here).
+ *   lost-saga       Every saga whose `begin` returned has ended.
  *   two-outcomes    Everyone who is told the outcome of a saga is told the same one.
  *   ignored-cancel  What was cancelled before it was charged is not shipped.
+ *   out-of-order    Within a branch, a step runs after the one before it.
  *   orphan          What is reserved or charged belongs to a saga that completed.
  *   missing         A saga that completed has its reservation shipped, one charge and one thanks.
  *   conservation    Shelf plus reservations, account plus charges, are what they were.
@@ -20,7 +21,12 @@ import {
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { type Runtime, type SqlRow, sleep } from '../../../runtime/index.ts'
 import type { SagaEngine, SagaHandle } from '../../../transactions/saga/contract.ts'
-import { type StepContext, sagaDefinition } from '../../../transactions/saga/definition.ts'
+import {
+  type SagaDefinition,
+  type StepContext,
+  type StepOptions,
+  sagaDefinition,
+} from '../../../transactions/saga/definition.ts'
 import { sagaEngine } from '../../../transactions/saga/engine.ts'
 import type { Process, World } from '../../simulator/world.ts'
 import { trialRecords } from '../decision/unreliable-store.sim.ts'
@@ -39,6 +45,8 @@ import { withWriteFaults } from './write-faults.sim.ts'
 
 /** A bug to plant, so that the trial can be shown to find it. */
 export interface SagaPlant {
+  /** No bug: the same steps in parallel branches, with operators. */
+  readonly branches?: boolean
   readonly participant?: PlantedParticipant
   readonly store?: (store: RecordStore) => RecordStore
   /** Around each call of a step: what a careless author or engine would make of a failure. */
@@ -53,6 +61,7 @@ interface Order {
 /** How long faults strike. */
 export const faultsMs = 5_000
 const ordersEach = 3
+const parkedId = 'order-1'
 const lateMs = 6_000
 /** Longer than a dead executor holds its sagas. */
 const cancelWithinMs = 2_500
@@ -138,22 +147,71 @@ function definition(world: World, runtime: Runtime, plant: SagaPlant, checker: O
       return answer.status
     }
 
+  const undoable = (place: Place, verb: 'reserve' | 'charge'): Step => ({
+    run: step(place, verb),
+    compensate: step(place, `undo ${verb}`),
+    // Less than the line's own patience, so that the engine has to give up first.
+    timeoutMs: 1_500,
+    retry,
+  })
+  const steps = {
+    reserve: undoable('stock', 'reserve'),
+    charge: undoable('bank', 'charge'),
+    ship: { run: step('stock', 'ship'), pivot: true, retry },
+    thank: { run: step('bank', 'thank'), retry },
+  }
+  return plant.branches ? inBranches(world, runtime, steps) : inSequence(steps)
+}
+
+type Step = StepOptions<Order, unknown, unknown>
+type Steps = Readonly<Record<'reserve' | 'charge' | 'ship' | 'thank', Step>>
+
+function inSequence({ reserve, charge, ship, thank }: Steps): SagaDefinition<Order, unknown> {
   return sagaDefinition<Order>('order', { version: 1, timeoutMs: 3_600_000 })
-    .step('reserve', {
-      run: step('stock', 'reserve'),
-      compensate: step('stock', 'undo reserve'),
-      // Less than the line's own patience, so that the engine has to give up first.
-      timeoutMs: 1_500,
-      retry,
-    })
+    .step('reserve', reserve)
+    .step('charge', charge)
+    .step('ship', ship)
+    .step('thank', thank)
+}
+
+/** With a nested saga, a timeout that strikes, and one order that is parked after its pivot. */
+function inBranches(
+  world: World,
+  { timers, random }: Runtime,
+  { reserve, charge, ship, thank }: Steps,
+): SagaDefinition<Order, unknown> {
+  const payment = sagaDefinition<Order>('payment', { version: 1 })
+    .step('score', { run: () => sleep(timers, random.fraction('think') * 100).then(() => 'good') })
     .step('charge', {
-      run: step('bank', 'charge'),
-      compensate: step('bank', 'undo charge'),
-      timeoutMs: 1_500,
-      retry,
+      ...charge,
+      run(order, context) {
+        if (context.results.score !== 'good')
+          world.fail('out-of-order', `${context.id} is charged without a score`)
+        return charge.run(order, context)
+      },
     })
-    .step('ship', { run: step('stock', 'ship'), pivot: true, retry })
-    .step('thank', { run: step('bank', 'thank'), retry })
+  const survey: Step = {
+    run: (_, { id, attempt }) => (id === parkedId && attempt < 3 ? refuse('not now') : 'sent'),
+  }
+  return sagaDefinition<Order>('order', { version: 1, timeoutMs: 4_000 })
+    .parallel({ reserve, payment: { saga: payment } })
+    .step('ship', ship)
+    .parallel({ thank, survey })
+}
+
+/** Two operators who disagree: one lets the saga try again while the other ends it. */
+async function operate(
+  runtime: Runtime,
+  engine: SagaEngine,
+  checker: OutcomeChecker,
+): Promise<void> {
+  for (let isOpen = true; isOpen; ) {
+    await sleep(runtime.timers, 1_000)
+    isOpen = (await persistently(runtime, () => engine.retry('order', parkedId))) !== 'ended'
+    await sleep(runtime.timers, runtime.random.fraction('minds') ** 6 * 50)
+    const forced = await persistently(runtime, () => engine.force('order', parkedId, 'enough'))
+    if (forced === 'done') checker.ended(parkedId, 'forced')
+  }
 }
 
 async function orchestrate(
@@ -195,7 +253,8 @@ async function changeMinds(
   plant: SagaPlant,
   checker: OutcomeChecker,
 ): Promise<void> {
-  const { handle } = await open(world, runtime, plant, checker)
+  const { engine, handle } = await open(world, runtime, plant, checker)
+  if (plant.branches) runtime.tasks.spawn('operators', () => operate(runtime, engine, checker))
   const seen = new Set<string>()
   const roll = (): number => runtime.random.fraction('minds')
   for (;;) {
@@ -230,6 +289,7 @@ async function verify(
     ]),
   )
   for (const view of views) if ((view.steps[0]?.attempts ?? 0) > 2) world.reached('many attempts')
+  for (const { cause } of ends.values()) if (cause?.kind === 'timeout') world.reached('timeout')
   const look = (place: Place, tables: string) =>
     persistently(runtime, () =>
       ask(runtime, place, { verb: 'dump', key: tables, saga: '', amount: 0 }),
@@ -241,6 +301,7 @@ async function verify(
   for (const rows of [reservation, shipment, charge, thanks]) {
     for (const { saga: id } of rows) {
       const status = ends.get(String(id))?.status
+      if (status === 'forced' && shipment.some((row) => row.saga === id)) continue
       if (status !== 'completed') world.fail('orphan', `${id} is ${status}, but has an effect`)
     }
   }

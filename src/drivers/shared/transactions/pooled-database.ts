@@ -1,0 +1,120 @@
+/**
+ * Transactions on a pool of connections: what Postgres and MariaDB have in common. Only a COMMIT can have an unknown
+ * outcome; a connection that is lost before it rolls back.
+ */
+import {
+  CancelledError,
+  type HoldfastError,
+  isHoldfastError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors.ts'
+import { requireFunction, requireOneOf, requireOptions } from '../../../ports/arguments.ts'
+import {
+  type Database,
+  type DatabaseSession,
+  type DatabaseTransactionOptions,
+  type Isolation,
+  isolations,
+} from '../../../ports/transaction.ts'
+import { revocable } from './revocable.ts'
+
+type Ask = DatabaseSession<unknown>['ask']
+
+/** Asks on another connection whether the transaction has committed. `undefined`: nobody can tell. */
+export type CommitInquiry = () => Promise<boolean | undefined>
+
+export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 'session'> {
+  error(cause: unknown): HoldfastError
+  begin(ask: Ask, isolation: Isolation | undefined): Promise<unknown>
+  /** Fails if the server has rolled back already, after an error that the work caught. */
+  beforeCommit(ask: Ask): Promise<CommitInquiry | undefined>
+  /** Does this error of a COMMIT prove a rollback? */
+  isRolledBack(cause: unknown): boolean
+  /** Puts back what `begin` has set. */
+  reset?(ask: Ask): Promise<unknown>
+}
+
+export function pooledDatabase<Tx extends object>(engine: TransactionEngine<Tx>): Database<Tx> {
+  return {
+    dialect: engine.dialect,
+    session: engine.session,
+    async transaction(work, options = {}) {
+      requireFunction('work', work)
+      requireOptions('options', options)
+      if (options.isolation !== undefined) requireOneOf('isolation', options.isolation, isolations)
+      return transact(engine, work, options)
+    },
+  }
+}
+
+async function transact<Tx extends object, Result>(
+  engine: TransactionEngine<Tx>,
+  work: (tx: Tx) => Result | Promise<Result>,
+  { isolation, signal }: DatabaseTransactionOptions,
+): Promise<Result> {
+  function notApplied(cause: unknown): never {
+    const error = isHoldfastError(cause) ? cause : engine.error(cause)
+    if (error.outcome !== 'unknown') throw error
+    throw new UnavailableError(`nothing was committed: ${error.message}`, { cause })
+  }
+  const connecting = engine.session()
+  const session = await unlessAborted(signal, () => connecting).catch((error: unknown) => {
+    connecting.then((late) => late.release(true)).catch(() => {})
+    return notApplied(error)
+  })
+  const ask: Ask = (...statement) => unlessAborted(signal, () => session.ask(...statement))
+  /** Never fails: closing the connection does the same. */
+  async function release(last?: 'ROLLBACK'): Promise<void> {
+    try {
+      if (last !== undefined) await ask(last)
+      await engine.reset?.(ask)
+      session.release(true)
+    } catch {
+      session.release(false)
+    }
+  }
+
+  const { tx, revoke } = revocable(session.tx)
+  let result: Result
+  let inquire: CommitInquiry | undefined
+  try {
+    await engine.begin(ask, isolation).catch(notApplied)
+    result = await unlessAborted(signal, async () => work(tx)).finally(revoke)
+    inquire = await engine.beforeCommit(ask).catch(notApplied)
+  } catch (error) {
+    await release('ROLLBACK')
+    throw error
+  }
+  try {
+    await ask('COMMIT')
+  } catch (cause) {
+    if (engine.isRolledBack(cause)) {
+      await release()
+      notApplied(cause)
+    }
+    session.release(false)
+    const isCommitted = inquire && (await unlessAborted(signal, inquire).catch(() => undefined))
+    if (isCommitted === true) return result
+    if (isCommitted === false) notApplied(cause)
+    throw new OutcomeUnknownError('the commit got no answer; it may have happened', { cause })
+  }
+  await release()
+  return result
+}
+
+function unlessAborted<Value>(
+  signal: AbortSignal | undefined,
+  work: () => Promise<Value>,
+): Promise<Value> {
+  if (signal === undefined) return work()
+  return new Promise((resolve, reject) => {
+    const abort = (): void =>
+      reject(new CancelledError('aborted before its commit', { cause: signal.reason }))
+    if (signal.aborted) return abort()
+    signal.addEventListener('abort', abort, { once: true })
+    work()
+      .finally(() => signal.removeEventListener('abort', abort))
+      .then(resolve, reject)
+  })
+}

@@ -1,0 +1,181 @@
+/**
+ * Choreography: a saga without an orchestrator. Services answer each other's events; this reads those events,
+ * correlates them by id, and raises an alarm where no end comes in time.
+ *
+ * Promised: each id that had an event ends, or is parked and announced; all who ask get the same end, that of the first
+ * ending event that was read; a repeated message counts once.
+ * Not promised: any compensation, which is up to the services. An end can be on its way while `overdue` is called.
+ */
+import { LimitExceededError } from '../../errors.ts'
+import type { Topic } from '../../messaging/topic/topic.ts'
+import {
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireOneOf,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { Durable, End } from '../../ports/durable.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
+import { decisions } from '../../primitives/decision/decision.ts'
+import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { requireName } from '../saga/definition.ts'
+import {
+  choreographyPrefix,
+  choreographyViewOf,
+  type SeenEvent,
+  type Watchdog,
+  type Watched,
+  watch,
+} from './watchdog.ts'
+
+export interface ChoreographyOptions<Event> {
+  /** Read by the group `choreography-NAME`. Send the events of one id with one `key`, so that they keep their order. */
+  readonly from: Topic<Event>
+  /** Which transaction does the event belong to? 1 to 200 characters; `undefined`: none. */
+  readonly id: (event: Event) => string | undefined
+  readonly end: (event: Event) => 'committed' | 'rolled-back' | undefined
+  /** Its name among the steps that `find` shows. 1 to 200 characters. Default: the id of its message. */
+  readonly step?: (event: Event) => string
+  /** From the first event that was read, by wall clocks. 1 to one year. */
+  readonly timeoutMs: number
+  /** Called at least once at the timeout, and until it succeeds: send the event that makes the services compensate. */
+  readonly overdue?: Watchdog['overdue']
+}
+
+export interface Choreography extends Pick<Durable<never, End>, 'wait' | 'find'> {
+  /** For operators: ends one that is parked, as `mixed`. `false`: it is not parked. */
+  force(id: string, reason: string): Promise<boolean>
+}
+
+const concurrency = 16
+const ttlMs = 10_000
+
+/** Watches from `node.start()` on. */
+export function choreography<Event>(
+  node: HoldfastNode,
+  name: string,
+  options: ChoreographyOptions<Event>,
+): Choreography {
+  requireNode(node)
+  requireName('name of the choreography', name)
+  const of = `of the choreography "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { from, id, end, step, overdue, timeoutMs } = options
+  requireFunction(`from.group ${of}`, from?.group)
+  requireFunction(`id ${of}`, id)
+  requireFunction(`end ${of}`, end)
+  if (step !== undefined) requireFunction(`step ${of}`, step)
+  if (overdue !== undefined) requireFunction(`overdue ${of}`, overdue)
+  requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 365 * 86_400_000)
+  return node.part('choreography', name, options, () => choreographyPart(node, name, options))
+}
+
+function choreographyPart<Event>(
+  node: HoldfastNode,
+  name: string,
+  options: ChoreographyOptions<Event>,
+): Choreography & Part {
+  const { runtime } = node
+  const { overdue = () => {} } = options
+  const over = new AbortController()
+  const shared = decisionRunnerOf(node)
+  const prefix = `${choreographyPrefix}${name}/`
+  const read = async (key: string) => (await storedOf(node)).find<Watched, End>(key)
+  const waits = completionWaiters<End>({
+    runtime,
+    isHere: () => false,
+    read: async (key) => (await read(key))?.outcome,
+  })
+  const kind: DecisionKind<Watched, End> = {
+    prefix,
+    concurrency,
+    ttlMs,
+    accepts: (state) => state?.format === 1,
+    work: async (own) =>
+      watch({ node, overdue, deadlines: (await shared.runner()).deadlines }, own),
+    left: ({ key, outcome }) => waits.left(key, outcome),
+  }
+  correlate(node, name, options, kind)
+  function keyOf(id: string): string {
+    requireText('id', id, 200)
+    return prefix + id
+  }
+  async function stop(): Promise<void> {
+    waits.close()
+    over.abort()
+  }
+  return {
+    async wait(id, waiting) {
+      requireOptions('options', waiting)
+      return waits.wait(keyOf(id), waiting?.signal)
+    },
+    async find(id) {
+      const found = await read(keyOf(id))
+      return found && choreographyViewOf(found)
+    },
+    async force(id, reason) {
+      const key = keyOf(id)
+      requireText('reason', reason, 500)
+      const forced = await (await storedOf(node)).decide<Watched, End>(
+        key,
+        { status: 'mixed', reason },
+        { when: (found) => found?.state.parked !== undefined },
+      )
+      return forced?.won === true
+    },
+    role: 'worker',
+    signal: over.signal,
+    async start() {
+      requireDueTimes(await node.port('records'), 'choreographies')
+      const runner = await shared.runner()
+      runner.add(kind)
+      runner.start()
+    },
+    stop,
+    [Symbol.asyncDispose]: stop,
+  }
+}
+
+const storedOf = async (node: HoldfastNode) => decisions(node.runtime, await node.port('records'))
+
+/** Stores each event with its transaction before the message counts as handled. */
+function correlate<Event>(
+  node: HoldfastNode,
+  name: string,
+  options: ChoreographyOptions<Event>,
+  kind: DecisionKind<Watched, End>,
+): void {
+  async function handle(event: Event, message: { readonly id: string }): Promise<void> {
+    const id = options.id(event)
+    if (id === undefined) return
+    requireText('id of the event', id, 200)
+    const step = options.step?.(event) ?? message.id
+    requireText('step of the event', step, 200)
+    const end = options.end(event)
+    if (end !== undefined) requireOneOf('end of the event', end, ['committed', 'rolled-back'])
+    const atMs = node.runtime.clock.wallMs()
+    const seen: SeenEvent = { id: message.id, step, atMs, ...(end && { end }) }
+    const first: Watched = {
+      format: 1,
+      name,
+      id,
+      deadlineMs: atMs + options.timeoutMs,
+      events: [seen],
+    }
+    const runner = await decisionRunnerOf(node).runner()
+    if ((await runner.open(kind, id, () => first)).status === 'created') return
+    const answer = await (await storedOf(node)).request(kind.prefix + id, {
+      id: seen.id,
+      body: seen,
+    })
+    if (answer === 'full') throw new LimitExceededError(`too many events wait for "${id}"`)
+  }
+  options.from
+    .group(`choreography-${name}`)
+    .consume(handle, { concurrency, ttlMs, attemptsMax: 30 })
+}

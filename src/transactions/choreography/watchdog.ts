@@ -1,0 +1,107 @@
+/**
+ * The watchdog of a choreography: one decision for each id. Events reach it as requests, and it becomes due at its
+ * timeout. It never guesses an end: what is overdue is parked until an event or an operator ends it.
+ */
+import type { DurableView, End } from '../../ports/durable.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Deadlines } from '../../primitives/decision/deadlines.ts'
+import type { Decision, Ownership } from '../../primitives/decision/decision-contract.ts'
+import { attempt } from '../saga/step-attempt.ts'
+
+export const choreographyPrefix: string = 'choreography/'
+
+export interface SeenEvent {
+  /** Of its message. */
+  readonly id: string
+  readonly step: string
+  readonly atMs: number
+  readonly end?: 'committed' | 'rolled-back'
+}
+
+export interface Watched {
+  readonly format: 1
+  readonly name: string
+  readonly id: string
+  /** Wall time: `timeoutMs` after the first event was seen. */
+  readonly deadlineMs: number
+  /** The last `eventsMax`. */
+  readonly events: readonly SeenEvent[]
+  /** There once it is overdue. */
+  readonly parked?: { readonly isHandled: boolean; readonly error?: string }
+}
+
+export interface Watchdog {
+  readonly node: HoldfastNode
+  readonly deadlines: Deadlines
+  readonly overdue: (id: string, context: { readonly signal: AbortSignal }) => unknown
+}
+
+const eventsMax = 100
+const overdueTimeoutMs = 30_000
+const overdueAgainMs = 10_000
+
+export async function watch(
+  { node, deadlines, overdue }: Watchdog,
+  own: Ownership<Watched, End>,
+): Promise<void> {
+  const { clock } = node.runtime
+  const answered = own.requests.map(({ id }) => id)
+  const state = withEvents(own.state, own.requests)
+  const { name, id, events, parked } = state
+  const last = events.find(({ end }) => end !== undefined)
+  if (last !== undefined) {
+    const end: End =
+      last.end === 'committed'
+        ? { status: 'committed', results: undefined }
+        : { status: 'rolled-back', reason: last.step }
+    await own.settle(end, state)
+    return
+  }
+  if (parked?.isHandled) return own.giveUp({ state, answered })
+  if (parked === undefined) {
+    const dueInMs = Math.ceil(state.deadlineMs - clock.wallMs())
+    if (dueInMs > 0) return own.giveUp({ state, answered, dueInMs })
+    await own.save({ ...state, parked: { isHandled: false } }, answered)
+  }
+  // After a crash it may be announced twice, but never not at all.
+  if (parked?.error === undefined) {
+    node.observer.event('choreographyTimedOut', { choreography: name, id })
+    node.emit('transactionParked', { name, id, step: events.at(-1)?.step ?? '' })
+  }
+  const limits = { clock, deadlines, own, timeoutMs: overdueTimeoutMs, isCancelled: () => false }
+  const ending = await attempt(async ({ signal }) => void (await overdue(id, { signal })), limits)
+  if (ending.kind === 'done')
+    return own.giveUp({ state: { ...state, parked: { isHandled: true } }, answered })
+  const error = ending.kind === 'failed' ? ending.error.message : ending.kind
+  await own.giveUp({
+    state: { ...state, parked: { isHandled: false, error } },
+    answered,
+    dueInMs: overdueAgainMs,
+  })
+}
+
+function withEvents(state: Watched, requests: Decision<Watched, End>['requests']): Watched {
+  const fresh = requests
+    .map(({ body }) => body as SeenEvent | null)
+    .filter((event): event is SeenEvent => event?.atMs !== undefined)
+    .filter((event) => !state.events.some(({ id }) => id === event.id))
+  return { ...state, events: [...state.events, ...fresh].slice(-eventsMax) }
+}
+
+export function choreographyViewOf({
+  state,
+  requests,
+  outcome,
+}: Decision<Watched, End>): DurableView<End> {
+  const { name, id, events, parked } = withEvents(state, requests)
+  const steps: DurableView<End>['steps'][number][] = events.map(({ step, atMs }) => ({
+    name: step,
+    status: 'done',
+    attempts: 1,
+    endedAtMs: atMs,
+  }))
+  if (parked?.error !== undefined)
+    steps.push({ name: 'overdue', status: 'failed', attempts: 1, error: parked.error })
+  if (outcome !== undefined) return { name, id, status: 'ended', steps, end: outcome }
+  return { name, id, status: parked ? 'parked' : 'running', steps }
+}

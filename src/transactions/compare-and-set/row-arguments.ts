@@ -1,0 +1,33 @@
+/**
+ * Argument checks and quoting for statements about one row of the user's own table.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireText, shownValue } from '../../ports/arguments.ts'
+import type { SqlDialect } from '../../ports/transaction.ts'
+
+/** The column `id`. */
+export type RowId = string | number | bigint
+
+export function requireRowId(id: RowId): void {
+  if (typeof id === 'string') requireText('id', id, 10_000)
+  else if (typeof id !== 'number' && typeof id !== 'bigint') {
+    throw new InvalidArgumentError(`id is ${shownValue(id)}; expected text or a number`)
+  }
+}
+
+/** A name of a table or a column comes from code, and still never ends its quotes. */
+export function requireName(subject: string, name: string): void {
+  requireText(subject, name, 200)
+  if (!/["`?\0]/.test(name)) return
+  throw new InvalidArgumentError(
+    `${subject} is ${shownValue(name)}; expected a name without quotes`,
+  )
+}
+
+export function quotedName(dialect: SqlDialect, name: string): string {
+  const quote = dialect === 'mysql' ? '`' : '"'
+  return name
+    .split('.')
+    .map((part) => `${quote}${part}${quote}`)
+    .join('.')
+}

@@ -1,0 +1,35 @@
+/**
+ * Routing by value: a request with much at stake takes a way to commit with isolation, and all others take a saga.
+ */
+import { requireFunction, requireGiven, requireOptions } from '../../ports/arguments.ts'
+import type { BeginOptions, Durable } from '../../ports/durable.ts'
+
+export interface ByValueOptions<Input, Risky, Other> {
+  /** Must be pure. While processes with different rules run, one id that is sent to both at once can take both ways. */
+  readonly isRisky: (input: Input) => boolean
+  readonly risky: Durable<Input, Risky>
+  readonly otherwise: Durable<Input, Other>
+}
+
+/** An id that has begun one way stays there, also when the rule has changed since. */
+export function byValue<Input, Risky, Other>(
+  options: ByValueOptions<Input, Risky, Other>,
+): Pick<Durable<Input, Risky | Other>, 'run' | 'begin' | 'find'> {
+  requireGiven('options of byValue()', options)
+  const { isRisky, risky, otherwise } = options
+  requireFunction('isRisky', isRisky)
+  requireFunction('risky.begin', risky?.begin)
+  requireFunction('otherwise.begin', otherwise?.begin)
+
+  async function wayOf(input: Input, call: BeginOptions | undefined) {
+    requireOptions('options', call)
+    const [chosen, other] = isRisky(input) ? [risky, otherwise] : [otherwise, risky]
+    return call?.id !== undefined && (await other.find(call.id)) !== undefined ? other : chosen
+  }
+
+  return {
+    run: async (input, call) => (await wayOf(input, call)).run(input, call),
+    begin: async (input, call) => (await wayOf(input, call)).begin(input, call),
+    find: async (id) => (await risky.find(id)) ?? otherwise.find(id),
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Commutative update: adds to a number instead of replacing it, so that the steps and compensations of many sagas give
+ * the same sum in any order. It is not idempotent: call it inside `participant.apply` and `undo`.
+ */
+import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { join } from '../../primitives/join/join.ts'
+import {
+  quotedName,
+  type RowId,
+  requireName,
+  requireRowId,
+} from '../compare-and-set/row-arguments.ts'
+
+export interface CommutativeUpdate {
+  readonly id: RowId
+  readonly column: string
+  /** A whole number; below 0 it subtracts. */
+  readonly by: number
+  /** The sum may not be less. Leave it out in a compensation, which must not be refused. */
+  readonly min?: number
+}
+
+/** @returns `false`: the sum would be below `min`, or the row is gone. Nothing has changed. */
+export function commutativeUpdate<Tx extends Transaction>(
+  tx: Tx,
+  table: string,
+  update: CommutativeUpdate,
+): Joined<Tx, boolean> {
+  requireName('table', table)
+  requireGiven('update', update)
+  const { id, column, by, min } = update
+  requireRowId(id)
+  requireName('column', column)
+  requireInteger('by', by, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
+  if (min !== undefined)
+    requireInteger('min', min, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
+  return join(tx, function* (dialect): TransactionPart<boolean> {
+    const number = quotedName(dialect, column)
+    const bound = min === undefined ? '' : ` AND ${number} >= ?`
+    const { changed } = yield {
+      text: `UPDATE ${quotedName(dialect, table)} SET ${number} = ${number} + ? WHERE id = ?${bound}`,
+      values: min === undefined ? [by, id] : [by, id, min - by],
+    }
+    return changed === 1
+  })
+}

@@ -1,0 +1,73 @@
+/**
+ * Semantic lock: a saga marks a row as pending in its column `locked_by`, and others respect the mark.
+ *
+ * Promised: a row has one holder at a time, and only that one clears the mark. It has no time limit, since a saga
+ * ends or is parked. Not promised: anything about those who do not look at the column.
+ */
+import { requireGiven, requireText } from '../../ports/arguments.ts'
+import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { join } from '../../primitives/join/join.ts'
+import {
+  quotedName,
+  type RowId,
+  requireName,
+  requireRowId,
+} from '../compare-and-set/row-arguments.ts'
+
+export interface SemanticLock {
+  readonly id: RowId
+  /** The same in all steps of one saga: the id of the order. 1 to 200 characters. */
+  readonly holder: string
+}
+
+/**
+ * Safe to repeat. Call it inside `participant.apply`, so that a late repeat cannot mark the row again.
+ * @returns `false`: another holder has the row, or it is gone.
+ */
+export function acquireSemanticLock<Tx extends Transaction>(
+  tx: Tx,
+  table: string,
+  lock: SemanticLock,
+): Joined<Tx, boolean> {
+  const { id, holder } = checked(table, lock)
+  return join(tx, function* (dialect): TransactionPart<boolean> {
+    // Cleared first, because MySQL may count only the rows that become different.
+    yield* release(dialect, table, lock)
+    const { changed } = yield {
+      text: `UPDATE ${quotedName(dialect, table)} SET locked_by = ? WHERE id = ? AND locked_by IS NULL`,
+      values: [holder, id],
+    }
+    return changed === 1
+  })
+}
+
+/** For the compensation, and for a step after the pivot. @returns `false`: this holder did not have it. */
+export function releaseSemanticLock<Tx extends Transaction>(
+  tx: Tx,
+  table: string,
+  lock: SemanticLock,
+): Joined<Tx, boolean> {
+  checked(table, lock)
+  return join(tx, (dialect) => release(dialect, table, lock))
+}
+
+function* release(
+  dialect: SqlDialect,
+  table: string,
+  { id, holder }: SemanticLock,
+): TransactionPart<boolean> {
+  const exactly = dialect === 'mysql' ? 'CAST(? AS BINARY)' : '?'
+  const { changed } = yield {
+    text: `UPDATE ${quotedName(dialect, table)} SET locked_by = NULL WHERE id = ? AND locked_by = ${exactly}`,
+    values: [id, holder],
+  }
+  return changed === 1
+}
+
+function checked(table: string, lock: SemanticLock): SemanticLock {
+  requireName('table', table)
+  requireGiven('lock', lock)
+  requireRowId(lock.id)
+  requireText('holder', lock.holder, 200)
+  return lock
+}

@@ -1,0 +1,160 @@
+/**
+ * A transaction runner: runs work in one transaction of your database, and again as a whole after a serialization
+ * failure, a deadlock or a lock timeout.
+ *
+ * Promised: at most one attempt commits; a commit without an answer is never repeated.
+ * Not promised: more isolation than the engine gives at that level (docs/guides/isolation.md), nor that the work runs once.
+ */
+import {
+  DeadlineExceededError,
+  InvalidArgumentError,
+  isHoldfastError,
+  isRefusal,
+  type Refusal,
+} from '../../errors.ts'
+import {
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { type Database, type Isolation, isolations } from '../../ports/transaction.ts'
+import { retryConflicts } from './conflict-retry.ts'
+
+export interface TransactionRunnerOptions<Tx> {
+  /** `postgres(pool)` of pg, `mariadb(pool)` or `sqlite(connection)`. */
+  readonly database: Database<Tx>
+  readonly isolation: Isolation
+  /** 1 to 1_000. Default 20. */
+  readonly attemptsMax?: number
+  /** For all attempts together; then the connection is closed. 1 to 86_400_000. Default 30_000. */
+  readonly timeoutMs?: number
+}
+
+export interface TransactionAttempt {
+  /** 1 at first. */
+  readonly attempt: number
+  /** Starts the hook once, if this attempt commits. A crash can lose it: what must happen goes into an outbox. */
+  afterCommit(hook: () => unknown): void
+}
+
+type Work<Tx, Result> = (
+  tx: Tx,
+  attempt: TransactionAttempt,
+) => Result | Refusal | Promise<Result | Refusal>
+
+export interface TransactionRunner<Tx> {
+  /**
+   * The work must have no effect but on `tx`, and be synchronous on SQLite. An error or a refusal rolls back and is thrown.
+   * @throws {StoreBusyError} `attemptsMax` conflicts. @throws {OutcomeUnknownError} the commit got no answer.
+   */
+  run<Result>(work: Work<Tx, Result>, options?: Waiting): Promise<Result>
+}
+
+export function transaction<Tx>(
+  node: HoldfastNode,
+  name: string,
+  options: TransactionRunnerOptions<Tx>,
+): TransactionRunner<Tx> {
+  requireNode(node)
+  requireText('name of the transaction', name, 100)
+  const of = `of the transaction "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { database, isolation, attemptsMax = 20, timeoutMs = 30_000 } = options
+  if (typeof database?.session !== 'function') {
+    throw new InvalidArgumentError(
+      `database ${of} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+    )
+  }
+  requireOneOf(`isolation ${of}`, isolation, isolations)
+  requireInteger(`attemptsMax ${of}`, attemptsMax, 1, 1_000)
+  requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
+  const settings = { database, isolation, attemptsMax, timeoutMs }
+  return node.part('transaction', name, settings, () => transactionPart(node, name, settings))
+}
+
+function transactionPart<Tx>(
+  node: HoldfastNode,
+  name: string,
+  { database, isolation, attemptsMax, timeoutMs }: Required<TransactionRunnerOptions<Tx>>,
+): TransactionRunner<Tx> & Part {
+  const { timers, tasks } = node.runtime
+  const over = new AbortController()
+  const stop = async (): Promise<void> => over.abort()
+
+  async function once<Result>(
+    work: Work<Tx, Result>,
+    attempt: number,
+    signal: AbortSignal,
+  ): Promise<Result> {
+    const hooks: (() => unknown)[] = []
+    function afterCommit(hook: () => unknown): void {
+      requireFunction('hook', hook)
+      hooks.push(hook)
+    }
+    const result = await database.transaction(
+      (tx) => {
+        const answer = work(tx, { attempt, afterCommit })
+        return answer instanceof Promise ? answer.then(accepted) : accepted(answer)
+      },
+      { isolation, signal },
+    )
+    // The failure of a hook must not look like that of the transaction.
+    for (const hook of hooks) tasks.spawn('after-commit', async () => void (await hook()))
+    return result as Result
+  }
+
+  async function run<Result>(work: Work<Tx, Result>, options?: Waiting): Promise<Result> {
+    requireFunction('work', work)
+    requireOptions('options', options)
+    const limit = new AbortController()
+    const { signal } = limit
+    const caller = options?.signal
+    const abort = (): void => limit.abort(caller?.reason)
+    const timer = timers.schedule(timeoutMs, abort)
+    if (caller?.aborted) abort()
+    caller?.addEventListener('abort', abort)
+    try {
+      const retry = { name, attemptsMax, signal, isConflict: isSqlConflict }
+      return await retryConflicts(node, retry, (attempt) => once(work, attempt, signal))
+    } catch (error) {
+      const isCancelled = isHoldfastError(error) && error.code === 'cancelled'
+      if (!isCancelled || !signal.aborted || caller?.aborted) throw error
+      throw new DeadlineExceededError(
+        'not-applied',
+        `transaction "${name}" did not commit within ${timeoutMs} ms`,
+      )
+    } finally {
+      timer.cancel()
+      caller?.removeEventListener('abort', abort)
+    }
+  }
+
+  return { run, signal: over.signal, stop, [Symbol.asyncDispose]: stop }
+}
+
+function accepted(answer: unknown): unknown {
+  if (isRefusal(answer)) throw answer
+  return answer
+}
+
+/** Serialization failure, deadlock and lock timeout: of Postgres, then of MariaDB. */
+const conflicts: readonly unknown[] = ['40001', '40P01', '55P03', 1020, 1213, 1205]
+
+/** Query builders put the error of the client into `cause`. */
+export function isSqlConflict(error: unknown): boolean {
+  if (isHoldfastError(error) && error.outcome === 'unknown') return false
+  return [error, (error as Error | undefined)?.cause].some((one) => {
+    const { code, errno, message } = (one ?? {}) as Readonly<Record<string, unknown>>
+    return (
+      conflicts.includes(code) ||
+      conflicts.includes(errno) ||
+      /database is locked/.test(String(message))
+    )
+  })
+}

@@ -1,0 +1,197 @@
+/**
+ * The redo log of a store, with group commit, checkpoints and recovery, on records.
+ *
+ * One record, the log, has the new values of recent commits: writing it commits many keys at once. A checkpoint
+ * copies them to one record each, and only then the log drops them. Recovery reads those records and repeats the log.
+ * Nothing uncommitted is ever stored, so recovery has nothing to undo.
+ *
+ * Each write of the log names the version that it replaces. So a process whose memory is out of date cannot commit.
+ */
+import { FormatTooNewError, outcomeOf, UnavailableError } from '../../errors.ts'
+import type { RecordStore } from '../../ports/record-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { Conflict, install, type Table, type Writes } from './scheduler.ts'
+
+export interface LogSite {
+  readonly runtime: Runtime
+  readonly records: RecordStore
+  readonly name: string
+}
+
+export interface RedoLog {
+  /** Memory may differ from what is stored: recover anew. */
+  readonly isBroken: boolean
+  /**
+   * Resolves when these writes and all before them are durable, and no other process has written in between.
+   * @throws {Conflict} they are not stored. Errors of the store pass through.
+   */
+  append(writes: Writes): Promise<void>
+}
+
+/** Of one commit and of one group, as `storedLength` counts. With the log before it, it fits every record. */
+export const writesLengthMax = 262_144
+/** A longer log is worth a checkpoint. */
+const logLengthMax = 16_384
+/** A deleted key is remembered for so long, against the late checkpoint of a paused process. */
+const tombstoneMs = 2_592_000_000
+const centuryMs = 3_155_760_000_000
+const logSpace = 'store-log'
+const pageSize = 200
+
+interface StoredLog {
+  readonly format: 1
+  readonly sequence: number
+  /** Tells this write from all others. */
+  readonly stamp: string
+  readonly redo: readonly (readonly [key: string, text: string | null])[]
+}
+
+interface StoredValue {
+  /** Of the log that it was copied from. */
+  readonly sequence: number
+  readonly text: string | null
+}
+
+interface Head {
+  readonly version: bigint | 'absent'
+  readonly log: StoredLog
+  readonly length: number
+}
+
+interface Pending {
+  readonly writes: Writes
+  resolve(): void
+  reject(error: unknown): void
+}
+
+export const storedLength = (writes: Writes): number => JSON.stringify([...writes]).length
+const overtaken = (): Conflict => new Conflict('the store has changed since this process read it')
+
+/** @throws {Conflict} another process made a checkpoint meanwhile. */
+export async function recover(site: LogSite): Promise<{ table: Table; log: RedoLog }> {
+  const head = await readHead(site)
+  const table: Table = new Map()
+  for (let page: { after?: string } | undefined = {}; page !== undefined; ) {
+    const found = await site.records.list(`store/${site.name}`, { ...page, limit: pageSize })
+    for (const { key, value } of found) {
+      const { sequence, text } = JSON.parse(value) as StoredValue
+      if (sequence > head.log.sequence) throw overtaken()
+      if (text !== null) table.set(key, text)
+      page = { after: key }
+    }
+    if (found.length === 0) page = undefined
+  }
+  for (const [key, text] of head.log.redo) install(table, [[key, text ?? undefined]])
+  return { table, log: redoLog(site, head) }
+}
+
+/** For a failure before the log is written: whatever the store did, the transaction has not happened. */
+export function notCommitted(cause: unknown): never {
+  if (outcomeOf(cause) !== 'unknown') throw cause
+  throw new UnavailableError('the store did not answer; nothing was committed', { cause })
+}
+
+function redoLog(site: LogSite, recovered: Head): RedoLog {
+  const queue: Pending[] = []
+  let head = recovered
+  let isFlushing = false
+  let isBroken = false
+
+  async function flush(): Promise<void> {
+    while (queue.length > 0) {
+      const group = nextGroup(queue)
+      const writes = new Map(group.flatMap((one) => [...one.writes]))
+      try {
+        if (writes.size > 0) head = await writeHead(site, head, writes)
+        else await requireCurrent(site, head)
+        for (const one of group) one.resolve()
+      } catch (error) {
+        isBroken = true
+        for (const one of group)
+          one.reject(one.writes.size > 0 || writes.size === 0 ? error : overtaken())
+        // They may have read what the group wrote.
+        for (const one of queue.splice(0)) one.reject(overtaken())
+      }
+    }
+    isFlushing = false
+  }
+
+  return {
+    get isBroken() {
+      return isBroken
+    },
+    append: (writes) =>
+      new Promise((resolve, reject) => {
+        if (isBroken) return reject(overtaken())
+        queue.push({ writes, resolve, reject })
+        if (isFlushing) return
+        isFlushing = true
+        site.runtime.tasks.spawn('redo-log', flush)
+      }),
+  }
+}
+
+function nextGroup(queue: Pending[]): Pending[] {
+  let length = 0
+  const beyond = queue.findIndex(({ writes }) => {
+    length += storedLength(writes)
+    return length > writesLengthMax
+  })
+  return queue.splice(0, beyond === -1 ? queue.length : beyond)
+}
+
+async function readHead({ records, name }: LogSite): Promise<Head> {
+  const found = await records.get(logSpace, name)
+  if (found === undefined) {
+    return { version: 'absent', log: { format: 1, sequence: 0, stamp: '', redo: [] }, length: 0 }
+  }
+  const log = JSON.parse(found.value) as StoredLog
+  if (log.format === 1) return { version: found.version, log, length: found.value.length }
+  throw new FormatTooNewError(`the store "${name}" has format ${log.format}; expected 1`)
+}
+
+async function requireCurrent(site: LogSite, head: Head): Promise<void> {
+  const { version } = await readHead(site).catch(notCommitted)
+  if (version !== head.version) throw overtaken()
+}
+
+async function writeHead(site: LogSite, head: Head, writes: Writes): Promise<Head> {
+  const { runtime, records, name } = site
+  const isFull = head.length > logLengthMax || runtime.probe.chance('store-checkpoint')
+  if (isFull) await checkpoint(site, head.log).catch(notCommitted)
+  const redo = new Map(isFull ? [] : head.log.redo)
+  for (const [key, text] of writes) redo.set(key, text ?? null)
+  const stamp = runtime.random.id('store-stamp')
+  const log: StoredLog = { format: 1, sequence: head.log.sequence + 1, stamp, redo: [...redo] }
+  const value = JSON.stringify(log)
+  try {
+    const version = await records.put({ space: logSpace, key: name, expected: head.version, value })
+    if (version === undefined) throw overtaken()
+    return { version, log, length: value.length }
+  } catch (error) {
+    if (outcomeOf(error) !== 'unknown') throw error
+    const found = await readHead(site).catch(() => undefined)
+    if (found?.log.stamp === stamp) return found
+    throw error
+  }
+}
+
+/** Safe to repeat, and to come late: a value only gives way to one of a later log. */
+async function checkpoint(
+  { records, name }: LogSite,
+  { sequence, redo }: StoredLog,
+): Promise<void> {
+  const space = `store/${name}`
+  async function copy([key, text]: StoredLog['redo'][number]): Promise<void> {
+    const found = await records.get(space, key)
+    if (found && (JSON.parse(found.value) as StoredValue).sequence >= sequence) return
+    const value = JSON.stringify({ sequence, text } satisfies StoredValue)
+    const expiresInMs = text === null ? tombstoneMs : centuryMs
+    const expected = found?.version ?? 'absent'
+    if ((await records.put({ space, key, expected, value, expiresInMs })) === undefined)
+      throw overtaken()
+  }
+  for (let from = 0; from < redo.length; from += pageSize) {
+    await Promise.all(redo.slice(from, from + pageSize).map(copy))
+  }
+}

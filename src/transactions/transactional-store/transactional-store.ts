@@ -1,0 +1,176 @@
+/**
+ * A transactional key-value store: transactions over many keys, under the concurrency control that you name.
+ *
+ * Promised: a transaction takes effect as a whole or not at all; all are strictly serializable, unless the control is
+ * snapshot isolation; one that returned is as durable as the records beneath.
+ * Not promised: that the work runs once, nor speed with several processes. Each has all data in memory, and reads it
+ * anew after another one has written. (docs/decisions/0033)
+ */
+import {
+  CancelledError,
+  ClosedError,
+  DeadlineExceededError,
+  LimitExceededError,
+  type Refusal,
+} from '../../errors.ts'
+import {
+  drainMsOf,
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, StopOptions, Waiting } from '../../ports/node.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { retryConflicts } from '../isolation/conflict-retry.ts'
+import { notCommitted, recover } from './redo-log.ts'
+import { type ConcurrencyControl, Conflict } from './scheduler.ts'
+import { type OpenStore, type StoreTransaction, storeAttempt } from './store-attempt.ts'
+
+export interface TransactionalStoreOptions {
+  /** `twoPhaseLocking()`, `timestampOrdering()`, `optimistic()` or `mvcc()`. What is stored is the same for all. */
+  readonly control: ConcurrencyControl
+  /** 1 to 1_000. Default 20. */
+  readonly attemptsMax?: number
+  /** For all attempts and their waits for locks. 1 to 86_400_000. Default 30_000. */
+  readonly timeoutMs?: number
+}
+
+export interface TransactionalStore<Value> {
+  /**
+   * Runs the work, and again after a conflict: it must have no effect but on `tx`. An error or a refusal rolls back and
+   * is thrown.
+   * @throws {StoreBusyError} `attemptsMax` conflicts. @throws {OutcomeUnknownError} the commit got no answer.
+   */
+  run<Result>(
+    work: (tx: StoreTransaction<Value>) => Result | Refusal | Promise<Result | Refusal>,
+    options?: Waiting,
+  ): Promise<Result>
+}
+
+const runningMax = 1_000
+/** Against starvation: from this attempt on, no other attempt begins until the transaction has ended. */
+const aloneFrom = 4
+
+export function transactionalStore<Value = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options: TransactionalStoreOptions,
+): TransactionalStore<Value> {
+  requireNode(node)
+  requireText('name of the store', name, 90)
+  const of = `of the store "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { control, attemptsMax = 20, timeoutMs = 30_000 } = options
+  requireFunction(`control.scheduler ${of}`, control?.scheduler)
+  requireInteger(`attemptsMax ${of}`, attemptsMax, 1, 1_000)
+  requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
+  const settings = { control, attemptsMax, timeoutMs }
+  return node.part('transactional-store', name, settings, () =>
+    storePart<Value>(node, name, settings),
+  )
+}
+
+function storePart<Value>(
+  node: HoldfastNode,
+  name: string,
+  { control, attemptsMax, timeoutMs }: Required<TransactionalStoreOptions>,
+): TransactionalStore<Value> & Part {
+  const over = new AbortController()
+  const opened = opener(node, name, control)
+  const running = new Map<Promise<unknown>, (reason: Error) => void>()
+  /** Settles when all transactions that must run alone have ended. */
+  let starving: Promise<unknown> = Promise.resolve()
+  let births = 0
+  let isStopping = false
+
+  async function run<Result>(
+    work: (tx: StoreTransaction<Value>) => unknown,
+    options?: Waiting,
+  ): Promise<Result> {
+    requireFunction('work', work)
+    requireOptions('options', options)
+    if (isStopping) throw new ClosedError(`the store "${name}" was stopped`)
+    if (running.size >= runningMax)
+      throw new LimitExceededError(`${runningMax} transactions run on the store "${name}"`)
+    births += 1
+    const birth = births
+    const signal = options?.signal
+    const { interrupted, interrupt, clear } = interruption(node, timeoutMs, signal)
+    const retry = {
+      name,
+      attemptsMax,
+      signal,
+      isConflict: (error: unknown) => error instanceof Conflict,
+    }
+    const ended: Promise<unknown> = retryConflicts(node, retry, async (attempt) => {
+      const turn = attempt > aloneFrom ? Promise.resolve() : starving
+      if (attempt === aloneFrom) starving = Promise.allSettled([turn, ended]).then(() => {})
+      const store = await Promise.race([interrupted, turn.then(opened)])
+      return storeAttempt(store, birth, work, interrupted)
+    })
+    running.set(ended, interrupt)
+    try {
+      return (await ended) as Result
+    } finally {
+      running.delete(ended)
+      clear()
+    }
+  }
+
+  async function stop(options?: StopOptions): Promise<void> {
+    const drainMs = drainMsOf(options)
+    isStopping = true
+    await settledWithin(node.runtime.timers, drainMs, Promise.allSettled(running.keys()))
+    for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))
+    over.abort()
+  }
+
+  return { run, signal: over.signal, stop, [Symbol.asyncDispose]: stop }
+}
+
+/** Recovers at the first use, and whenever memory is out of date. */
+function opener(
+  node: HoldfastNode,
+  name: string,
+  control: ConcurrencyControl,
+): () => OpenStore | Promise<OpenStore> {
+  let current: OpenStore | undefined
+  let opening: Promise<OpenStore> | undefined
+  async function open(): Promise<OpenStore> {
+    const records = await node.port('records')
+    const { table, log } = await recover({ runtime: node.runtime, records, name })
+    current = { table, log, scheduler: control.scheduler(table) }
+    return current
+  }
+  return () => {
+    if (current?.log.isBroken === false) return current
+    opening ??= open()
+      .catch(notCommitted)
+      .finally(() => {
+        opening = undefined
+      })
+    return opening
+  }
+}
+
+function interruption(node: HoldfastNode, timeoutMs: number, signal: AbortSignal | undefined) {
+  let interrupt: (reason: Error) => void = () => {}
+  const interrupted = new Promise<never>((_, reject) => {
+    interrupt = reject
+  })
+  interrupted.catch(() => {}) // between two attempts nobody listens
+  const timer = node.runtime.timers.schedule(timeoutMs, () =>
+    interrupt(new DeadlineExceededError('not-applied', `not committed within ${timeoutMs} ms`)),
+  )
+  const abort = (): void =>
+    interrupt(new CancelledError('aborted before its commit', { cause: signal?.reason }))
+  signal?.addEventListener('abort', abort)
+  function clear(): void {
+    timer.cancel()
+    signal?.removeEventListener('abort', abort)
+  }
+  return { interrupted, interrupt, clear }
+}

@@ -1,0 +1,109 @@
+/**
+ * The table of isolation, its countermeasures in sagas, and choreography, for `public-api.ts`.
+ */
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { topic } from '../../src/messaging/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import type { SyncSqlite } from '../../src/runtime/sqlite.ts'
+import * as transactions from '../../src/transactions/index.ts'
+import {
+  any,
+  type Made,
+  name,
+  named,
+  notYet,
+  only,
+  optional,
+  options,
+  row,
+  signal,
+  text,
+  waiting,
+  work,
+} from './public-api.ts'
+import type { Connection } from './public-joined.ts'
+
+type Rows = Pick<Made, 'calls' | 'objects'>
+
+export function ofIsolation(node: HoldfastNode, db: Connection): Rows {
+  const database = sqlite(db as unknown as SyncSqlite)
+  const control = transactions.mvcc()
+  const runner = transactions.transaction(node, 'move', { database, isolation: 'serializable' })
+  const store = transactions.transactionalStore(node, 'seats', { control })
+  const limits = { attemptsMax: optional(only(3)), timeoutMs: optional(only(50)) }
+  db.exec('CREATE TABLE seat (id TEXT, price INTEGER, locked_by TEXT)')
+  const joined =
+    (call: (...values: never[]) => unknown) =>
+    (...values: never[]) =>
+      database.transaction(() => call(...values))
+  const known = (good: string) => notYet(text(good))
+  const id = { ...text(), either: ['NaN', '-1', '1e300'] }
+  const lock = () => [only(db), known('seat'), options({ id, holder: text() })]
+  const whole = { good: 1, legal: ['-1'] }
+  const ways = ofWays(node)
+  const calls = {
+    ...ways.calls,
+    transaction: row(transactions.transaction, () => [
+      only(node),
+      name(),
+      options({ database: only(database), isolation: only('serializable'), ...limits }),
+    ]),
+    'transaction().run': row(runner.run, () => [only(() => 1), waiting]),
+    mvcc: row(transactions.mvcc, () => [options({ isolation: optional(only('snapshot')) })]),
+    transactionalStore: row(transactions.transactionalStore, () => [
+      only(node),
+      name(),
+      options({ control: only(control), ...limits }),
+    ]),
+    'transactionalStore().run': row(store.run, () => [only(work), waiting]),
+    acquireSemanticLock: row(joined(transactions.acquireSemanticLock), lock),
+    releaseSemanticLock: row(joined(transactions.releaseSemanticLock), lock),
+    commutativeUpdate: row(joined(transactions.commutativeUpdate), () => [
+      only(db),
+      known('seat'),
+      options({ id, column: known('price'), by: whole, min: optional(whole) }),
+    ]),
+  }
+  return {
+    calls,
+    objects: { ...ways.objects, 'transaction()': runner, 'transactionalStore()': store },
+  }
+}
+
+function ofWays(node: HoldfastNode): Rows {
+  const from = topic(node, 'watched', { partitions: 1 })
+  const none = (): undefined => undefined
+  const watcher = transactions.choreography(node, 'watcher', {
+    from,
+    id: none,
+    end: none,
+    timeoutMs: 50,
+  })
+  const way = transactions.saga(node, 'way', { version: 1 }).step('pay', { run: work })
+  const routed = transactions.byValue({ isRisky: () => true, risky: way, otherwise: way })
+  const begin = () => [any(1), options({ id: optional(text()) })]
+  const calls = {
+    choreography: row(transactions.choreography, () => [
+      only(node),
+      named((fresh) => fresh),
+      options({
+        from: only(from),
+        id: only(none),
+        end: only(none),
+        step: optional(only(String)),
+        overdue: optional(only(none)),
+        timeoutMs: only(50),
+      }),
+    ]),
+    'choreography().wait': row(watcher.wait, () => [notYet(text()), notYet(options({ signal: notYet(signal) }))]),
+    'choreography().find': row(watcher.find, () => [text()]),
+    'choreography().force': row(watcher.force, () => [text(), text('why')]),
+    byValue: row(transactions.byValue, () => [
+      options({ isRisky: only(none), risky: only(way), otherwise: only(way) }),
+    ]),
+    'byValue().run': row(routed.run, begin),
+    'byValue().begin': row(routed.begin, begin),
+    'byValue().find': row(routed.find, () => [text()]),
+  }
+  return { calls, objects: { 'choreography()': watcher, 'byValue()': routed } }
+}
