@@ -95,7 +95,10 @@ function ofWays(node: HoldfastNode): Rows {
         timeoutMs: only(50),
       }),
     ]),
-    'choreography().wait': row(watcher.wait, () => [notYet(text()), notYet(options({ signal: notYet(signal) }))]),
+    'choreography().wait': row(watcher.wait, () => [
+      notYet(text()),
+      notYet(options({ signal: notYet(signal) })),
+    ]),
     'choreography().find': row(watcher.find, () => [text()]),
     'choreography().force': row(watcher.force, () => [text(), text('why')]),
     byValue: row(transactions.byValue, () => [

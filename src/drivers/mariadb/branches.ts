@@ -11,7 +11,10 @@ import { type Mysql2Transaction, mariadbSession } from './database.ts'
 
 const unknownXid = 1397
 
-export function mariadbBranches(pool: Mysql2Pool, runtime: Runtime): BranchStore<Mysql2Transaction> {
+export function mariadbBranches(
+  pool: Mysql2Pool,
+  runtime: Runtime,
+): BranchStore<Mysql2Transaction> {
   /** `XA RECOVER` lists the whole server, so the format of an xid names the database. `check` sets it. */
   let format = 0
   const xid = ({ key, label }: BranchId): string => `'${key}', '${label}', ${format}`

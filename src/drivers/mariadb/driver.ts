@@ -6,8 +6,8 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { mariadbBranches } from './branches.ts'
 import type { Database } from '../../ports/transaction.ts'
+import { mariadbBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
 import { type Mysql2Transaction, mariadbDatabase, mariadbTransactions } from './database.ts'
 import { leaseTables } from './lease-tables.ts'
@@ -33,7 +33,8 @@ export interface Mysql2CallbackPool {
 export function mariadb(
   pool: Mysql2Pool | Mysql2CallbackPool,
 ): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
-  BranchDatabase<Mysql2Transaction> & Database<Mysql2Transaction> {
+  BranchDatabase<Mysql2Transaction> &
+  Database<Mysql2Transaction> {
   requireGiven('pool of mariadb()', pool)
   const promised = 'promise' in pool ? pool.promise() : pool
   if (typeof promised.query !== 'function' || typeof promised.getConnection !== 'function') {

@@ -64,7 +64,8 @@ export function postgres(
   client: PostgresClient,
   options: PostgresOptions = {},
 ): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
-  BranchDatabase<PgTransaction> & Database<PgTransaction> {
+  BranchDatabase<PgTransaction> &
+  Database<PgTransaction> {
   // postgres.js is a function.
   const known = client as Partial<PgPool & PostgresJs> | null | undefined
   if (typeof (known?.unsafe ?? known?.connect) !== 'function') {

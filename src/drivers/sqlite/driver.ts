@@ -33,7 +33,9 @@ export function sqlite(
  * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
  * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
  */
-export function sqlite(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite>
+export function sqlite(
+  connection: SyncSqlite,
+): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite>
 export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions = {},
@@ -63,7 +65,9 @@ export function sqlite(
   }
 }
 
-function connectionDriver(connection: SyncSqlite): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
+function connectionDriver(
+  connection: SyncSqlite,
+): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
   const topics = topicSubscribers()
   return {
     ...sqliteTransactions(connection),

@@ -3,7 +3,7 @@ import { topic } from '../../messaging/index.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { withNode } from '../../testing/with-node.ts'
-import { choreography } from '../index.ts'
+import { choreography, findTransactions } from '../index.ts'
 
 async function fixture(node: HoldfastNode, overdue: (id: string) => unknown) {
   const from = topic<{ order: string; type: string }>(node, 'orders', { partitions: 1 })
@@ -29,7 +29,7 @@ it(
     await send('2', 'placed')
     for (const type of ['placed', 'paid', 'paid', 'delivered']) await send('1', type)
     expect(await delivery.wait('1')).toEqual({ status: 'committed' })
-    const view = await delivery.find('1')
+    const [view] = await findTransactions(node, '1')
     expect(view?.steps.map(({ name }) => name)).toEqual(['placed', 'paid', 'delivered'])
     expect(await delivery.force('2', 'too early')).toBe(false)
     await sleep(node.runtime.timers, 120_000)

@@ -23,6 +23,7 @@ import { completionWaiters } from '../../primitives/decision/completion-waiters.
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { claimName } from '../coordinator/transaction-name.ts'
 import { requireName } from '../saga/definition.ts'
 import {
   choreographyPrefix,
@@ -72,6 +73,7 @@ export function choreography<Event>(
   if (step !== undefined) requireFunction(`step ${of}`, step)
   if (overdue !== undefined) requireFunction(`overdue ${of}`, overdue)
   requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 365 * 86_400_000)
+  claimName(node, name, 'choreography')
   return node.part('choreography', name, options, () => choreographyPart(node, name, options))
 }
 
@@ -118,16 +120,7 @@ function choreographyPart<Event>(
       const found = await read(keyOf(id))
       return found && choreographyViewOf(found)
     },
-    async force(id, reason) {
-      const key = keyOf(id)
-      requireText('reason', reason, 500)
-      const forced = await (await storedOf(node)).decide<Watched, End>(
-        key,
-        { status: 'mixed', reason },
-        { when: (found) => found?.state.parked !== undefined },
-      )
-      return forced?.won === true
-    },
+    force: (id, reason) => forceChoreography(node, name, id, reason),
     role: 'worker',
     signal: over.signal,
     async start() {
@@ -178,4 +171,21 @@ function correlate<Event>(
   options.from
     .group(`choreography-${name}`)
     .consume(handle, { concurrency, ttlMs, attemptsMax: 30 })
+}
+
+/** Needs no definition. @returns `false`: it is not parked. */
+export async function forceChoreography(
+  node: HoldfastNode,
+  name: string,
+  id: string,
+  reason: string,
+): Promise<boolean> {
+  requireText('id', id, 200)
+  requireText('reason', reason, 500)
+  const forced = await (await storedOf(node)).decide<Watched, End>(
+    `${choreographyPrefix}${name}/${id}`,
+    { status: 'mixed', reason },
+    { when: (found) => found?.state.parked !== undefined },
+  )
+  return forced?.won === true
 }

@@ -92,8 +92,8 @@ async function cell(
     return status !== 'unknown' && status
   })
   if (fault === 'kill') fixture.first = await coordinator(way, servers, file)
-  // The participants of this TCC stand still with it, perhaps with a row lock. Branches are taken from it.
-  await Promise.race([ending, ...(way === 'tcc' ? [passMs(2_000)] : [])])
+  // The participants of a TCC or saga stand still with it, perhaps with a row lock. Branches are taken from it.
+  await Promise.race([ending, ...(/^(tcc|saga)/.test(way) ? [passMs(2_000)] : [])])
   first.child.kill('SIGCONT')
   const status = await ending
   const what = `${fault} ${at}: ${status}`
@@ -151,11 +151,13 @@ for (const [engine, start] of [
         ['two-phase', false, 14, 'after target prepare'],
         ['last-resource', false, 20, 'after file commit'],
         ['three-phase', false, 20, 'after source note'],
+        ['saga', true, 20, 'after target undo'],
+        ['saga-logged-in-target', false, 12, ''],
         ['tcc', true, 12, ''],
         ['two-phase', true, 10, ''],
       ] as const
-      it.each(rows.slice(0, isFull ? undefined : 4))(
-        'TP-2, TC-8, TH-1: %s; refused: %s; %i fail points',
+      it.each(rows.slice(0, isFull ? undefined : 5))(
+        'TP-2, TC-8, TH-1, SG-1: %s; refused: %s; %i fail points',
         async (way, isRefused, points, sample) => {
           const file = join(folder, 'last.db')
           const first = await coordinator(way, servers, file)

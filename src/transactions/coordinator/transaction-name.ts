@@ -5,7 +5,11 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 
 /** @throws {InvalidArgumentError} the other way has this name. */
-export function claimName(node: HoldfastNode, name: string, way: 'saga' | 'coordinator'): void {
+export function claimName(
+  node: HoldfastNode,
+  name: string,
+  way: 'saga' | 'coordinator' | 'choreography',
+): void {
   const stop = async (): Promise<void> => {}
   const { signal } = new AbortController()
   node.part('global transaction', name, { way }, () => ({

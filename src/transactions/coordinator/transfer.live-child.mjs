@@ -1,5 +1,5 @@
 // A coordinator for the crash matrix. It runs the built package, moves money as its parent asks, and stops itself
-// (SIGSTOP) at the fail point that the parent names. The log shares the pool of the first database.
+// (SIGSTOP) at the fail point that the parent names. The log shares the pool of a database.
 import { DatabaseSync } from '@photostructure/sqlite'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
@@ -9,6 +9,7 @@ import { sqlite } from '../../../dist/drivers/sqlite/index.js'
 import { holdfast, refuse } from '../../../dist/index.js'
 import {
   participant,
+  saga,
   tcc,
   threePhaseCommit,
   twoPhaseCommit,
@@ -52,13 +53,18 @@ function bank(name, url, cents) {
 
 const source = bank('source', sourceUrl, -5)
 const target = bank('target', targetUrl, 5)
+const keeper = way === 'saga-logged-in-target' ? target : source
 const records = {
-  ...source.driver,
+  ...keeper.driver,
   async open(context) {
-    const opened = await source.driver.open(context)
+    const opened = await keeper.driver.open(context)
     function put(write) {
       if (write.value === undefined) return opened.records.put(write)
       const { status, state } = JSON.parse(write.value)
+      if (state.saga) {
+        const progress = state.steps.map((step) => step.status)
+        return around(`${keeper.name} log ${progress}`, opened.records.put)(write)
+      }
       return around(
         `log ${status === 'open' && state.arbiter ? 'arbiter' : status}`,
         opened.records.put,
@@ -108,11 +114,25 @@ function reserving({ name, driver, connect, cents }) {
   }
 }
 
-const define = { tcc, 'three-phase': threePhaseCommit }[way] ?? twoPhaseCommit
-const step = way === 'tcc' ? reserving : branch
+function compensated({ name, driver, cents }) {
+  const notes = participant(node, name, { database: driver })
+  const call = (verb, booked) =>
+    around(`${name} ${verb}`, (input, { id }) =>
+      driver.transaction((tx) =>
+        notes[verb](tx, id, async () => void (await tx.query(booking(input.id, booked, 0)))),
+      ),
+    )
+  return { run: call('apply', cents), compensate: call('undo', -cents) }
+}
+
+const kind = way.startsWith('saga') ? 'saga' : way
+const define = { saga, tcc, 'three-phase': threePhaseCommit }[kind] ?? twoPhaseCommit
+const step = { saga: compensated, tcc: reserving }[kind] ?? branch
 const transfer = define(node, 'transfer', { version: 1, ttlMs: 400, network: 'never-splits' })
   .step('source', step(source))
   .step('target', step(target))
+if (kind === 'saga')
+  transfer.step('approve', { run: (input) => refusal('target', input), pivot: true })
 if (way === 'last-resource') {
   const driver = sqlite(new DatabaseSync(file, { timeout: 5_000 }))
   transfer.step('file', branch({ name: 'file', driver, cents: 1 }))

@@ -7,6 +7,8 @@ import { requireGiven, requireOneOf, requireText } from '../../ports/arguments.t
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Decision } from '../../primitives/decision/decision-contract.ts'
+import { forceChoreography } from '../choreography/choreography.ts'
+import { choreographyPrefix, choreographyViewOf } from '../choreography/watchdog.ts'
 import { commitOperator } from '../coordinator/operator.ts'
 import { commitPrefix, commitView } from '../coordinator/state.ts'
 import { sagasOf, storedSagas } from '../saga/sagas.ts'
@@ -21,6 +23,7 @@ export const storedKinds: readonly {
 }[] = [
   { prefix: sagaPrefix, viewOf: durableViewOf },
   { prefix: commitPrefix, viewOf: commitView },
+  { prefix: choreographyPrefix, viewOf: choreographyViewOf },
 ]
 
 const pageLength = 200
@@ -63,6 +66,7 @@ export async function operate(node: HoldfastNode, request: OperatorRequest): Pro
   requireText('name', name, 100)
   const detail = (action === 'force' ? reason : step) as string
   if (await commitOperator(node, name)[action](id, detail)) return true
+  if (action === 'force' && (await forceChoreography(node, name, id, reason))) return true
   const answer = await (await sagasOf(node).engine())[action](name, id, detail)
   if (answer === 'full')
     throw new LimitExceededError(`too many requests wait for "${name}" with id "${id}"`)

@@ -4,7 +4,7 @@ import { refuse, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { withNode } from '../../testing/with-node.ts'
-import { saga } from './saga.ts'
+import { findTransactions, saga } from '../index.ts'
 
 const pass = (node: HoldfastNode, ms: number) => sleep(node.runtime.timers, ms)
 const version = { version: 1 }
@@ -52,6 +52,10 @@ it(
       },
     })
     expect(log).toEqual(['score', 'order/1/payment:charge', 'stock'])
+    const [view] = await findTransactions(node, '1')
+    const [stock, score] = view?.steps ?? []
+    expect(score?.name).toBe('payment:score')
+    expect(Number(stock?.endedAtMs) - Number(stock?.startedAtMs)).toBeGreaterThan(4_900)
   }),
 )
 

@@ -4,17 +4,20 @@
 import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
 import type { BranchId, BranchStore } from '../../../ports/database-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { type PgTransaction, postgresSession } from '../database.ts'
 import type { Ask } from '../../shared/branches/branch-notes.ts'
 import { sqlBranches } from '../../shared/branches/sql-branches.ts'
 import { type PgPool, type PostgresClient, postgresConnection } from '../client.ts'
+import { type PgTransaction, postgresSession } from '../database.ts'
 import { postgresError } from '../server/errors.ts'
 import { ownConnections } from '../server/own-connections.ts'
 import { checkNotifications } from '../server/preflight.ts'
 
 const gid = ({ key, label }: BranchId): string => `'${key}:${label}'`
 
-export function postgresBranches(client: PostgresClient, runtime: Runtime): BranchStore<PgTransaction> {
+export function postgresBranches(
+  client: PostgresClient,
+  runtime: Runtime,
+): BranchStore<PgTransaction> {
   if ('unsafe' in client) {
     throw new CapabilityMissingError(
       'postgres.js cannot close a single connection, which a two-phase commit needs; expected a pool of pg',

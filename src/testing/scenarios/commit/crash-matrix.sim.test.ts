@@ -81,7 +81,9 @@ describe.each([
   ['two-phase', 14, 10],
   ['last-resource', 14, 13],
   ['three-phase', 20, 10],
-] as const)('TP-2, TC-8, TH-1: %s', (way, ofCommit, ofRefusal) => {
+  ['saga', 12, 20],
+  ['saga-branches', 16, 24],
+] as const)('TP-2, TC-8, TH-1, SG-1: %s', (way, ofCommit, ofRefusal) => {
   it.each([false, true])('one end at every fail point; refused: %s', async (isRefused) => {
     const { labels, heard } = await afterFault({ way, isRefused }, async (fixture) => fixture)
     expect(heard).toEqual([isRefused ? 'rolled-back' : 'committed'])

@@ -12,6 +12,7 @@ import type { RecordStore } from '../../../ports/record-store.ts'
 import {
   type OperatorActions,
   participant,
+  saga,
   tcc,
   threePhaseCommit,
   twoPhaseCommit,
@@ -21,7 +22,7 @@ import { type UserDatabase, userDatabase } from '../user-database.sim.ts'
 import { BankModel, type Booking, type FailPoint } from './bank-model.sim.ts'
 
 export const ways = ['tcc', 'two-phase', 'last-resource', 'three-phase'] as const
-export type Way = (typeof ways)[number]
+export type Way = (typeof ways)[number] | 'saga' | 'saga-branches'
 
 export interface Transfer {
   readonly id: string
@@ -60,6 +61,15 @@ export function transfers(
   point: FailPoint = async () => {},
 ): Transfers {
   const options = { version: 1, ttlMs: 1_000, concurrency: 2 }
+  if (way === 'saga' || way === 'saga-branches') {
+    const steps = { source: booking(node, source, point), target: booking(node, target, point) }
+    const empty = saga<Transfer>(node, way, options)
+    const booked =
+      way === 'saga'
+        ? empty.step('source', steps.source).step('target', steps.target)
+        : empty.parallel(steps)
+    return booked.step('approve', { run: (transfer) => refusal(target, transfer), pivot: true })
+  }
   if (way === 'tcc') {
     return tcc<Transfer>(node, way, options)
       .step('source', reserving(node, source, point))
@@ -85,16 +95,27 @@ export function transfers(
   })
 }
 
-function reserving(node: HoldfastNode, bank: Bank, point: FailPoint) {
+function participantCalls(node: HoldfastNode, bank: Bank, point: FailPoint) {
   const holds = participant(node, 'holds')
-  const call =
-    (verb: 'apply' | 'confirm' | 'undo', work: (transfer: Transfer) => unknown) =>
+  return (verb: 'apply' | 'confirm' | 'undo', work: (transfer: Transfer) => unknown) =>
     (transfer: Transfer, { id }: { readonly id: string }) =>
       bank.model.call(node.runtime, point, verb, () =>
         bank.file.transact((tx) =>
           (holds[verb] as typeof holds.undo)(tx, id, () => work(transfer)),
         ),
       )
+}
+
+function booking(node: HoldfastNode, bank: Bank, point: FailPoint) {
+  const call = participantCalls(node, bank, point)
+  return {
+    run: call('apply', ({ id }) => book(bank, id, bank.cents, 0)),
+    compensate: call('undo', ({ id }) => book(bank, id, -bank.cents, 0)),
+  }
+}
+
+function reserving(node: HoldfastNode, bank: Bank, point: FailPoint) {
+  const call = participantCalls(node, bank, point)
   return {
     try: call('apply', (transfer) => refusal(bank, transfer) ?? book(bank, transfer.id, 0, 1)),
     confirm: call('confirm', ({ id }) => book(bank, id, bank.cents, -1)),
@@ -129,7 +150,8 @@ export function logWith(driver: Driver<'records'>, point: FailPoint): Driver<'re
       const put: RecordStore['put'] = async (write) => {
         if (write.value === undefined) return opened.records.put(write)
         const { status, state } = JSON.parse(write.value)
-        const name = status === 'open' && state.arbiter ? 'arbiter' : status
+        const progress = state.saga && state.steps.map((step: { status: string }) => step.status)
+        const name = progress ?? (status === 'open' && state.arbiter ? 'arbiter' : status)
         await point(`before log ${name}`)
         const version = await opened.records.put(write)
         await point(`after log ${name}`)
