@@ -1,0 +1,148 @@
+/**
+ * The contestants of the queue benchmark. Each opens a queue and gives `send(id)`, `sendAll(ids)`, and
+ * `consume(handled, { concurrency, isBatch })`, which returns what stops it. `isBatch` allows 1,000 messages in hand.
+ */
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { setTimeout as passMs } from 'node:timers/promises'
+import { holdfast } from 'holdfast'
+import { postgres } from 'holdfast/drivers/postgres'
+import { redis } from 'holdfast/drivers/redis'
+import { sqlite } from 'holdfast/drivers/sqlite'
+import { queue } from 'holdfast/messaging'
+import { loadSqlite } from 'holdfast/runtime/nodejs'
+import { Redis } from 'ioredis'
+import pg from 'pg'
+
+const peer = createRequire(new URL('../peers/package.json', import.meta.url))
+const body = 'x'.repeat(100)
+const inHandMax = 1_000
+
+/** Quiet when its server is stopped at the end. */
+function poolOf(url) {
+  const pool = new pg.Pool({ connectionString: url, max: 30, idleTimeoutMillis: 0 })
+  return pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}))
+}
+
+async function ours(driver) {
+  const node = holdfast({ namespace: 'bench', queues: driver })
+  const jobs = queue(node, 'jobs')
+  await node.start()
+  return {
+    send: (id) => jobs.send({ id, body }),
+    sendAll: (ids) => jobs.sendAll(ids.map((id) => ({ payload: { id, body } }))),
+    consume(handled, { concurrency, isBatch }) {
+      if (!isBatch) return jobs.consume(({ id }) => handled(id), { concurrency }).stop
+      function handleAll(batch) {
+        for (const { payload } of batch) handled(payload.id)
+      }
+      const both = [1, 2].map(() => jobs.consumeAll(handleAll, { batchMax: inHandMax / 2 }))
+      return () => Promise.all(both.map(({ stop }) => stop()))
+    },
+  }
+}
+
+function bullmq({ host, port }) {
+  const { Queue, Worker } = peer('bullmq')
+  const connection = { host, port, maxRetriesPerRequest: null }
+  const jobs = new Queue('q', { connection, defaultJobOptions: { removeOnComplete: true } })
+  jobs.on('error', () => {})
+  return {
+    send: (id) => jobs.add('job', { id, body }),
+    sendAll: (ids) => jobs.addBulk(ids.map((id) => ({ name: 'job', data: { id, body } }))),
+    async consume(handled, { concurrency, isBatch }) {
+      // It has no batches, and more handlers than these make it no faster.
+      const options = { connection, concurrency: isBatch ? 100 : concurrency }
+      const worker = new Worker('q', async ({ data }) => handled(data.id), options)
+      await worker.waitUntilReady()
+      return () => worker.close()
+    },
+  }
+}
+
+/** With the local queue and the batched completion that its documentation recommends for throughput. */
+async function graphileWorker({ url }) {
+  const { Logger, makeWorkerUtils, run } = peer('graphile-worker')
+  const shared = { pgPool: poolOf(url), logger: new Logger(() => () => {}), noHandleSignals: true }
+  const utils = await makeWorkerUtils(shared)
+  await utils.migrate()
+  return {
+    send: (id) => utils.addJob('job', { id, body }),
+    sendAll: (ids) =>
+      utils.addJobs(ids.map((id) => ({ identifier: 'job', payload: { id, body } }))),
+    async consume(handled, { concurrency, isBatch }) {
+      const localQueue = { size: isBatch ? inHandMax : 500 }
+      const worker = { concurrentJobs: concurrency, localQueue, completeJobBatchDelay: 0 }
+      const taskList = { job: async ({ id }) => handled(id) }
+      const runner = await run({ ...shared, preset: { worker }, taskList })
+      return () => runner.stop()
+    },
+  }
+}
+
+/** By `fetch` and `complete`, which is faster than its polling `work`. It only drains. */
+async function pgBoss({ url }) {
+  const boss = new (peer('pg-boss'))({ connectionString: url, max: 20 }).on('error', () => {})
+  await boss.start()
+  await boss.createQueue('q')
+  return {
+    sendAll: (ids) => boss.insert(ids.map((id) => ({ name: 'q', data: { id, body } }))),
+    consume(handled) {
+      let isOver = false
+      const loops = [1, 2].map(async () => {
+        while (!isOver) {
+          const jobs = await boss.fetch('q', { batchSize: inHandMax / 2 })
+          for (const { data } of jobs) handled(data.id)
+          const ids = jobs.map(({ id }) => id)
+          await (ids.length === 0 ? passMs(10) : boss.complete('q', ids))
+        }
+      })
+      return async () => {
+        isOver = true
+        await Promise.all(loops)
+        await boss.clearStorage() // the others delete what is done
+      }
+    },
+  }
+}
+
+/** The floor: a bare table in the caller's own thread; one synced commit a turn stores, deletes and claims. */
+function bareTable(path) {
+  const { DatabaseSync } = createRequire(import.meta.url)(loadSqlite().name)
+  const db = new DatabaseSync(path)
+  db.exec('pragma journal_mode = wal; pragma synchronous = full')
+  db.exec('create table q (id integer primary key, taken int not null default 0, body)')
+  const insert = db.prepare('insert into q (id, body) values (?, ?)')
+  const remove = db.prepare('delete from q where taken = 1')
+  const claim = db.prepare('update q set taken = 1 returning id, body')
+  const waiting = []
+  let handle
+  function turn() {
+    const sent = waiting.splice(0)
+    db.exec('begin immediate')
+    remove.run()
+    for (const { id } of sent) insert.run(id, body)
+    const claimed = claim.all()
+    db.exec('commit')
+    for (const { id } of claimed) handle(id)
+    for (const { resolve } of sent) resolve()
+  }
+  return {
+    send: (id) =>
+      new Promise((resolve) => waiting.push({ id, resolve }) === 1 && setImmediate(turn)),
+    consume(handled) {
+      handle = handled
+      return () => {}
+    },
+  }
+}
+
+export const contestantsOn = (servers, folder) => ({
+  Redis: () => ours(redis(new Redis(servers.redis.url, { lazyConnect: true }))),
+  Postgres: () => ours(postgres(poolOf(servers.postgres.url))),
+  SQLite: () => ours(sqlite(join(folder, 'queue.db'))),
+  BullMQ: () => bullmq(servers.redis),
+  'graphile-worker': () => graphileWorker(servers.postgres),
+  'pg-boss': () => pgBoss(servers.postgres),
+  'a bare table': () => bareTable(join(folder, 'floor.db')),
+})
