@@ -51,7 +51,7 @@ function bullmq({ host, port }) {
     send: (id) => jobs.add('job', { id, body }),
     sendAll: (ids) => jobs.addBulk(ids.map((id) => ({ name: 'job', data: { id, body } }))),
     async consume(handled, { concurrency, isBatch }) {
-      // It has no batches, and more handlers than these make it no faster.
+      // It has no batches, so it gets more handlers.
       const options = { connection, concurrency: isBatch ? 100 : concurrency }
       const worker = new Worker('q', async ({ data }) => handled(data.id), options)
       await worker.waitUntilReady()

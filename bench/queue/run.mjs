@@ -26,7 +26,7 @@ const contestants = contestantsOn(servers, folder)
 const measures = [
   {
     title: 'Sent and handled at once, 16 senders',
-    run: ([one]) => sentAndHandled(Array(16).fill(one)),
+    run: ([one], isWarmUp) => sentAndHandled(Array(16).fill(one), isWarmUp),
     pairs: [
       ['Redis', 'BullMQ', 5],
       ['Postgres', 'graphile-worker', 8],
@@ -83,7 +83,7 @@ async function rowsOf({ run, clients = 1, isTime }, pairs) {
   for (let round = 0; round <= Number(rounds); round += 1) {
     for (const [name, all] of Object.entries(results)) {
       while (opened[name].length < clients) opened[name].push(await contestants[name]())
-      const result = await run(opened[name])
+      const result = await run(opened[name], round === 0)
       if (round > 0) all.push(result)
     }
   }

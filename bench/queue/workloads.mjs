@@ -7,7 +7,6 @@ import { setTimeout as passMs } from 'node:timers/promises'
 
 export const median = (all) => all.toSorted((one, two) => one - two)[Math.floor(all.length / 2)]
 
-const roundMs = 700
 const left = new Set()
 let ids = 0
 
@@ -37,8 +36,9 @@ function stopwatch() {
 }
 
 /** Each sender awaits its job. There are as many handlers as senders. */
-export async function sentAndHandled(senders) {
+export async function sentAndHandled(senders, isWarmUp) {
   const stop = await senders[0].consume(handled, { concurrency: senders.length })
+  const roundMs = isWarmUp ? 2_000 : 700 // the compiler needs some 20,000 jobs
   const [before, endMs, read] = [ids, performance.now() + roundMs, stopwatch()]
   async function sendOn({ send }) {
     while (performance.now() < endMs) await send(nextId())

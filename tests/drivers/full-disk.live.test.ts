@@ -1,4 +1,4 @@
-/** A full disk under Redis and under Postgres: messages are refused, none that was accepted is lost, and it goes on later. */
+/** A full disk under SQLite, Redis and Postgres: messages are refused, none that was accepted is lost, and it goes on later. */
 import { execFileSync } from 'node:child_process'
 import { chownSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,6 +7,7 @@ import pg from 'pg'
 import { describe, expect, test } from 'vitest'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { redis } from '../../src/drivers/redis/index.ts'
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import type { Driver } from '../../src/ports/driver.ts'
@@ -67,6 +68,15 @@ async function fillAndGoOn(otherwise: Driver<'queues'>, disk: Disk, says: RegExp
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const notHere = 'only root can mount a small disk'
+
+test('SQLite on a full disk refuses messages and loses none', async ({ skip }) => {
+  const disk = smallDisk(16) ?? skip(notHere)
+  try {
+    await fillAndGoOn(sqlite(join(disk.folder, 'queue.db')), disk, /full/)
+  } finally {
+    disk.remove()
+  }
+})
 
 engineSuite('redis', 'Redis on a full disk', () => {
   test('refuses messages and loses none', async ({ skip }) => {

@@ -74,10 +74,15 @@ export function redisQueues(client: RedisClient, options: RedisQueuesOptions): C
 
   // Braces keep all keys of a queue in one slot of a Redis Cluster.
   const keyOf = (queue: string, part: string): string => `{${namespace}:queue:${queue}}:${part}`
+  const keysByQueue = new Map<string, readonly string[]>()
   const ask: AskQueue = (queue, script, values, own) => {
-    const parts = own === undefined ? queueKeys : [...queueKeys, own]
-    const keys = parts.map((part) => keyOf(queue, part))
-    return connection.script(script, keys, values)
+    const keys = keysByQueue.get(queue) ?? queueKeys.map((part) => keyOf(queue, part))
+    keysByQueue.set(queue, keys)
+    return connection.script(
+      script,
+      own === undefined ? keys : [...keys, keyOf(queue, own)],
+      values,
+    )
   }
 
   function senderOf(queue: string): (message: QueueMessage) => Promise<Published> {
@@ -88,11 +93,12 @@ export function redisQueues(client: RedisClient, options: RedisQueuesOptions): C
       sizeMax: batchMax,
       inFlightMax: 1, // keeps the order of the calls
       async ask(messages) {
-        const values = messages.flatMap((message) => {
-          const { id, key = '', delayMs = 0, urgent = false, once = '' } = message
-          const encoded = encodeMessage(message, clock.wallMs())
-          return [id, key, delayMs, urgent ? 'u' : 'n', once, encoded]
-        })
+        const wallMs = clock.wallMs()
+        const values: string[] = []
+        for (const message of messages) {
+          const { delayMs = 0, urgent = false, once = '' } = message
+          values.push(`${urgent ? 'u' : 'n'}${delayMs}${once}`, encodeMessage(message, wallMs))
+        }
         const answer = String(await ask(queue, publishScript, values))
         return Array.from(answer, (letter) => published[letter] ?? 'stored')
       },

@@ -129,7 +129,14 @@ export function batchWork<Payload>(
     for (const [place, { message, attempt }] of deliveries.entries()) {
       const { id, key, headers = noHeaders } = message
       try {
-        items.push({ payload: await payloads.decode(message), id, key, attempt, headers })
+        const decoded = payloads.decode(message)
+        items.push({
+          payload: decoded instanceof Promise ? await decoded : decoded,
+          id,
+          key,
+          attempt,
+          headers,
+        })
         places.push(place)
       } catch (error) {
         results[place] = { error }

@@ -12,7 +12,7 @@ export interface MessageOptions {
   readonly key?: string
   /**
    * Names this message: sent again within `retainMs` of the queue, it is stored once. 1 to 200 characters. Default:
-   * random, which makes every call a new message.
+   * the time and a random part, which makes every call a new message.
    */
   readonly id?: string
   /** Not before this long from now. 0 to 100 years. Default 0. Not together with `key`. */

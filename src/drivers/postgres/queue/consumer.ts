@@ -40,7 +40,8 @@ interface ExchangeRow {
 const exchangeStatement = `select * from holdfast_queue_exchange($1::int, $2::bigint, $3::int, $4::int, $5::int,
   $6::bigint[], $7::text::json, $8::bigint[])`
 
-const rowOf = (receipt: string): string => receipt.split(':')[1] ?? ''
+const rowOf = (receipt: string): string =>
+  receipt.slice(receipt.indexOf(':') + 1, receipt.lastIndexOf(':'))
 
 export function postgresConsumer(options: PostgresConsumerOptions): InflowSource {
   const { connection, runtime, ttlMs, queueId, listen, forget, wake } = options

@@ -96,7 +96,7 @@ begin
 end $tick$;
 
 -- Settles, shows a sign of life, and takes the next messages. No row: the consumer was taken for dead.
--- The first row has no message: when to look again, and whether more is ready than was taken.
+-- The first row has no message: when to look again, and whether more may be ready for another consumer.
 -- \`known\`: now and then, the rows it knows of; what it has beyond them becomes ready.
 create or replace function holdfast_queue_exchange(
   in_queue int, me bigint, ttl_ms int, take int, held int, done bigint[], settlements json, known bigint[]
@@ -156,8 +156,10 @@ begin
     end if;
   end if;
   return query select null::text, null::text, null::text, null::text, null::text, null::float8, null::int,
-    look_in, taken >= take and exists (
-      select from holdfast_queue_message r where r.queue = in_queue and r.state = 'r');
+    look_in, taken >= take
+      and exists (select from holdfast_queue_consumer c where c.queue = in_queue and c.id <> me)
+      -- This look passes all dead index entries since the last vacuum. After a full batch a guess is cheaper.
+      and (taken >= 16 or exists (select from holdfast_queue_message r where r.queue = in_queue and r.state = 'r'));
 end $exchange$;
 
 create or replace function holdfast_queue_leave(me bigint) returns void

@@ -84,12 +84,13 @@ const messageRows = `json_to_recordset(messages) as
 
 const publish = `
 create or replace function holdfast_queue_publish(in_queue int, messages json) returns void
-language sql ${planned} as $publish$
+language plpgsql ${planned} as $publish$ -- which keeps its plan, as a function in SQL does not
+begin
   insert into holdfast_queue_message (queue, state, urgent, since, id, headers, body, published_ms)
   select in_queue, case when m.d > 0 then 'l' else 'r' end::"char", m.u,
     clock_timestamp() + m.d * interval '1 ms', m.i, m.h, m.b, m.t
-  from ${messageRows} order by m.n
-$publish$;
+  from ${messageRows} order by m.n;
+end $publish$;
 
 -- With keys, or with ids that are stored once. Returns the numbers of those that were stored.
 create or replace function holdfast_queue_publish_checked(in_queue int, messages json)

@@ -34,7 +34,8 @@ export function redisConsumer(options: RedisConsumerOptions): InflowSource {
 
   const deliver = (stored: string, attempt: number): Delivery => {
     known += 1
-    return { ...decodeMessage(stored), attempt, receipt: `${me}:${known}` }
+    const { message, publishedAtMs } = decodeMessage(stored)
+    return { message, publishedAtMs, attempt, receipt: `${me}:${known}` }
   }
 
   const renew = (): void => {

@@ -11,7 +11,7 @@ export interface StoredMessage {
 
 export function encodeMessage(message: QueueMessage, publishedAtMs: number): string {
   const { id, key = '', headers, body } = message
-  return [id, key, JSON.stringify([publishedAtMs, headers]), body].join('\0')
+  return `${id}\0${key}\0[${publishedAtMs},${headers ? JSON.stringify(headers) : null}]\0${body}`
 }
 
 export function decodeMessage(stored: string): StoredMessage {

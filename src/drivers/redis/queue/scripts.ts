@@ -43,7 +43,7 @@ local function parts(entry)
   local second = string.find(entry, '\\0', first + 1, true)
   return string.sub(entry, 1, first - 1), string.sub(entry, first + 1, second - 1)
 end
-local function attemptsOf(mark) return tonumber(string.match(mark or '0:', '^%d+')) end
+local function attemptsOf(mark) return mark and tonumber(string.match(mark, '^%d+')) or 0 end
 local function sinceOf(token, mark)
   return tonumber(mark and string.match(mark, '%d+$') or string.sub(token, 14))
 end
@@ -97,9 +97,9 @@ local function putBack(token, attempts, delayMs)
 end
 `
 
-/** ARGV: for each message id, key, delayMs, `u` or `n`, once, the message. @returns a letter for each. */
+/** ARGV: for each message its class, delay and `once` in one word (`n0`, `u500remembered`), then itself. @returns a letter for each. */
 export const publishScript: string = `${shared}
-local count = #ARGV / 6
+local count = #ARGV / 2
 local settings = call('HMGET', SETTINGS, 'lengthMax', 'retainMs')
 local length = call('LLEN', READY) + call('LLEN', URGENT) + call('ZCARD', BLOCKED)
 if length >= tonumber(settings[1] or 1000000) then return string.rep('f', count) end
@@ -113,14 +113,16 @@ local function isRemembered(id)
   return false
 end
 
-local ids, waiting, changed = {}, {}, {}
-for i = 1, count do ids[i] = ARGV[6 * i - 5] end
+local ids, keys, waiting, changed, time = {}, {}, {}, {}, string.format('%013d', now)
+for i = 1, count do ids[i], keys[i] = parts(ARGV[2 * i]) end
 for i, tokens in ipairs(call('HMGET', IDS, unpack(ids))) do waiting[ids[i]] = tokens or '' end
 local last = call('INCRBY', COUNTER, count)
 local answers, messages, ready, urgent, mustWake = {}, {}, {}, {}, false
 for i = 1, count do
-  local id, key, delayMs, class, once, message = unpack(ARGV, 6 * i - 5, 6 * i)
-  local token = string.format('%012x', last - count + i) .. class .. string.format('%013d', now)
+  local id, key, how, message = ids[i], keys[i], ARGV[2 * i - 1], ARGV[2 * i]
+  local class, delayMs, once = 'n', 0, ''
+  if how ~= 'n0' then class, delayMs, once = string.match(how, '^(.)(%d+)(.*)$') end
+  local token = string.format('%012x', last - count + i) .. class .. time
   if (once == 'while-waiting' and waiting[id] ~= '') or (once == 'remembered' and isRemembered(id)) then
     answers[i] = 'd'
   else
@@ -229,7 +231,7 @@ end
 if last == known then
   local mine, ids, alone = { 'last', known + #tokens }, {}, {}
   for i, token in ipairs(tokens) do
-    mine[#mine + 1] = known + i
+    mine[#mine + 1] = string.format('%d', known + i) -- Redis would print it as a float, slowly
     mine[#mine + 1] = token
     ids[i] = parts(entries[i])
   end

@@ -33,7 +33,8 @@ export interface SqliteConsumerOptions {
 /** What was claimed for us is delivered without asking again if it came within this share of our time. */
 const freshShare = 0.04
 
-const numberOf = (receipt: string): number => Number(receipt.split(':')[1])
+const numberOf = (receipt: string): number =>
+  Number(receipt.slice(receipt.indexOf(':') + 1, receipt.lastIndexOf(':')))
 
 export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
   const { file, runtime, ttlMs, turn, topic, waiting, reading, queueId } = options
@@ -64,10 +65,10 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
   }
 
   function deliver(result: SqlResult | undefined): readonly Delivery[] {
-    return claimed(result).map(({ number, delivery }) => {
+    return claimed(result).map(({ number, delivery: { message, attempt, publishedAtMs } }) => {
       held.add(number)
       deliveries += 1
-      return { ...delivery, receipt: `${me}:${number}:${deliveries}` }
+      return { message, attempt, publishedAtMs, receipt: `${me}:${number}:${deliveries}` }
     })
   }
 
