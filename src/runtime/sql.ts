@@ -41,6 +41,7 @@ export interface SqlFile {
    * @throws {OutcomeUnknownError} the commit itself failed or the file's owner died: it may be there.
    * @throws {UnavailableError} not applied: disk full, read error.
    * @throws {CorruptDataError} the file is damaged; nothing more is written to it.
+   * @throws {FormatTooNewError} a newer process has migrated the file; this one writes no more.
    * @throws {InvalidArgumentError} SQL that does not parse, a violated constraint, a value that does
    * not fit; the batch is undone.
    * @throws {LimitExceededError} more than 10_000 batches or 64 MiB already wait for this file.

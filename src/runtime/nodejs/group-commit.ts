@@ -47,6 +47,8 @@ export interface GroupCommitOptions {
   reopen(): SyncDatabase
   /** Runs a whole turn: it must not be cut short between two calls. Default: plainly. */
   readonly pass?: Pass
+  /** Runs inside the transaction, first. If it throws, the writes are refused with that error. */
+  afterBegin?(database: SyncDatabase): void
   /** Runs inside the transaction, last before the commit. @returns whom to hint, if `hinting`. */
   beforeCommit(database: SyncDatabase, hinting: boolean): readonly string[]
   /** After the commit. */
@@ -155,13 +157,13 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
     if (synchronous !== wanted) database.exec(`PRAGMA synchronous = ${wanted}`)
     synchronous = wanted
     database.exec('BEGIN IMMEDIATE')
-    if (fileIdentity(path) === identity) return
-    rollback(database)
-    throw new ConfigurationError(
-      `"${path}" was removed or replaced while it was open, so this process writes no more to it; ` +
-        'start the process again',
-      { details: { path } },
-    )
+    try {
+      if (fileIdentity(path) !== identity) throw fileReplaced(path)
+      options.afterBegin?.(database)
+    } catch (cause) {
+      rollback(database)
+      throw cause
+    }
   }
 
   /** @returns how many left the queue; those that must be tried alone stay in it. */
@@ -265,6 +267,14 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
       return new Promise((resolve) => (queue.length ? idleWaiters.push(resolve) : resolve()))
     },
   }
+}
+
+function fileReplaced(path: string): ConfigurationError {
+  return new ConfigurationError(
+    `"${path}" was removed or replaced while it was open, so this process writes no more to it; ` +
+      'start the process again',
+    { details: { path } },
+  )
 }
 
 /** Runs batches until their time is up, or until one of them can only be undone with the whole transaction. */

@@ -109,6 +109,28 @@ describe('opening', () => {
     })
   })
 
+  it('G-10: a process writes no more once a newer version has migrated its file', async () => {
+    const file = await open()
+    const insert = { statements: [{ sql: 'INSERT INTO t (v) VALUES (1)' }] }
+    await file.run(insert)
+    const newer = loadSqlite().open(path)
+    newer.exec('CREATE TABLE u (a); PRAGMA user_version = 3')
+    await expect(file.run(insert)).rejects.toMatchObject({
+      code: 'format-too-new',
+      details: { found: 3, known: 2 },
+    })
+    newer.exec('INSERT INTO u VALUES (1)') // the lock is free
+    expect(newer.prepare('SELECT v FROM t').run([]).rows).toHaveLength(1)
+    newer.close()
+  })
+
+  it('an empty file beside a log is damaged, and the log stays', async () => {
+    writeFileSync(path, '')
+    writeFileSync(`${path}-wal`, 'frames')
+    await expect(open()).rejects.toMatchObject({ code: 'corrupt-data' })
+    expect(readFileSync(`${path}-wal`, 'utf8')).toBe('frames')
+  })
+
   it('an empty file is a new one', async () => {
     writeFileSync(path, '')
     await open()

@@ -51,6 +51,7 @@ export async function openDatabase(
     try {
       await whileBusy(path, busyMs, () => {
         configure(database, library.version)
+        allowShrinking(database)
         enterWalMode(database, path)
       })
       return database
@@ -100,6 +101,12 @@ function requireFolder(folder: string): void {
   throw new ConfigurationError(`the folder "${folder}" does not exist`, { details: { folder } })
 }
 
+/** Only a file without pages can get this setting. `wal-checkpointer.ts` gives the space back. */
+function allowShrinking(database: SyncDatabase): void {
+  const [row] = database.prepare('PRAGMA page_count').run([]).rows
+  if (Number(row?.page_count) === 0) database.exec('PRAGMA auto_vacuum = INCREMENTAL')
+}
+
 function enterWalMode(database: SyncDatabase, path: string): void {
   const [row] = database.prepare('PRAGMA journal_mode = WAL').run([]).rows
   if (row?.journal_mode === 'wal') return
@@ -113,14 +120,17 @@ export async function migrate(
   migrations: readonly string[],
   busyMs: number,
 ): Promise<void> {
-  if (readVersion(database, path, migrations) === migrations.length && hasPeerTable(database))
+  if (
+    readVersion(database, path, migrations.length) === migrations.length &&
+    hasPeerTable(database)
+  )
     return
   await whileBusy(path, busyMs, () => {
     database.exec('PRAGMA synchronous = FULL')
     database.exec('BEGIN IMMEDIATE')
     try {
       // Another process may have been faster: look again under the lock.
-      const applied = readVersion(database, path, migrations)
+      const applied = readVersion(database, path, migrations.length)
       for (const script of migrations.slice(applied)) database.exec(script)
       database.exec(PEER_TABLE)
       database.exec(`PRAGMA user_version = ${migrations.length}`)
@@ -132,14 +142,19 @@ export async function migrate(
   })
 }
 
-function readVersion(database: SyncDatabase, path: string, migrations: readonly string[]): number {
-  const [row] = database.prepare('PRAGMA user_version').run([]).rows
-  const version = Number(row?.user_version)
-  if (version <= migrations.length) return version
+/** Prepared once for each connection, because every commit asks. */
+const versionQueries = new WeakMap<SyncDatabase, ReturnType<SyncDatabase['prepare']>>()
+
+/** How many migrations the file has. @throws {FormatTooNewError} more than `known`. */
+export function readVersion(database: SyncDatabase, path: string, known: number): number {
+  const query = versionQueries.get(database) ?? database.prepare('PRAGMA user_version')
+  versionQueries.set(database, query)
+  const version = Number(query.run([]).rows[0]?.user_version)
+  if (version <= known) return version
   throw new FormatTooNewError(
-    `"${path}" was written at migration ${version}; this process knows ${migrations.length}. ` +
+    `"${path}" was written at migration ${version}; this process knows ${known}. ` +
       'Upgrade it; the file was not changed',
-    { details: { path, found: version, known: migrations.length } },
+    { details: { path, found: version, known } },
   )
 }
 
@@ -198,6 +213,8 @@ export function checkHeader(path: string): void {
   try {
     const stat = fstatSync(file)
     if (!stat.isFile()) throw new ConfigurationError(`"${path}" is not a file`)
+    // SQLite would delete the log, and with it the last copy of what was written.
+    if (stat.size === 0 && walBytes > 0) throw damaged(path, 'it is empty, and its log is not')
     if (stat.size === 0) return
     const header = Buffer.alloc(100)
     const length = readSync(file, header, 0, 100, 0)

@@ -216,7 +216,7 @@ export function sqliteThreadClient(
   return {
     async open(migrations, busyMs) {
       await ask((id) => ({ kind: 'open', id, migrations, busyMs }))
-      reopening ??= { migrations, busyMs }
+      reopening = { migrations, busyMs }
     },
     async run(batch, busyMs) {
       const sizeBytes = requireBatch(batch)

@@ -8,7 +8,7 @@ import { type GroupCommit, groupCommit } from './group-commit.ts'
 import { hintPeers } from './hint-peers.ts'
 import { hintSockets, removeStaleAddress } from './hint-sockets.ts'
 import { hasWalResetBug, loadSqlite, sqliteRemedy } from './sqlite-library.ts'
-import { configure, migrate, openDatabase } from './sqlite-open.ts'
+import { configure, migrate, openDatabase, readVersion } from './sqlite-open.ts'
 import {
   encodeError,
   type Reply,
@@ -36,6 +36,8 @@ export function sqliteThreadServer(
   let opening: Promise<GroupCommit> | undefined
   let queue: GroupCommit | undefined
   let topics: ReadonlySet<string> = new Set()
+  /** The most that any handle of this process brought. Another process may migrate past them at any time. */
+  let migrationsKnown = 0
   const peers = hintPeers(bootId, process.pid)
   const wal = walCheckpointer(path, () => required(queue, path).database)
 
@@ -107,6 +109,7 @@ export function sqliteThreadServer(
         configure(fresh, library.version)
         return fresh
       },
+      afterBegin: (current) => void readVersion(current, path, migrationsKnown),
       beforeCommit: (current, hinting) => peers.addresses(current, sockets.address, hinting),
       hint: (addresses, changed) => sockets.send(addresses, changed),
       committed: wal.grew,
@@ -115,6 +118,7 @@ export function sqliteThreadServer(
   }
 
   async function open(request: Request & { readonly kind: 'open' }): Promise<void> {
+    migrationsKnown = Math.max(migrationsKnown, request.migrations.length)
     try {
       opening ??= start(request.busyMs).catch((error: unknown) => {
         opening = undefined // so that the next one may try again

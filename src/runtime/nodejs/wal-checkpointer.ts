@@ -2,7 +2,7 @@
  * Checkpoints SQLite's write-ahead log, which keeps it short. SQLite copies it into the file every
  * 1,000 pages but never makes it smaller; here it is cut back to nothing when the file is quiet,
  * and when it has grown large. A failure loses nothing: the log stays, and the next look tries
- * again.
+ * again. A quiet file also gives its free pages back to the file system (incremental vacuum).
  */
 import { statSync } from 'node:fs'
 import type { SyncDatabase } from '../sqlite.ts'
@@ -22,6 +22,10 @@ const triesMax = 8
 /** … and between two commits when it is larger than this, looked at every so many commits. */
 const largeBytes = 67_108_864
 const commitsBetweenLooks = 128
+/** So many free pages (8 MB) stay for the next writes. The rest goes in steps, between which others can write. */
+const sparePages = 2_048
+const stepPages = 1_024
+const stepPauseMs = 50
 
 export function walCheckpointer(path: string, database: () => SyncDatabase): WalCheckpointer {
   let quiet: NodeJS.Timeout | undefined
@@ -37,9 +41,29 @@ export function walCheckpointer(path: string, database: () => SyncDatabase): Wal
     }
   }
 
+  const freePages = (): number =>
+    Number(database().prepare('PRAGMA freelist_count').run([]).rows[0]?.freelist_count)
+
+  /** @returns whether pages were given back. */
+  function shrink(): boolean {
+    try {
+      const before = freePages()
+      if (before <= sparePages) return false
+      database().exec(`PRAGMA incremental_vacuum(${stepPages})`)
+      return freePages() < before
+    } catch {
+      return false // busy or no space: the next quiet moment tries again
+    }
+  }
+
   function waitForQuiet(delayMs: number, triesLeft: number): void {
     quiet = setTimeout(() => {
       quiet = undefined
+      if (shrink()) {
+        cutBack()
+        waitForQuiet(stepPauseMs, triesLeft)
+        return
+      }
       if (sizeBytes() <= quietBytes || cutBack() || triesLeft === 0) return
       waitForQuiet(delayMs * 2, triesLeft - 1)
     }, delayMs)
