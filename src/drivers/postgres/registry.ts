@@ -1,13 +1,11 @@
 /**
  * Registry in Postgres: one statement a call, and changes are notified to those who watch.
  */
-import { requireLength } from '../../ports/arguments.ts'
-import type { Registry, RegistryCapabilities, RegistryEntry } from '../../ports/registry.ts'
+import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { keptSubscription } from '../shared/kept-subscription.ts'
-import { requireNoNul, scopeOf } from '../shared/names.ts'
-import { registrySession, requireSession } from '../shared/registry-session.ts'
-import { watchStates } from '../shared/watch-states.ts'
+import { scopeOf } from '../shared/names.ts'
+import { type RegistryCalls, registryOfCalls } from '../shared/registry-calls.ts'
 import type { PostgresConnection } from './client.ts'
 import {
   closeStatement,
@@ -42,61 +40,46 @@ export function postgresRegistry(
 ): Registry {
   const registry = scopeOf(namespace, '')
 
-  async function list(prefix: string): Promise<readonly RegistryEntry[]> {
-    requireLength('prefix', prefix, 512)
-    requireNoNul('prefix', prefix)
-    const rows = await connection.query<EntryRow>(entriesStatement, [registry, prefix])
-    return rows.map(({ key, value, incarnation }) => {
-      return { key, value, incarnation: BigInt(incarnation) }
-    })
-  }
-
-  return {
-    capabilities,
-
-    async openSession(options) {
-      requireSession(options, capabilities.ttlMinMs)
-      const { ttlMs, owner } = options
-      const askedMs = runtime.clock.monotonicMs()
+  const calls: RegistryCalls = {
+    async open(ttlMs, owner) {
       const values = [registry, owner, ttlMs]
       const [opened] = await connection.query<{ incarnation: string }>(openStatement, values)
-      const own = [registry, opened?.incarnation ?? '']
-      const session = { incarnation: BigInt(opened?.incarnation ?? 0), ttlMs, askedMs }
-      return registrySession(runtime, session, {
-        async keepAlive() {
-          return (await signsOfLife.query(keepAliveStatement, [...own, ttlMs])).length === 1
-        },
-        async register(key, value) {
-          const [row] = await connection
-            .query<{ alive: boolean; written: boolean }>(registerStatement, [...own, key, value])
-            .catch(unlessSwept)
-          if (!row?.alive) return 'over'
-          return row.written ? 'registered' : 'taken'
-        },
-        async deregister(key) {
-          return (await connection.query(deregisterStatement, [...own, key])).length === 1
-        },
-        async close() {
-          await connection.query(closeStatement, own)
-        },
+      return BigInt(opened?.incarnation ?? 0)
+    },
+    async keepAlive(session, ttlMs) {
+      const values = [registry, `${session}`, ttlMs]
+      return (await signsOfLife.query(keepAliveStatement, values)).length === 1
+    },
+    async register(session, key, value) {
+      const values = [registry, `${session}`, key, value]
+      const [row] = await connection
+        .query<{ alive: boolean; written: boolean }>(registerStatement, values)
+        .catch(unlessSwept)
+      if (!row?.alive) return 'over'
+      return row.written ? 'registered' : 'taken'
+    },
+    async deregister(session, key) {
+      const values = [registry, `${session}`, key]
+      return (await connection.query(deregisterStatement, values)).length === 1
+    },
+    async close(session) {
+      await connection.query(closeStatement, [registry, `${session}`])
+    },
+    async list(prefix) {
+      const rows = await connection.query<EntryRow>(entriesStatement, [registry, prefix])
+      return rows.map(({ key, value, incarnation }) => {
+        return { key, value, incarnation: BigInt(incarnation) }
       })
     },
-
-    list,
-
-    watch(prefix, signal) {
-      requireLength('prefix', prefix, 512)
-      const subscribe = (changed: () => void): (() => void) =>
-        keptSubscription(runtime.timers, changed, (notify) => {
-          const message = (text: string): void => {
-            if (text === registry) notify()
-          }
-          return connection.listen(registryChannel, { message, missed: notify })
-        })
-      const look = (): Promise<readonly RegistryEntry[]> => list(prefix)
-      return watchStates(runtime, { look, subscribe, everyMs: lookEveryMs, signal })
-    },
+    subscribe: (changed) =>
+      keptSubscription(runtime.timers, changed, (notify) => {
+        const message = (text: string): void => {
+          if (text === registry) notify()
+        }
+        return connection.listen(registryChannel, { message, missed: notify })
+      }),
   }
+  return registryOfCalls(runtime, calls, capabilities, lookEveryMs)
 }
 
 interface EntryRow {

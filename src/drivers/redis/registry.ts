@@ -1,13 +1,11 @@
 /**
  * Registry in Redis: one script does everything, and changes are published to those who watch.
  */
-import { requireLength } from '../../ports/arguments.ts'
-import type { Registry, RegistryCapabilities, RegistryEntry } from '../../ports/registry.ts'
+import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { keptSubscription } from '../shared/kept-subscription.ts'
 import { scopeOf } from '../shared/names.ts'
-import { registrySession, requireSession } from '../shared/registry-session.ts'
-import { watchStates } from '../shared/watch-states.ts'
+import { type RegistryCalls, registryOfCalls } from '../shared/registry-calls.ts'
 import type { RedisConnection } from './client.ts'
 import { registryKeys, registryScript } from './registry-script.ts'
 
@@ -40,49 +38,30 @@ export function redisRegistry(
     value: string | number,
   ): Promise<unknown> => connection.script(registryScript, keys, [what, id, key, value, slot])
 
-  async function list(prefix: string): Promise<readonly RegistryEntry[]> {
-    requireLength('prefix', prefix, 512)
-    const rows = (await ask('list', '', prefix, '')) as readonly [string, string][]
-    return rows.map(([key, stored]) => {
-      const blank = stored.indexOf(' ')
-      const incarnation = BigInt(stored.slice(0, blank))
-      return { key, value: stored.slice(blank + 1), incarnation }
-    })
-  }
-
-  return {
-    capabilities,
-
-    async openSession(options) {
-      requireSession(options, capabilities.ttlMinMs)
-      const { ttlMs } = options
-      const askedMs = runtime.clock.monotonicMs()
-      const id = String(await ask('open', '', '', ttlMs))
-      const session = { incarnation: BigInt(id), ttlMs, askedMs }
-      return registrySession(runtime, session, {
-        keepAlive: async () => (await ask('keep', id, '', ttlMs)) === 1,
-        async register(key, value) {
-          const answer = await ask('register', id, key, value)
-          if (answer === -1) return 'over'
-          return answer === 1 ? 'registered' : 'taken'
-        },
-        deregister: async (key) => (await ask('deregister', id, key, '')) === 1,
-        async close() {
-          await ask('close', id, '', '')
-        },
+  const calls: RegistryCalls = {
+    open: async (ttlMs) => BigInt(String(await ask('open', '', '', ttlMs))),
+    keepAlive: async (session, ttlMs) => (await ask('keep', `${session}`, '', ttlMs)) === 1,
+    async register(session, key, value) {
+      const answer = await ask('register', `${session}`, key, value)
+      if (answer === -1) return 'over'
+      return answer === 1 ? 'registered' : 'taken'
+    },
+    deregister: async (session, key) => (await ask('deregister', `${session}`, key, '')) === 1,
+    async close(session) {
+      await ask('close', `${session}`, '', '')
+    },
+    async list(prefix) {
+      const rows = (await ask('list', '', prefix, '')) as readonly [string, string][]
+      return rows.map(([key, stored]) => {
+        const blank = stored.indexOf(' ')
+        const incarnation = BigInt(stored.slice(0, blank))
+        return { key, value: stored.slice(blank + 1), incarnation }
       })
     },
-
-    list,
-
-    watch(prefix, signal) {
-      requireLength('prefix', prefix, 512)
-      const subscribe = (changed: () => void): (() => void) =>
-        keptSubscription(runtime.timers, changed, (notify) =>
-          connection.subscribe(slot, { message: notify, missed: notify }),
-        )
-      const look = (): Promise<readonly RegistryEntry[]> => list(prefix)
-      return watchStates(runtime, { look, subscribe, everyMs: lookEveryMs, signal })
-    },
+    subscribe: (changed) =>
+      keptSubscription(runtime.timers, changed, (notify) =>
+        connection.subscribe(slot, { message: notify, missed: notify }),
+      ),
   }
+  return registryOfCalls(runtime, calls, capabilities, lookEveryMs)
 }

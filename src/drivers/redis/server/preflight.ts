@@ -15,7 +15,7 @@ import type { RedisConnection } from '../client.ts'
 const versionMin = [6, 2] as const
 
 /** Of keys and values. Raised only when processes of the version before can no longer work with them. */
-export const redisFormat = 1
+const redisFormat = 1
 
 /** What is wrong with the server, and what to do. @param info the answer to `INFO`. */
 export function serverFault(info: string): HoldfastError | undefined {

@@ -67,9 +67,6 @@ const DELAY = `
   INSERT INTO holdfast_queue_delayed (queue, due_ms, number, class)
   SELECT m.queue, m.due_ms, m.number, m.class FROM ${arrived} WHERE m.due_ms > 0`
 
-/** Statements for one message, at most. */
-export const statementsEach = 2
-
 /** Behind `advanced(reading, messages.length)`. */
 export function publishStatements(
   queue: number,
