@@ -202,8 +202,8 @@ export const blindDrivers = [
     'postgres-ended-keeps-key',
     'postgresRegistry',
     'postgres/registry-tables.ts',
-    'and s.incarnation = e.incarnation and s.ends > clock_timestamp())',
-    'and s.incarnation = e.incarnation)',
+    'and s.incarnation = e.incarnation and s.ends <= clock_timestamp())',
+    'and false)',
     'an ended session keeps its keys from others',
   ),
   mutant(

@@ -49,7 +49,10 @@ export const keepAliveStatement: string = `update holdfast_registry_session set 
   where registry = $1 and incarnation = $2::bigint and ends > clock_timestamp()
   returning 1 as alive`
 
-/** $3 key, $4 value. The session is locked, so that its end and this cannot both succeed. */
+/**
+ * $3 key, $4 value. The session is locked, so that its end and this cannot both succeed. An owner must be seen to have
+ * ended: one that this statement cannot see has opened since it began.
+ */
 export const registerStatement: string = `with me as (
     select incarnation from holdfast_registry_session
       where registry = $1 and incarnation = $2::bigint and ends > clock_timestamp() for share),
@@ -58,9 +61,9 @@ export const registerStatement: string = `with me as (
       select $1, $3, $4, incarnation from me
       on conflict (registry, key) do update
         set value = excluded.value, incarnation = excluded.incarnation
-        where e.incarnation = excluded.incarnation or not exists (
+        where e.incarnation = excluded.incarnation or exists (
           select from holdfast_registry_session s where s.registry = e.registry
-            and s.incarnation = e.incarnation and s.ends > clock_timestamp())
+            and s.incarnation = e.incarnation and s.ends <= clock_timestamp())
       returning 1)
   select exists (select from me) as alive, exists (select from written) as written,
     case when exists (select from written) then ${notify} end`

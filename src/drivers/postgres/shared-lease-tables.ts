@@ -43,6 +43,7 @@ declare
   entry text := place || kind || a || ' ' || channel;
   others int;
   writers int;
+  smallest int;
   soonest float8;
   room boolean;
 begin
@@ -60,10 +61,11 @@ begin
     ms := (r.holders->a->>1)::float8 - t;
     return;
   end if;
-  select count(*), count(*) filter (where value->>2 = 'x'), min((value->>1)::float8)
-    into others, writers, soonest from jsonb_each(r.holders);
+  select count(*), count(*) filter (where value->>2 = 'x'), min((value->>1)::float8), min((value->>4)::int)
+    into others, writers, soonest, smallest from jsonb_each(r.holders);
   ms := coalesce(soonest - t, ${turnMs});
   room := case when capacity > 0 then others < capacity when kind = 's' then writers = 0 else others = 0 end;
+  if others >= smallest then room := false; end if;
   while room and left(r.line[1], 1) = 'f' and r.line[1] <> entry loop
     if r.told = r.line[1] and r.told_until <= t then
       r.line := r.line[2:]; -- it had its turn
@@ -77,7 +79,8 @@ begin
   if room then
     r.token := greatest(r.token + 1, ${clockToken});
     r.line := holdfast_lease_without(r.line, a);
-    r.holders := r.holders || jsonb_build_object(a, jsonb_build_array(r.token, t + ttl, kind, h));
+    r.holders := r.holders || jsonb_build_object(a, jsonb_build_array(r.token, t + ttl, kind, h,
+      case when kind = 'x' then greatest(capacity, 1) end));
     r := holdfast_lease_living(r);
     if kind = 's' or capacity > others + 1 then r := holdfast_lease_tell(r); end if;
     token := r.token;

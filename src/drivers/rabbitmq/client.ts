@@ -213,6 +213,11 @@ export function amqpError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause)) return cause as HoldfastError
   const { code, message } = Object(cause) as { code?: unknown; message?: unknown }
   // amqplib gives no code for a refused login.
+  // A refused login has its code in the text only.
+  if (/^Handshake terminated by server: 403/.test(String(message))) {
+    const remedy = 'check the user and the password that rabbitmq() gets'
+    return new ConfigurationError(`RabbitMQ refuses: ${message}; ${remedy}`, { cause })
+  }
   return refusals.has(code) || String(message).includes('403 (ACCESS-REFUSED)')
     ? new ConfigurationError(`RabbitMQ refuses: ${message}`, { cause })
     : new UnavailableError(`RabbitMQ cannot be used: ${message ?? cause}`, { cause })

@@ -43,6 +43,16 @@ engineSuite('rabbitmq', 'messaging on RabbitMQ', () => {
     return node
   }
 
+  test('a wrong password is a mistake in the set-up, by name', async () => {
+    const url = new URL(server.url)
+    url.username = 'guest'
+    url.password = 'wrong'
+    await expect(queue(open(url.href, { observe: [] }), 'orders').send(1)).rejects.toMatchObject({
+      code: 'configuration',
+      message: expect.stringContaining('check the user and the password'),
+    })
+  })
+
   test('QU-6, QD-3, DL-1: an id takes effect once, a reminder is taken back, a refusal is a dead letter', async () => {
     const events: object[] = []
     const event = (name: string, fields?: object) => void events.push({ name, ...fields })

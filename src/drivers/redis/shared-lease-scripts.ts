@@ -1,7 +1,7 @@
 /**
  * Lua for semaphores and read-write locks in Redis. Holders are a sorted set, by the end of their lease: `x` or `s`
- * (a reader), attempt. A hash has the token and the name of each, and whose turn it is. The line is that of plain
- * locks.
+ * (a reader), attempt. A hash has "token/capacity holder" of each, and whose turn it is. The line is that of
+ * plain locks.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { lineFunctions, turnMs } from './lease-scripts.ts'
@@ -53,6 +53,16 @@ local room
 if capacity > 0 then room = call('ZCARD', key) < capacity
 elseif kind == 's' then room = not first[1] or sub(first[1], 1, 1) == 's'
 else room = not first[1] end
+-- The smallest capacity among the holders counts. 'least' is never above it, and is worked out anew before it refuses.
+local own = kind == 's' and 1e9 or math.max(capacity, 1)
+local least, count = tonumber(call('HGET', notes, 'least') or own), call('ZCARD', key)
+if room and count >= least then
+  least = own
+  for _, other in ipairs(call('ZRANGE', key, 0, -1)) do
+    least = math.min(least, tonumber(string.match(call('HGET', notes, other), '^%d+/(%d+)') or own))
+  end
+  room = count < least
+end
 local head = call('LINDEX', line, 0)
 while room and head and sub(head, 1, 1) == 'f' and not isOf(head, attempt) do
   local told = call('HMGET', notes, 'head', 'until')
@@ -76,7 +86,8 @@ end
 leave(attempt, channel)
 local token = after(tonumber(call('HGET', notes, 'last') or '0'))
 call('ZADD', key, nowMs + ttl, me)
-call('HSET', notes, 'last', fmt('%.0f', token), me, fmt('%.0f', token) .. ' ' .. holder)
+call('HSET', notes, 'last', fmt('%.0f', token), 'least', math.min(least, own),
+  me, fmt('%.0f/%d ', token, own) .. holder)
 keep(ttl)
 if kind == 's' or (capacity > 0 and call('ZCARD', key) < capacity) then tell() end
 return { token, ttl }`
@@ -130,7 +141,7 @@ local nowMs = t[1] * 1000 + math.floor(t[2] / 1000)
 local holders = redis.call('ZRANGEBYSCORE', KEYS[1], '(' .. nowMs, '+inf', 'WITHSCORES')
 local answers = {}
 for i = 1, #holders, 2 do
-  local token, holder = string.match(redis.call('HGET', KEYS[3], holders[i]), '^(%d+) (.*)$')
+  local token, holder = string.match(redis.call('HGET', KEYS[3], holders[i]), '^(%d+)%S* (.*)$')
   answers[#answers + 1] = { token, holder, holders[i + 1] - nowMs }
 end
 table.sort(answers, function(a, b) return tonumber(a[1]) > tonumber(b[1]) end)

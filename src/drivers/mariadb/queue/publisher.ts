@@ -20,7 +20,7 @@ export interface MariadbPublisherOptions {
 /** A full queue is noticed this late. */
 const lookEveryMs = 100
 
-const isFullStatement = `select 1 as found from holdfast_queue_message m where m.queue = ? and m.state = 'r'
+const isFullStatement = `select 1 as found from holdfast_queue_message m where m.queue = ? and m.state in ('r', 'b')
   limit 1 offset ?`
 const lengthStatement = 'select length_max as most from holdfast_queue where id = ?'
 

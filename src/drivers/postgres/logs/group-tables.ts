@@ -66,7 +66,9 @@ begin
   with renewed as (
     update holdfast_log_claim c set until = ending
     from json_to_recordset(keeps) as k (p int, e int)
-    where c.group_id = own.id and c.partition = k.p and c.epoch = k.e returning c.partition
+    where c.group_id = own.id and c.partition = k.p and c.epoch = k.e
+      and c.member = me -- a crash can take an epoch back, and then another member gets the same
+    returning c.partition
   ) select coalesce(array_agg(r.partition), '{}') into kept from renewed r;
 
   with mine as (

@@ -73,8 +73,9 @@ end $settle$;
 `
 
 const exchange = `
--- What is due and what silent consumers had becomes ready.
-create or replace function holdfast_queue_tick(in_queue int) returns void
+-- What is due and what silent consumers had becomes ready. The caller is not silent, however late it comes:
+-- without its row, nobody would ever return the messages that it takes next.
+create or replace function holdfast_queue_tick(in_queue int, me bigint) returns void
 language plpgsql ${planned} as $tick$
 declare
   silent bigint;
@@ -87,7 +88,7 @@ begin
   for silent in
     delete from holdfast_queue_consumer c where c.id = any(array(
       select s.id from holdfast_queue_consumer s
-      where s.queue = in_queue and s.alive_until < clock_timestamp() for update skip locked))
+      where s.queue = in_queue and s.id <> me and s.alive_until < clock_timestamp() for update skip locked))
     returning c.id
   loop
     update holdfast_queue_message m set state = 'r', consumer = null, since = clock_timestamp()
@@ -117,7 +118,7 @@ begin
     delete from holdfast_queue_message m where m.row_id = any(done) and m.consumer = me and m.state = 'f';
   end if;
   if settlements is not null then perform holdfast_queue_settle(in_queue, me, settlements); end if;
-  perform holdfast_queue_tick(in_queue);
+  perform holdfast_queue_tick(in_queue, me);
 
   if known is not null then
     update holdfast_queue_message m

@@ -11,6 +11,7 @@ returning q.id, q.length_max, q.retain_ms`
 
 export const isFullStatement = `
 select exists (select from holdfast_queue_message m where m.queue = q.id and m.state = 'r'
+  union all select from holdfast_queue_message m where m.queue = q.id and m.state = 'b'
   offset q.length_max - 1 limit 1) as is_full from holdfast_queue q where q.id = $1::int`
 
 /** After the commit of what it announces: an idle consumer that lies down now looks once more. */
@@ -35,7 +36,7 @@ select ${countOf('r')} as ready, ${countOf('l')} as delayed, ${countOf('b')} as 
   (select count(*)::int from holdfast_queue_message m where m.state = 'f' and m.consumer in (
     select c.id from holdfast_queue_consumer c where c.queue = $1::int)) as "inFlight",
   coalesce((select greatest(0, extract(epoch from clock_timestamp() - min(front.since)) * 1000)
-    from (${frontOf(true)} union all ${frontOf(false)}) front), 0)::int as "oldestMs"`
+    from (${frontOf(true)} union all ${frontOf(false)}) front), 0)::bigint::float8 as "oldestMs"`
 
 export const deadLettersStatement = `
 select m.position::text, m.id, m.key, m.headers, m.body, m.reason, m.attempts,

@@ -77,7 +77,9 @@ local share = math.floor(partitions / #members) + (rank < partitions % #members 
 local mine, kept, taken = {}, {}, {}
 for at = 8, #ARGV, 2 do
   local number, epoch = ARGV[at], ARGV[at + 1]
-  if call('HGET', GROUP, number .. ':epoch') == epoch then
+  -- A failover can take an epoch back, and then another member gets the same.
+  local claim = call('HMGET', GROUP, number .. ':epoch', number .. ':owner')
+  if claim[1] == epoch and claim[2] == me then
     mine[number] = true
     if (at - 8) / 2 < keeps then
       call('HSET', GROUP, number .. ':until', now + ttl)

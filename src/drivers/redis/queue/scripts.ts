@@ -292,6 +292,10 @@ export const cancelScript: string = `${shared}
 local waiting = call('HGET', IDS, ARGV[1])
 if not waiting then return 0 end
 local token = string.sub(waiting, 1, TOKEN_LENGTH)
+for at = TOKEN_LENGTH + 1, #waiting, TOKEN_LENGTH do -- one that came back is listed last
+  local other = string.sub(waiting, at, at + TOKEN_LENGTH - 1)
+  if other < token then token = other end
+end
 local id, key = parts(call('HGET', MESSAGES, token))
 if call('ZREM', BLOCKED, key .. '\\0' .. token) == 0 then
   -- From the end, where the young ones are: a long list is searched for as long as it takes.

@@ -65,6 +65,17 @@ it('settlements of one turn travel together and make room for as many', () =>
     expect(asked[1]?.settled).toEqual(['a done', 'b done'])
   }))
 
+it('an invalid settlement is refused alone, and its delivery can still be settled', () =>
+  inVirtualTime(async (_, runtime) => {
+    const answers = [bring('a', 'b')]
+    const { consumer } = consuming(runtime, () => answers.shift() ?? bring())
+    await sleep(runtime.timers, 100)
+    const neighbour = consumer.settle('a', done)
+    const invalid = consumer.settle('b', { outcome: 'retry', delayMs: Number.NaN })
+    await expect(invalid).rejects.toMatchObject({ code: 'invalid-argument' })
+    expect([await neighbour, await consumer.settle('b', done)]).toEqual(['settled', 'settled'])
+  }))
+
 it('shows a sign of life four times in its time to live, and only with something in flight', () =>
   inVirtualTime(async (_, runtime) => {
     const answers = [bring('a', 'b')]

@@ -40,9 +40,11 @@ const servedMax = 16
 const lookEveryMs = 100
 const lookShare = 0.02
 
+const fills = (table: string): string => `EXISTS (SELECT 1 FROM ${table} WHERE queue = ?1
+    LIMIT 1 OFFSET (SELECT length_max - 1 FROM holdfast_queue WHERE id = ?1))`
+/** Messages that wait behind their key are not ready: they stand in its lane only. */
 const IS_FULL = `
-  SELECT EXISTS (SELECT 1 FROM holdfast_queue_ready WHERE queue = ?1
-    LIMIT 1 OFFSET (SELECT length_max - 1 FROM holdfast_queue WHERE id = ?1)) AS is_full`
+  SELECT ${fills('holdfast_queue_ready')} OR ${fills('holdfast_queue_lane')} AS is_full`
 
 export function sqlitePublisher(
   options: SqlitePublisherOptions,

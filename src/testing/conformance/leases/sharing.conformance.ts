@@ -134,6 +134,35 @@ export const sharingCases: readonly LeaseCase[] = [
     },
   },
   {
+    name: 'of two capacities the smaller counts, until its last holder has left',
+    shows: ['LX-2'],
+    skip: withoutPermits,
+    async run(bench) {
+      const { store, unique } = bench
+      const name = unique('lease')
+      const permit = (capacity: number) => requestFor(bench, name, { capacity })
+      const smaller = await taken(store, permit(2))
+      await taken(store, permit(3))
+      await refused(store, permit(3))
+      await store.release(smaller)
+      await taken(store, permit(3))
+      await taken(store, permit(3))
+    },
+  },
+  {
+    name: 'a renewed permit outlives its first end',
+    shows: ['LX-2', 'LK-3'],
+    skip: (store) => withoutPermits(store) ?? withSessions(store),
+    async run(bench) {
+      const { store, passMs, unique } = bench
+      const ttlMs = 2 * shortMs(store)
+      const first = await taken(store, requestFor(bench, unique('lease'), { capacity: 2, ttlMs }))
+      const renewed = await store.renew(first, 50 * ttlMs)
+      await passMs(ttlMs + 50)
+      checkEqual(await store.release(renewed), { held: true }, 'the release')
+    },
+  },
+  {
     name: 'readers are together, a writer is alone, and a waiting writer is not overtaken',
     shows: [],
     skip: withoutReaders,

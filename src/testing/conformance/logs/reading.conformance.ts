@@ -208,6 +208,24 @@ export const readingCases: readonly LogCase[] = [
     ),
   },
   {
+    name: 'a full partition keeps lengthMax entries, and a reader at the last removed one missed nothing',
+    shows: ['G-11'],
+    run: onLog(
+      async ({ log, store, append, until }, { passMs }) => {
+        const read = (after: Position) => store.read(log, 0, after, { limit: 1_000, waitMs: 1_000 })
+        const positions: Position[] = []
+        await until('an entry is removed', async () => {
+          positions.push(await append(entry('e')))
+          await passMs(200)
+          return (await read('oldest')).entries[0]?.position !== positions[0]
+        })
+        const kept = await read(positions.at(-4) ?? 'oldest')
+        checkEqual([kept.entries.length, kept.missed], [3, false], 'the newest three')
+      },
+      { partitions: 1, lengthMax: 3, retainMs: 10_000 },
+    ),
+  },
+  {
     name: 'a log keeps its number of partitions, and takes new settings',
     shows: ['KO-4'],
     run: onLog(async ({ log, store }, { another }) => {

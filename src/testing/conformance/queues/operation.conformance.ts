@@ -5,6 +5,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import type { QueueMessage, QueueStats } from '../../../ports/queue-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import {
+  cancellable,
   dead,
   done,
   idsOf,
@@ -65,6 +66,18 @@ const letters: readonly QueueCase[] = [
         ['b'],
         'letters left',
       )
+    }),
+  },
+  {
+    name: 'a dead letter does not wait, so cancel leaves it',
+    shows: ['DL-2'],
+    skip: (store) => needs('deadLetters', 'cancel')(store) ?? needsInspection(store),
+    run: onQueue(async ({ queue, store, publish, consume }) => {
+      await publish(message('a', cancellable(store)))
+      const consumer = consume()
+      await consumer.settle(await consumer.wait(1), dead())
+      checkEqual(await store.cancel(queue, 'a'), false, 'cancel')
+      checkEqual((await store.inspection?.deadLetters(queue, { limit: 10 }))?.length, 1, 'letters')
     }),
   },
   {
@@ -151,6 +164,18 @@ const limits: readonly QueueCase[] = [
         await until('full', answers('full'))
         consume({ inFlightMax: 50, answer: () => done })
         await until('room again', answers('stored'))
+      },
+      { lengthMax: 10 },
+    ),
+  },
+  {
+    name: 'messages that wait behind one key fill a queue, too',
+    shows: ['QU-5'],
+    skip: needs('lengthMax', 'orderByKey'),
+    run: onQueue(
+      async ({ queue, store, until }) => {
+        const one = message('a', { key: 'k' })
+        await until('full', async () => (await store.publish(queue, one)) === 'full')
       },
       { lengthMax: 10 },
     ),

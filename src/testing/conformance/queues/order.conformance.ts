@@ -124,6 +124,22 @@ const parking: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'a letter that is put back waits while a later one of its key is in flight',
+    shows: ['KO-1', 'DL-3'],
+    skip: (store) => needs('orderByKey', 'deadLetters')(store) ?? needsInspection(store),
+    run: onQueue(async ({ queue, store, publish, consume }, { passMs }) => {
+      await publish(keyed('a1'), keyed('a2'))
+      const consumer = consume()
+      await consumer.settle(await consumer.wait(1), dead())
+      const later = await consumer.wait(2)
+      checkEqual(await store.inspection?.redrive(queue, ['a1']), 1, 'moved')
+      await passMs(quietMs)
+      checkEqual(idsOf(consumer.got), ['a1', 'a2'], 'deliveries')
+      await consumer.settle(later)
+      checkEqual((await consumer.wait(3)).message.id, 'a1', 'the next')
+    }),
+  },
+  {
     name: 'a letter that parks its key takes the rest along, present and future, and no other key',
     shows: ['DL-4'],
     skip: (store) => needs('orderByKey', 'deadLetters')(store) ?? needsInspection(store),

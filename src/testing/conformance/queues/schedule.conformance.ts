@@ -1,6 +1,7 @@
 /**
  * When may a message go, and does it go at all? Delays, urgency, ids that are stored once, and the way back.
  */
+import type { QueueStore } from '../../../ports/queue-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
   cancellable,
@@ -159,6 +160,11 @@ const once: readonly QueueCase[] = [
   },
 ]
 
+const needsNativeCancel = (store: QueueStore): string | undefined =>
+  store.capabilities.cancel === 'composed'
+    ? 'a composed cancel knows each id once'
+    : needs('cancel')(store)
+
 const cancelling: readonly QueueCase[] = [
   {
     name: 'takes back what is ready or delayed, once, and it is never delivered',
@@ -196,12 +202,22 @@ const cancelling: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'of two messages with one id it takes back the older, also after its retry',
+    shows: [],
+    skip: needsNativeCancel,
+    run: onQueue(async ({ queue, store, publish, consume }) => {
+      await publish(message('a', { body: '1' }), message('a', { body: '2' }))
+      const first = consume({ inFlightMax: 1 })
+      const older = await first.wait(1)
+      await Promise.all([first.inflow.stop(), first.settle(older, retry())])
+      checkEqual(await store.cancel(queue, 'a'), true, 'the older')
+      checkEqual((await consume().wait(1)).message.body, '2', 'what is left')
+    }),
+  },
+  {
     name: 'of two messages with one id it takes back one at a time',
     shows: [],
-    skip: (store) =>
-      store.capabilities.cancel === 'composed'
-        ? 'a composed cancel knows each id once'
-        : needs('cancel')(store),
+    skip: needsNativeCancel,
     run: onQueue(async ({ queue, store, publish, consume }) => {
       await publish(message('a', { body: '1' }), message('a', { body: '2' }))
       checkEqual(await store.cancel(queue, 'a'), true, 'the older')

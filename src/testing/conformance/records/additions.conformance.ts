@@ -126,6 +126,15 @@ export const additionCases: readonly RecordCase[] = [
     },
   },
   {
+    name: 'an id counts for each key by itself',
+    shows: [],
+    async run({ store, unique }) {
+      const space = unique('records')
+      checkEqual(await store.add(space, 'from', { by: -5, id: 'transfer' }), -5n, 'one key')
+      checkEqual(await store.add(space, 'to', { by: 5, id: 'transfer' }), 5n, 'the other')
+    },
+  },
+  {
     name: 'a refused addition does not use up its id; after retainMs an id counts again',
     shows: [],
     async run({ store, passMs, unique }) {

@@ -51,6 +51,19 @@ const conflicts: readonly RecordCase[] = [
     },
   },
   {
+    name: 'long and short values replace each other',
+    shows: [],
+    async run({ store, unique }) {
+      const space = unique('records')
+      let expected: bigint | 'absent' = 'absent'
+      for (const length of [20_000, 20_001, 1, 20_002]) {
+        const value = JSON.stringify('v'.repeat(length))
+        expected = await written(store, { space, key: 'a', value, expected })
+        checkEqual((await store.get(space, 'a'))?.value.length, value.length, 'the length')
+      }
+    },
+  },
+  {
     name: 'a refused write changes nothing',
     shows: [],
     async run({ store, unique }) {

@@ -1,0 +1,50 @@
+/** What a node with nothing to do asks its engine, while another node is busy with other names. */
+import { expect, it } from 'vitest'
+import type { HoldfastNode } from '../../src/index.ts'
+import { queue } from '../../src/messaging/index.ts'
+import { type Runtime, sleep } from '../../src/runtime/index.ts'
+import { withNode } from '../../src/testing/with-node.ts'
+import { saga } from '../../src/transactions/index.ts'
+
+function counting(runtime: Runtime, asked: () => void): Runtime {
+  const open: Runtime['sql']['open'] = async (options) => {
+    const file = await runtime.sql.open(options)
+    return {
+      ...file,
+      run(batch) {
+        asked()
+        return file.run(batch)
+      },
+    }
+  }
+  return { ...runtime, sql: { open } }
+}
+
+const orderSaga = (node: HoldfastNode) =>
+  saga(node, 'order', { version: 1 }).step('pay', { run: () => 1 })
+
+it.each<[string, (node: HoldfastNode) => unknown]>([
+  ['a consumer', (node) => queue(node, 'letters').consume(() => {}, { concurrency: 8 })],
+  ['a saga', orderSaga],
+])('QU-8: an idle node with %s looks once in five seconds at most', (_, define) =>
+  withNode(async ({ node: busy, another }) => {
+    const { timers, clock } = busy.runtime
+    let looks = 0
+    const idle = another({ runtime: counting(busy.runtime, () => looks++) })
+    define(idle)
+    const orders = orderSaga(busy)
+    await Promise.all([idle.start(), busy.start()])
+    await sleep(timers, 1_000)
+    expect(looks).toBeGreaterThan(0)
+
+    looks = 0
+    const beganMs = clock.monotonicMs()
+    for (let order = 0; order < 60; order++) {
+      await orders.run(order, { id: `order-${order}` })
+      await queue(busy, 'parcels').send(order)
+      await sleep(timers, 1_000)
+    }
+    expect(looks).toBeLessThanOrEqual(Math.ceil((clock.monotonicMs() - beganMs) / 5_000))
+    await idle.stop()
+  })(),
+)
