@@ -1,7 +1,8 @@
 /**
  * Golden files: `format-N.sql` is a file of format N as SQL text, its migrations and then rows of every port. Each
  * later version must read them all. After appending a migration, run this file with `HOLDFAST_GOLDEN=1`: it writes the
- * file of the new format, and never one that exists.
+ * file of the new format, and never one that exists. Leases and sessions live on because virtual time always begins
+ * in the same boot.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { env } from 'node:process'

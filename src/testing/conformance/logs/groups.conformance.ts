@@ -18,6 +18,7 @@ const sizes = (members: readonly Member[]): readonly number[] =>
   members.map(({ parts }) => parts.size).sort()
 const rests = (part: Partition): Promise<void> =>
   new Promise((resolve) => {
+    if (part.revoked.aborted) resolve()
     part.revoked.addEventListener('abort', () => resolve(), { once: true })
   })
 
