@@ -148,6 +148,7 @@ export const entryPoints = [
   'drivers/etcd',
   'drivers/mariadb',
   'drivers/memcached',
+  'drivers/nats',
   'drivers/postgres',
   'drivers/rabbitmq',
   'drivers/redis',

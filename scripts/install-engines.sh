@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb etcd zookeeper memcached nats, or all)" >&2
+  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb etcd zookeeper memcached nats kafka, or all)" >&2
   exit 2
 }
 
@@ -22,16 +22,20 @@ packages_of() {
     zookeeper) echo zookeeper default-jre-headless ;;
     memcached) echo memcached ;;
     nats) echo nats-server ;;
+    kafka) echo default-jre-headless maven ;;
     *) usage ;;
   esac
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb etcd zookeeper memcached nats
+[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb etcd zookeeper memcached nats kafka
 
 missing=''
 needs_valkey=''
+kafka_folder=/usr/local/lib/kafka
+kafka_from_maven=''
 for name in "$@"; do
+  if [ "$name" = kafka ] && [ ! -d "$kafka_folder" ]; then kafka_from_maven=yes; fi
   packages=$(packages_of "$name") || usage
   for package in $packages; do
     case "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null || true)" in
@@ -44,7 +48,7 @@ for name in "$@"; do
     fi
   done
 done
-[ -n "$missing$needs_valkey" ] || { echo 'engines: already installed'; exit 0; }
+[ -n "$missing$needs_valkey$kafka_from_maven" ] || { echo 'engines: already installed'; exit 0; }
 
 # Debian asks this file whether a package may start its service; 101 means no.
 policy=/usr/sbin/policy-rc.d
@@ -73,6 +77,25 @@ install_valkey() {
 if [ -n "$needs_valkey" ]; then
   install_valkey >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
   missing="$missing valkey-server"
+fi
+
+# Debian has no Kafka; Maven has its jars. The folder gets its name when it is whole.
+if [ -n "$kafka_from_maven" ]; then
+  mkdir -p "$kafka_folder.partial"
+  cat >"$kafka_folder.partial/pom.xml" <<'POM'
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>local</groupId><artifactId>engine</artifactId><version>1</version><packaging>pom</packaging>
+  <dependencies>
+    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>4.4.0</version></dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
+  </dependencies>
+</project>
+POM
+  mvn -q -B -f "$kafka_folder.partial/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
+    -Dmdep.stripVersion -DoutputDirectory="$kafka_folder.partial" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
+  mv "$kafka_folder.partial" "$kafka_folder"
+  missing="$missing kafka"
 fi
 rm -f "$log"
 

@@ -59,7 +59,8 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   function open(driver: Driver<never>): Promise<Opened> {
     const known = opened.get(driver)
     if (known !== undefined) return known
-    const opening = driver.open({ ...context, ports: portsOf(driver) }).catch((error: unknown) => {
+    const own = { ...context, ports: portsOf(driver), records: () => opener.port('records') }
+    const opening = driver.open(own).catch((error: unknown) => {
       opened.delete(driver)
       if (outcomeOf(error) !== 'unknown') throw error
       // Whatever became of its own questions, nobody else's were asked.
@@ -74,7 +75,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     return opening
   }
 
-  return {
+  const opener: PortOpener = {
     async port(name) {
       requireText('name of the port', name, 100)
       if (closed) throw new ClosedError(`the node was stopped; its ${name} are closed`)
@@ -103,6 +104,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
       return results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
     },
   }
+  return opener
 }
 
 const messageOf = (error: unknown): string =>

@@ -106,6 +106,9 @@ const messages: Section = {
   queuesComposed: info(
     'the engine of the queues lacks {added}; added over records, for {writes} small writes for each message with an id',
   ),
+  logsComposed: info(
+    'the broker keeps the entries of topics; {added} are in records, which all processes must share, for a read and a small write for each commit',
+  ),
   claimFailed: warn('{queue}: could not ask for messages[: {error}][; {next}]'),
   workDropped: error('{queue}: the queue is full, the oldest went: {dropped} × {what}'),
   partitionDelayed: warn(

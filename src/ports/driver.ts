@@ -32,6 +32,8 @@ export interface DriverContext {
   readonly observer: Observer
   /** What the node will ask this driver for. Default: all that it offers. */
   readonly ports?: readonly Port[]
+  /** The node's records, for what an engine cannot keep itself. Never await it within `open`. */
+  records?(): Promise<RecordStore>
 }
 
 export interface Driver<Offered extends Port> {

@@ -24,6 +24,7 @@ import {
   etcdServer,
   mariadbServer,
   memcachedServer,
+  natsServer,
   postgresServer,
   redisServer,
   zookeeperServer,
@@ -90,7 +91,7 @@ type LiveCase<Store> = Omit<ConformanceCase<Store>, 'run'> & {
 
 const servers: Readonly<
   Record<
-    'redis' | 'postgres' | 'mariadb' | 'memcached' | 'etcd' | 'zookeeper',
+    'redis' | 'postgres' | 'mariadb' | 'memcached' | 'etcd' | 'zookeeper' | 'nats',
     () => Promise<EngineServer>
   >
 > = {
@@ -98,6 +99,7 @@ const servers: Readonly<
   postgres: () => postgresServer(),
   mariadb: () => mariadbServer(),
   memcached: () => memcachedServer(),
+  nats: () => natsServer(),
   etcd: etcdServer,
   zookeeper: zookeeperServer,
 }

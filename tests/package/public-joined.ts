@@ -3,6 +3,7 @@
  */
 import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { memcached } from '../../src/drivers/memcached/index.ts'
+import { nats } from '../../src/drivers/nats/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
 import { redis, redlock } from '../../src/drivers/redis/index.ts'
@@ -72,6 +73,10 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
     inbox: row(inbox, () => [only(node), name(), options({ retainMs: optional(only(60_000)) })]),
     'inbox().first': row(inTransaction(billed.first), () => [only(db), text()]),
     mariadb: row(mariadb, () => [only(pool)]),
+    nats: row(nats, () => [
+      only({ request() {}, status() {} }),
+      options({ replicas: optional(only(3)) }),
+    ]),
     rabbitmq: row(rabbitmq, () => [only('amqp://localhost')]),
     memcached: row(memcached, () => [only('cache-1:11211')]),
     postgres: row(postgres, () => [only(pool), options({ locks: optional(only('advisory')) })]),

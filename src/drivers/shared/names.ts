@@ -21,3 +21,11 @@ export function requireNoNul(subject: string, value: string): void {
 export function scopeOf(namespace: string, name: string): string {
   return `${namespace.length}:${namespace}:${name}`
 }
+
+/** For brokers that take few characters in a name: each other byte becomes `_` and two digits. This is a format. */
+export function escapedName(name: string): string {
+  const escaped = (byte: number): string => `_${byte.toString(16).padStart(2, '0')}`
+  return name.replace(/[^A-Za-z0-9-]+/g, (text) =>
+    Array.from(new TextEncoder().encode(text), escaped).join(''),
+  )
+}

@@ -26,7 +26,20 @@ const quietMs = 2_000
 const done: Settlement = { outcome: 'done' }
 const back: Settlement = { outcome: 'retry', delayMs: 0 }
 
-export function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspection {
+/** The broker's own inspection where it has one, without the headers that the composed store has added. */
+export function inspectionOf(inner: QueueStore, runtime: Runtime): QueueInspection {
+  const { inspection } = inner
+  if (inspection === undefined) return composedInspection(inner, runtime)
+  return {
+    async deadLetters(queue, page) {
+      const letters = await inspection.deadLetters(queue, page)
+      return letters.map((one) => ({ ...one, message: withoutOwnHeaders(one.message).message }))
+    },
+    redrive: (queue, ids) => inspection.redrive(queue, ids),
+  }
+}
+
+function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspection {
   /**
    * Receives this many letters, each of which `answer` settles at once, or holds by `undefined` until all are there. What
    * was held goes back.

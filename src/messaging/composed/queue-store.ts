@@ -18,7 +18,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { type Arrival, arrivals } from './arrivals.ts'
 import { idNotes } from './id-notes.ts'
-import { composedInspection } from './inspection.ts'
+import { inspectionOf } from './inspection.ts'
 import { dueHeader, noteHeader } from './own-headers.ts'
 import { queueAges } from './queue-ages.ts'
 
@@ -54,9 +54,7 @@ export function composedQueues(
     cancel: support('cancel'),
   }
   const inspection =
-    inner.capabilities.deadLetters === 'refused'
-      ? undefined
-      : (inner.inspection ?? composedInspection(inner, runtime))
+    inner.capabilities.deadLetters === 'refused' ? undefined : inspectionOf(inner, runtime)
   const retained = new Map<string, number>()
   const ages = inner.capabilities.age === 'seen' ? queueAges(inner, records, runtime) : undefined
 

@@ -29,6 +29,8 @@ export interface DeadQueue<Payload> {
 
 const reasonHeader = 'group-reason'
 const attemptsHeader = 'group-attempts'
+/** The key, on engines whose queues refuse one. */
+const keyCopy = 'group-key'
 const versionCopy = 'group-version'
 /** Records of those that were put back. Kept for as long as a handler may still fail on them. */
 const space = 'topic-redriven'
@@ -57,19 +59,22 @@ export function deadQueue<Payload>({
     for await (const letter of made.deadLetters(page)) {
       const before = Number(letter.headers[attemptsHeader] ?? 1)
       // The first delivery by the queue was no attempt.
-      yield { ...letter, attempts: before + letter.attempts - 1 }
+      yield { ...withKey(letter), attempts: before + letter.attempts - 1 }
     }
   }
 
   return {
     async bury({ id, key, headers, body }, reason, attempts) {
       const version = headers?.[versionHeader]
+      const hasKeys = (await node.port('queues')).capabilities.orderByKey !== 'refused'
       const own = {
+        ...(key === undefined || hasKeys ? {} : { [keyCopy]: key }),
         [reasonHeader]: reason,
         [attemptsHeader]: String(attempts),
         ...(version === undefined ? {} : { [versionCopy]: version }),
       }
-      await made.send(payloadOf(body), { id, ...(key === undefined ? {} : { key }), headers: own })
+      const ordered = key !== undefined && hasKeys ? { key } : {}
+      await made.send(payloadOf(body), { id, ...ordered, headers: own })
     },
     consume(handler, options) {
       return made.consume(async (payload, delivery) => {
@@ -78,7 +83,7 @@ export function deadQueue<Payload>({
         const version = headers[versionCopy]
         const own = version === undefined ? {} : { headers: { [versionHeader]: version } }
         const decoded = await payloads.decode({ id, body: JSON.stringify(payload), ...own })
-        return handler(decoded, delivery)
+        return handler(decoded, withKey(delivery))
       }, options)
     },
     letters,
@@ -95,6 +100,11 @@ export function deadQueue<Payload>({
     },
     count: async () => (await made.stats()).dead,
   }
+}
+
+function withKey<Message extends Pick<DeadLetter, 'headers'>>(message: Message): Message {
+  const key = message.headers[keyCopy]
+  return key === undefined ? message : { ...message, key }
 }
 
 function payloadOf(body: string): unknown {

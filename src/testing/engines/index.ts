@@ -17,7 +17,7 @@ export {
 export { etcdCluster, etcdServer } from './etcd-server.ts'
 export { type MariadbServerOptions, mariadbServer } from './mariadb/mariadb-server.ts'
 export { type MemcachedServerOptions, memcachedServer } from './memcached-server.ts'
-export { natsServer } from './nats-server.ts'
+export { natsCluster, natsServer } from './nats-server.ts'
 export { type PgbouncerOptions, pgbouncer } from './postgres/pgbouncer.ts'
 export { type PostgresServerOptions, postgresServer } from './postgres/postgres-server.ts'
 export {

@@ -1,16 +1,32 @@
 /**
- * A single NATS server with JetStream. Acknowledged publishes survive `kill`.
+ * NATS with JetStream, as a single server or as a cluster. Acknowledged publishes survive `kill`.
  */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { enginePath } from './available.ts'
 import { type EngineServer, runningServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'
 
-export async function natsServer(): Promise<EngineServer> {
-  const running = runningServer('nats')
-  if (running !== undefined) return running
+/** @param settings as in the server's configuration file: `{ authorization: { user, password } }`. */
+export async function natsServer(settings: object = {}): Promise<EngineServer> {
+  return runningServer('nats') ?? startMember(settings)
+}
+
+/** Three servers. Each answers while two live. */
+export async function natsCluster(): Promise<readonly EngineServer[]> {
+  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+  const routes = addresses.map((address) => `nats://${address}`)
+  return Promise.all(
+    addresses.map((listen) => startMember({ cluster: { name: 'holdfast', listen, routes } })),
+  )
+}
+
+async function startMember(settings: object): Promise<EngineServer> {
   const [port = 0, monitorPort = 0] = await freePorts(2)
   const folder = dataFolder('nats')
+  const file = join(folder, 'nats.conf')
+  writeFileSync(file, JSON.stringify({ server_name: `nats-${port}`, ...settings }, null, 2))
   return startServer({
     name: 'nats',
     url: `nats://127.0.0.1:${port}`,
@@ -19,7 +35,7 @@ export async function natsServer(): Promise<EngineServer> {
     file: enginePath('nats'),
     args: [
       ...['-a', '127.0.0.1', '-p', String(port), '-m', String(monitorPort)],
-      ...['-js', '-sd', folder, '--server_name', 'holdfast'],
+      ...['-js', '-sd', folder, '-c', file],
     ],
     async answers() {
       const url = `http://127.0.0.1:${monitorPort}/healthz`

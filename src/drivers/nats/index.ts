@@ -1,0 +1,2 @@
+export type { NatsConnection } from './client.ts'
+export { type NatsOptions, nats } from './driver.ts'

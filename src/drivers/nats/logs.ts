@@ -1,0 +1,177 @@
+/**
+ * Logs in NATS JetStream: one stream for each partition, so that sequences have no gaps and a reader knows what it has
+ * missed. An offset is a sequence less one. The first stream's description holds the number of partitions.
+ */
+import { ConfigurationError } from '../../errors.ts'
+import type { DriverContext } from '../../ports/driver.ts'
+import { logDefaults } from '../shared/logs/log-arguments.ts'
+import { announcements } from '../shared/logs/log-notifications.ts'
+import {
+  allAppended,
+  type OffsetBounds,
+  type OffsetLog,
+  type OffsetPage,
+  type OffsetQuestion,
+  requireWithinLog,
+} from '../shared/logs/offset-log.ts'
+import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups.ts'
+import type { NatsClient } from './client.ts'
+import { decodeEnvelope, encodeEnvelope } from './envelope.ts'
+import {
+  descriptionOf,
+  durability,
+  type NatsStreams,
+  nanosPerMs,
+  type Stream,
+  type StreamConfig,
+  type StreamInfo,
+  type StreamMessage,
+  streamOf,
+} from './streams.ts'
+
+/** Messages of one partition that are asked for at a time, and the bytes after which a page ends. */
+const windowMax = 64
+const pageBytes = 1024 * 1024
+/** The window for duplicates is not used, and must not be longer than the shortest `retainMs`. */
+const fixedConfig: StreamConfig = { allow_direct: true, duplicate_window: 1_000 * nanosPerMs }
+
+export function natsLogs(
+  client: NatsClient,
+  streams: NatsStreams,
+  { runtime, namespace }: DriverContext,
+): OffsetLog {
+  const { connection } = client
+  const streamFor = (log: string, partition: number) => streamOf(namespace, log, `log-${partition}`)
+  const changesOf = (log: string): string => streamOf(namespace, log, 'changes').subject
+
+  function identityOf(log: string, info: StreamInfo): LogIdentity {
+    const identity = descriptionOf(info) as LogIdentity
+    if (Number.isInteger(identity.partitions)) return identity
+    throw new ConfigurationError(
+      `the first stream of log "${log}" in NATS has lost its description`,
+    )
+  }
+
+  async function boundsOf(stream: Stream): Promise<OffsetBounds> {
+    const { messages, first_seq, last_seq } = (await streams.info(stream)).state
+    return { first: messages === 0 ? last_seq : first_seq - 1, end: last_seq }
+  }
+
+  /** Messages without a gap between them. Only the leader may say that the first one is gone. */
+  async function readWindow(stream: Stream, from: number, count: number): Promise<StreamMessage[]> {
+    const found = await Promise.all(
+      Array.from({ length: count }, (_, index) => streams.replicaMessage(stream, from + index)),
+    )
+    const gap = found.indexOf(undefined)
+    const run =
+      gap === 0 ? [await streams.message(stream, from)] : found.slice(0, gap < 0 ? count : gap)
+    return run.filter((message) => message !== undefined)
+  }
+
+  async function readPage(log: string, question: OffsetQuestion): Promise<OffsetPage> {
+    const { partition, offset, limit } = question
+    const stream = streamFor(log, partition)
+    const last = await streams.message(stream, 'last')
+    if (last && last.sequence < offset) requireWithinLog(log, question, await boundsOf(stream))
+    const page: StreamMessage[] = []
+    let next = offset
+    for (
+      let bytes = 0;
+      last && next < last.sequence && page.length < limit && bytes < pageBytes;
+    ) {
+      const fitting = Math.ceil(pageBytes / (page.at(-1) ?? last).data.length)
+      const count = Math.min(windowMax, fitting, limit - page.length, last.sequence - next)
+      const run = next + 1 === last.sequence ? [last] : await readWindow(stream, next + 1, count)
+      // A gap begins a page of its own, which reports it.
+      if (run.length === 0 || (page.length > 0 && run[0]?.sequence !== next + 1)) break
+      for (const message of run) {
+        page.push(message)
+        bytes += message.data.length
+        next = message.sequence
+      }
+    }
+    const entries = page.map((message) => ({
+      entry: decodeEnvelope(message).message,
+      offset: message.sequence - 1,
+      appendedAtMs: message.storedAtMs,
+    }))
+    return { entries, next, missed: next - offset > page.length }
+  }
+
+  return {
+    capabilities: { openTransactions: 'own', durability },
+    async declare(log, wanted) {
+      const identity = {
+        partitions: wanted.partitions ?? logDefaults.partitions,
+        id: runtime.random.id('log'),
+      }
+      const given = {
+        ...(wanted.retainMs && { max_age: wanted.retainMs * nanosPerMs }),
+        ...(wanted.lengthMax && { max_msgs: wanted.lengthMax }),
+      }
+      const first = await streams.ensure(streamFor(log, 0), {
+        ...{ ...fixedConfig, description: JSON.stringify(identity) },
+        ...{
+          max_age: logDefaults.retainMs * nanosPerMs,
+          max_msgs: logDefaults.lengthMax,
+          ...given,
+        },
+      })
+      const { partitions } = identityOf(log, first)
+      const { max_age = 0, max_msgs = 0 } = { ...first.config, ...given }
+      for (const partition of partitionNumbers(partitions)) {
+        const stream = streamFor(log, partition)
+        const found = await streams.ensure(stream, { ...fixedConfig, max_age, max_msgs })
+        await streams.update(stream, found, given)
+      }
+      return { partitions, retainMs: Math.round(max_age / nanosPerMs), lengthMax: max_msgs }
+    },
+    identity: async (log) => identityOf(log, await streams.info(streamFor(log, 0))),
+    async append(log, entries) {
+      const publishedAtMs = runtime.clock.wallMs()
+      const sequences = await allAppended(
+        entries.map(({ partition, entry: message }) =>
+          streams.publish(
+            streamFor(log, partition),
+            encodeEnvelope({ message, publishedAtMs, attempts: 0 }),
+          ),
+        ),
+      )
+      const changed = new Set(entries.map(({ partition }) => partition))
+      try {
+        connection.publish(changesOf(log), `e ${[...changed]}`)
+      } catch {
+        // The entries are stored; readers find them with their next look.
+      }
+      return sequences.map((sequence) => sequence - 1)
+    },
+    read: (log, questions) => Promise.all(questions.map((question) => readPage(log, question))),
+    bounds: (log, partitions) =>
+      Promise.all(partitions.map((one) => boundsOf(streamFor(log, one)))),
+    async offsetAt(log, partition, timeMs) {
+      const stream = streamFor(log, partition)
+      let { first, end } = await boundsOf(stream)
+      while (first < end) {
+        const middle = Math.floor((first + end) / 2)
+        const found = await streams.message(stream, middle + 1)
+        if (found !== undefined && found.storedAtMs < timeMs) first = middle + 1
+        else end = middle
+      }
+      return first
+    },
+    listen(log, listener) {
+      if (connection.isClosed()) return () => {}
+      const { message, anything } = announcements(listener)
+      const subscription = connection.subscribe(changesOf(log), {
+        callback(error, heard) {
+          if (!error) message(Buffer.from(heard.data).toString())
+        },
+      })
+      const stopWatching = client.onChange(anything)
+      return () => {
+        stopWatching()
+        subscription.unsubscribe()
+      }
+    },
+  }
+}
