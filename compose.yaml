@@ -32,3 +32,15 @@ services:
     image: nats:2
     command: -js
     ports: ['127.0.0.1:4222:4222']
+  kafka: # HOLDFAST_TEST_KAFKA=kafka://127.0.0.1:9092
+    image: apache/kafka:4.1.0
+    environment: # one setting here replaces all that the image brings
+      KAFKA_NODE_ID: 1
+      KAFKA_PROCESS_ROLES: broker,controller
+      KAFKA_LISTENERS: PLAINTEXT://:9092,CONTROLLER://:9093
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://127.0.0.1:9092
+      KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
+      KAFKA_CONTROLLER_QUORUM_VOTERS: 1@localhost:9093
+      KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
+      KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: 250
+    ports: ['127.0.0.1:9092:9092']

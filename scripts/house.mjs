@@ -146,6 +146,7 @@ export const entryPoints = [
   'coordination',
   'drivers/cluster',
   'drivers/etcd',
+  'drivers/kafka',
   'drivers/mariadb',
   'drivers/memcached',
   'drivers/nats',

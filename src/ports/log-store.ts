@@ -174,6 +174,8 @@ export interface LogCapabilities {
    * they pass nothing over; watch its age.
    */
   readonly openTransactions: 'own' | 'all'
+  /** `refused`: the engine cannot count entries, so `declare` refuses a `lengthMax`. Absent: it can. */
+  readonly lengthMax?: 'refused'
   /** What a resolved `append` survives, for people. */
   readonly durability: string
 }

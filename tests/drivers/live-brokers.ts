@@ -5,10 +5,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
+import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, onTestFinished } from 'vitest'
+import { kafka } from '../../src/drivers/kafka/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../src/node/index.ts'
-import type { PortDrivers } from '../../src/ports/driver.ts'
+import type { Driver, PortDrivers } from '../../src/ports/driver.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 
 export const patience = { timeout: 60_000, interval: 50 }
@@ -45,4 +47,27 @@ export function brokerNodes(
     onTestFinished(() => node.stop())
     return node
   }
+}
+
+interface Login {
+  readonly user: string
+  readonly password: string
+}
+const hostsOf = (urls: readonly string[]): string[] => urls.map((url) => new URL(url).host)
+
+export const kafkaJsAt = (urls: readonly string[], login?: Login): Kafka =>
+  new Kafka({
+    brokers: hostsOf(urls),
+    logLevel: logLevel.NOTHING,
+    connectionTimeout: 5_000,
+    ...(login && {
+      sasl: { mechanism: 'scram-sha-512', username: login.user, password: login.password },
+    }),
+  })
+
+export const kafkaDrivers: Readonly<
+  Record<string, (urls: readonly string[], login?: Login) => Driver<'logs'>>
+> = {
+  platformatic: (urls, login) => kafka(hostsOf(urls), login),
+  kafkajs: (urls, login) => kafka(kafkaJsAt(urls, login)),
 }

@@ -287,6 +287,10 @@ function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
       only(5n),
     ]),
     keysBelow: row(keysBelow, () => [any('a')]),
+    kafka: row(kafka, () => [
+      hosts,
+      options({ ...credentials, mechanism: optional(only('PLAIN')) }),
+    ]),
     zookeeper: row(zookeeper, () => [hosts, options(credentials)]),
     zookeeperClient: row(zookeeperClient, () => [
       only(runtime),

@@ -10,6 +10,8 @@ interface Program {
   readonly file: string
   /** Debian and Ubuntu; `scripts/install-engines.sh` installs the same. */
   readonly packages: readonly string[]
+  /** The command, where the packages alone do not bring it. */
+  readonly install?: string
   /** Where it lies when it is not on the `PATH`. */
   readonly folders?: () => readonly string[]
 }
@@ -25,6 +27,7 @@ export type EngineName =
   | 'zookeeper'
   | 'memcached'
   | 'nats'
+  | 'kafka'
 
 const programs: Readonly<Record<EngineName, Program>> = {
   redis: { file: 'redis-server', packages: ['redis-server', 'redis-sentinel'] },
@@ -53,6 +56,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     folders: () => ['/usr/share/java'],
   },
   memcached: { file: 'memcached', packages: ['memcached'] },
+  kafka: {
+    file: 'kafka_2.13.jar',
+    packages: ['default-jre-headless', 'maven'],
+    folders: () => ['/usr/local/lib/kafka'],
+    install: 'sudo scripts/install-engines.sh kafka',
+  },
   nats: { file: 'nats-server', packages: ['nats-server'], folders: () => ['/usr/sbin'] },
 }
 
@@ -91,7 +100,8 @@ export interface Availability {
 export function engineAvailable(name: EngineName): Availability {
   const { file, packages } = programs[name]
   const available = runningUrl(name) !== undefined || find(programs[name]) !== undefined
-  const install = `sudo apt-get install --no-install-recommends ${packages.join(' ')}`
+  const install =
+    programs[name].install ?? `sudo apt-get install --no-install-recommends ${packages.join(' ')}`
   const reason = available ? undefined : `${file} is not installed; ${install}`
   return { available, reason, packages }
 }

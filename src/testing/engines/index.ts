@@ -15,6 +15,12 @@ export {
   engineSuiteWith,
 } from './engine-suite.ts'
 export { etcdCluster, etcdServer } from './etcd-server.ts'
+export {
+  type KafkaServer,
+  type KafkaServerOptions,
+  kafkaCluster,
+  kafkaServer,
+} from './kafka/kafka-server.ts'
 export { type MariadbServerOptions, mariadbServer } from './mariadb/mariadb-server.ts'
 export { type MemcachedServerOptions, memcachedServer } from './memcached-server.ts'
 export { natsCluster, natsServer } from './nats-server.ts'

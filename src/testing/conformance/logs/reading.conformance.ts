@@ -194,6 +194,7 @@ export const readingCases: readonly LogCase[] = [
   {
     name: 'a partition keeps the newest entries only, if there are too many',
     shows: ['G-11'],
+    skip: ({ capabilities }) => capabilities.lengthMax && 'the driver refuses lengthMax',
     run: onLog(
       async ({ log, store, append, until }, { passMs }) => {
         await append(...spread(30))

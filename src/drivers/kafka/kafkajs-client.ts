@@ -1,0 +1,225 @@
+/**
+ * Kafka client over the user's KafkaJS 2.2. Its consumer reads only within a group, but hands its cluster to each partition
+ * assigner; the brokers of that cluster take single requests. The consumer itself never runs.
+ */
+import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
+import {
+  allReplicas,
+  brokerTimeoutMs,
+  type Fetched,
+  type FetchedRecord,
+  fetchBytesMax,
+  type KafkaBroker,
+  type KafkaClient,
+  readCommitted,
+  type TopicConfigs,
+  topicResource,
+} from './client.ts'
+
+/** `new Kafka({ brokers })` of KafkaJS. */
+export interface KafkaJs {
+  consumer(options: never): unknown
+}
+
+interface Cluster {
+  connect(): Promise<void>
+  disconnect(): Promise<void>
+  refreshMetadata(): Promise<void>
+  addTargetTopic(topic: string): Promise<void>
+  getNodeIds(): string[]
+  findBroker(which: { nodeId: string }): Promise<Broker>
+}
+
+type ByPartition<Fields> = { partitions: (Fields & { partition: number })[] }[]
+
+interface Broker {
+  apiVersions(): Promise<unknown>
+  metadata(
+    topics: string[],
+  ): Promise<{ topicMetadata: [{ partitionMetadata: { partitionId: number; leader: number }[] }] }>
+  createTopics(request: object): Promise<unknown>
+  describeConfigs(request: object): Promise<{ resources: [{ configEntries: ConfigEntry[] }] }>
+  alterConfigs(request: object): Promise<unknown>
+  produce(request: object): Promise<{ topics: ByPartition<{ baseOffset: string }> }>
+  fetch(request: object): Promise<{ responses: ByPartition<FetchedPartition> }>
+  listOffsets(request: object): Promise<{ responses: ByPartition<{ offset: string }> }>
+}
+
+interface ConfigEntry {
+  configName: string
+  configValue: string
+  configSource: number
+}
+
+interface FetchedPartition {
+  lastStableOffset: string
+  abortedTransactions: Fetched['aborted']
+  messages: Message[]
+}
+
+interface Message {
+  key: Buffer | null
+  value: Buffer | null
+  headers: Record<string, Buffer | Buffer[] | null>
+  offset: string
+  timestamp: string
+  isControlRecord: boolean
+  batchContext: { inTransaction: boolean; producerId: string }
+}
+
+/** The source of a setting that was made for this topic. */
+const setForTopic = 1
+
+const entriesOf = (configs: TopicConfigs) =>
+  Object.entries(configs).map(([name, value]) => ({ name, value }))
+const configsOf = (entries: readonly ConfigEntry[]): TopicConfigs =>
+  Object.fromEntries(entries.map((one) => [one.configName, one.configValue]))
+
+function clusterOf(kafka: KafkaJs): Cluster {
+  let found: Cluster | undefined
+  let cause: unknown
+  const assigner = ({ cluster }: { cluster: Cluster }): void => {
+    found = cluster
+  }
+  try {
+    kafka.consumer({
+      groupId: 'holdfast',
+      allowAutoTopicCreation: false,
+      partitionAssigners: [assigner],
+    } as never)
+  } catch (error) {
+    cause = error
+  }
+  if (found !== undefined) return found
+  throw new CapabilityMissingError(
+    "this client of Kafka cannot read a partition at an offset; expected KafkaJS 2.2 itself, or kafka(['host:port'])",
+    { cause },
+  )
+}
+
+export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
+  const cluster = clusterOf(kafka)
+  let seed: Promise<string> | undefined
+  let isClosed = false
+  const disconnect = (): void => void cluster.disconnect().catch(() => {})
+
+  /** KafkaJS cannot abort an attempt to connect, so one that succeeds after `close` is undone. */
+  async function whileOpen<Value>(connecting: Promise<Value>): Promise<Value> {
+    const value = await connecting
+    if (!isClosed) return value
+    disconnect()
+    throw new UnavailableError('the client of Kafka was closed')
+  }
+  const brokerOf = (nodeId: string) => whileOpen(cluster.findBroker({ nodeId }))
+
+  async function firstToAnswer(topic: string): Promise<string> {
+    await whileOpen(cluster.connect())
+    // Without a topic that exists, KafkaJS learns the brokers only by asking for all topics.
+    await whileOpen(cluster.addTargetTopic(topic).catch(() => cluster.refreshMetadata()))
+    return Promise.any(
+      cluster.getNodeIds().map(async (nodeId) => {
+        await (await brokerOf(nodeId)).apiVersions()
+        return nodeId
+      }),
+    )
+  }
+  async function anyBroker(topic: string): Promise<Broker> {
+    seed ??= firstToAnswer(topic)
+    return brokerOf(await seed)
+  }
+
+  async function describe(name: string): Promise<readonly ConfigEntry[]> {
+    const resources = [{ type: topicResource, name }]
+    return (await (await anyBroker(name)).describeConfigs({ resources })).resources[0].configEntries
+  }
+
+  return {
+    async metadata(topic) {
+      const [{ partitionMetadata }] = (await (await anyBroker(topic)).metadata([topic])).topicMetadata
+      return { leaders: new Map(partitionMetadata.map((one) => [one.partitionId, one.leader])) }
+    },
+    async create(topic, numPartitions, configs) {
+      const topics = [
+        { topic, numPartitions, replicationFactor: -1, configEntries: entriesOf(configs) },
+      ]
+      await (await anyBroker(topic)).createTopics({ topics, timeout: brokerTimeoutMs })
+    },
+    configs: async (topic) => configsOf(await describe(topic)),
+    async configure(name, configs) {
+      // This request resets every setting that it does not name.
+      const kept = configsOf(
+        (await describe(name)).filter((one) => one.configSource === setForTopic),
+      )
+      const resources = [
+        { type: topicResource, name, configEntries: entriesOf({ ...kept, ...configs }) },
+      ]
+      await (await anyBroker(name)).alterConfigs({ resources })
+    },
+    broker: async (id) => requestsOf(await brokerOf(String(id))),
+    close() {
+      isClosed = true
+      disconnect()
+    },
+  }
+}
+
+function requestsOf(broker: Broker): KafkaBroker {
+  const isolationLevel = readCommitted
+  return {
+    async produce(topic, records) {
+      const partitions = [...records].map(([partition, messages]) => ({ partition, messages }))
+      const { topics } = await broker.produce({
+        topicData: [{ topic, partitions }],
+        acks: allReplicas,
+        timeout: brokerTimeoutMs,
+      })
+      return new Map(topics[0]?.partitions.map((one) => [one.partition, Number(one.baseOffset)]))
+    },
+    async fetch(topic, from, { waitMs, bytes }) {
+      const partitions = [...from].map(([partition, offset]) => ({
+        partition,
+        fetchOffset: String(offset),
+        maxBytes: bytes,
+      }))
+      const { responses } = await broker.fetch({
+        isolationLevel,
+        maxWaitTime: waitMs,
+        maxBytes: fetchBytesMax,
+        topics: [{ topic, partitions }],
+      })
+      return new Map(responses[0]?.partitions.map((one) => [one.partition, fetchedOf(one)]))
+    },
+    async offsets(topic, numbers, timestamp) {
+      const partitions = numbers.map((partition) => ({ partition, timestamp }))
+      const { responses } = await broker.listOffsets({
+        isolationLevel,
+        topics: [{ topic, partitions }],
+      })
+      return new Map(responses[0]?.partitions.map((one) => [one.partition, Number(one.offset)]))
+    },
+  }
+}
+
+function fetchedOf({ messages, lastStableOffset, abortedTransactions }: FetchedPartition): Fetched {
+  return {
+    records: messages.map(recordOf),
+    end: Number(lastStableOffset),
+    aborted: abortedTransactions,
+  }
+}
+
+function recordOf({ key, value, headers, batchContext, ...message }: Message): FetchedRecord {
+  const texts = Object.entries(headers).map(([name, text]) => [
+    name,
+    String([text].flat().at(-1) ?? ''),
+  ])
+  return {
+    key: key?.toString(),
+    value: value?.toString() ?? '',
+    headers: Object.fromEntries(texts),
+    offset: Number(message.offset),
+    timeMs: Number(message.timestamp),
+    producerId: batchContext.inTransaction ? batchContext.producerId : undefined,
+    isControl: message.isControlRecord,
+  }
+}

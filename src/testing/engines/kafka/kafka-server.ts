@@ -1,0 +1,139 @@
+/**
+ * Apache Kafka in KRaft mode, as a single broker or as a cluster. Acknowledged records survive `kill`.
+ */
+import { writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { enginePath } from '../available.ts'
+import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { exchange } from '../exchange.ts'
+import { freePorts } from '../ports.ts'
+import { run } from '../template.ts'
+import { dataFolder } from '../workspace.ts'
+
+/** Both are about the second listener. The first one takes everybody. */
+export interface KafkaServerOptions {
+  /** The port that it advertises. A client connects to what is advertised, so only thus it stays behind a `cutter`. */
+  readonly proxyPort?: number
+  /** It asks for this user, by SCRAM-SHA-512. */
+  readonly login?: { readonly user: string; readonly password: string }
+}
+
+export interface KafkaServer extends EngineServer {
+  readonly secondUrl: string
+}
+
+const javaOptions = [
+  ...['-Xms64m', '-Xmx384m', '-XX:+UseSerialGC', '-XX:-UsePerfData'],
+  '-XX:TieredStopAtLevel=1', // ready sooner
+  '-Djava.net.preferIPv4Stack=true',
+  '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
+]
+/** Any 16 bytes in base64url. */
+const clusterId = Buffer.from('holdfast-cluster').toString('base64url')
+
+const smallAndQuick = {
+  'process.roles': 'broker,controller',
+  'controller.listener.names': 'CONTROLLER',
+  'auto.create.topics.enable': false,
+  'offsets.topic.num.partitions': 1,
+  'transaction.state.log.num.partitions': 1,
+  'transaction.state.log.min.isr': 1,
+  'group.initial.rebalance.delay.ms': 0,
+  'log.cleaner.dedupe.buffer.size': 8 << 20,
+  'log.index.size.max.bytes': 1 << 16,
+  'log.initial.task.delay.ms': 0,
+  'log.retention.check.interval.ms': 250,
+  'num.io.threads': 2,
+  'num.network.threads': 1,
+  'broker.heartbeat.interval.ms': 250,
+  'broker.session.timeout.ms': 4_000, // how long a failover takes
+}
+
+export async function kafkaServer(options: KafkaServerOptions = {}): Promise<KafkaServer> {
+  const running = runningServer('kafka')
+  if (running !== undefined) return { ...running, secondUrl: running.url }
+  return startBroker(0, await freePorts(1), options)
+}
+
+/** Three brokers, whose ids are their indexes. A topic has three replicas, of which two must be in sync. */
+export async function kafkaCluster(): Promise<readonly KafkaServer[]> {
+  const controllers = await freePorts(3)
+  return Promise.all(controllers.map((_, id) => startBroker(id, controllers, {})))
+}
+
+async function startBroker(
+  id: number,
+  controllers: readonly number[],
+  { proxyPort, login }: KafkaServerOptions,
+): Promise<KafkaServer> {
+  const [port = 0, secondPort = 0] = await freePorts(2)
+  const folder = dataFolder('kafka')
+  const file = join(folder, 'server.properties')
+  const listeners = (second: number): string =>
+    `PLAINTEXT://127.0.0.1:${port},SECOND://127.0.0.1:${second},CONTROLLER://127.0.0.1:${controllers[id]}`
+  const settings = {
+    ...smallAndQuick,
+    'node.id': id,
+    'log.dirs': join(folder, 'data'),
+    'controller.quorum.voters': controllers.map((one, index) => `${index}@127.0.0.1:${one}`),
+    listeners: listeners(secondPort),
+    'advertised.listeners': listeners(proxyPort ?? secondPort),
+    'listener.security.protocol.map': `PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECOND:${login ? 'SASL_' : ''}PLAINTEXT`,
+    'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
+    'listener.name.second.scram-sha-512.sasl.jaas.config':
+      'org.apache.kafka.common.security.scram.ScramLoginModule required;',
+    'default.replication.factor': controllers.length,
+    'offsets.topic.replication.factor': controllers.length,
+    'transaction.state.log.replication.factor': controllers.length,
+    'min.insync.replicas': Math.min(2, controllers.length),
+  }
+  const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`)
+  writeFileSync(file, lines.join(''))
+  const java = [...javaOptions, '-cp', join(dirname(enginePath('kafka')), '*')]
+  const user = login
+    ? ['--add-scram', `SCRAM-SHA-512=[name=${login.user},password=${login.password}]`]
+    : []
+  await run('java', [
+    ...java,
+    'kafka.tools.StorageTool',
+    'format',
+    '-t',
+    clusterId,
+    '-c',
+    file,
+    ...user,
+  ])
+  const server = await startServer({
+    name: 'kafka',
+    url: `kafka://127.0.0.1:${port}`,
+    port,
+    folder,
+    file: 'java',
+    args: [...java, 'kafka.Kafka', file],
+    answers: () => isListed(port),
+    startWithinMs: 120_000,
+  })
+  return { ...server, secondUrl: `kafka://127.0.0.1:${secondPort}` }
+}
+
+/** Metadata, version 4, of no topic: length, key, version, correlation, no client, no topics, create none. */
+const metadataRequest = Buffer.from(
+  '0000000f 0003 0004 00000001 ffff 00000000 00'.replaceAll(' ', ''),
+  'hex',
+)
+
+/** A broker names its own address only when the controller lets it work. */
+function isListed(port: number): Promise<boolean> {
+  const address = Buffer.concat([
+    Buffer.from('127.0.0.1'),
+    Buffer.from([0, 0, port >> 8, port & 255]),
+  ])
+  return exchange({
+    port,
+    request: metadataRequest,
+    read: (received) =>
+      received.length >= 4 && received.length >= 4 + received.readInt32BE()
+        ? received.includes(address)
+        : undefined,
+  })
+}
