@@ -34,6 +34,7 @@ const subjects = {
   etcd: single(engines.etcdServer),
   zookeeper: single(engines.zookeeperServer),
   memcached: single(engines.memcachedServer),
+  kafka: single(engines.kafkaServer),
   nats: single(engines.natsServer),
   rabbitmq: single(engines.rabbitmqServer),
 }

@@ -2,7 +2,7 @@
  * Driver by name: the engine that an example runs on. `--otherwise sqlite` is a new file, `sqlite:shop.db` that file,
  * `redis` and `postgres` a server of their own, which ends with the program. `redis://…`, `postgres://…`, `mysql://…`,
  * `etcd:http://…` and `zookeeper:HOST:PORT` are yours. `cluster` is a Raft cluster of one member inside this program. The last three have
- * no queues. `amqp://…` is your RabbitMQ for queues, with a new file for the rest.
+ * no queues. `amqp://…`, `nats://…` and `kafka://…` are your broker, with a new file for the rest.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -50,11 +50,19 @@ async function urlOf(engine, address) {
 }
 
 /** A broker with a new file for all that it lacks. In real life: `holdfast({ queues: broker, otherwise: database })`. */
-function besideFile(broker) {
+function besideFile(broker, end = () => {}) {
   const file = engines.sqlite()
   async function open(context) {
     const [rest, own] = await Promise.all([file.open(context), broker.open(context)])
-    return { ...rest, ...own, close: () => own.close().then(() => rest.close()) }
+    return {
+      ...rest,
+      ...own,
+      close: () =>
+        own
+          .close()
+          .then(() => rest.close())
+          .then(end),
+    }
   }
   return { name: broker.name, offers: file.offers, open }
 }
@@ -76,6 +84,19 @@ const engines = {
   async amqp(address) {
     const { rabbitmq } = await import('holdfast/drivers/rabbitmq')
     return besideFile(rabbitmq(`amqp:${address}`))
+  },
+  async nats(address) {
+    const { connect } = await import('@nats-io/transport-node')
+    const { nats } = await import('holdfast/drivers/nats')
+    const connection = await connect({
+      servers: await urlOf('nats', address),
+      maxReconnectAttempts: -1,
+    })
+    return besideFile(nats(connection), () => connection.close())
+  },
+  async kafka(address) {
+    const { kafka } = await import('holdfast/drivers/kafka')
+    return besideFile(kafka([new URL(await urlOf('kafka', address)).host]))
   },
   etcd: (url) => etcd([url]),
   zookeeper: (server) => zookeeper([server]),

@@ -66,6 +66,27 @@ export const brokers = {
       return { driver: rabbitmq(url) }
     },
   },
+  nats: {
+    carries: { queue: 'unordered', topic: 'ordered' },
+    ttlMs: 1_000,
+    start: ({ natsServer }) => natsServer(),
+    async connect(servers) {
+      const { connect } = await import('@nats-io/transport-node')
+      const { nats } = await import('holdfast/drivers/nats')
+      const patient = { waitOnFirstConnect: true, maxReconnectAttempts: -1, reconnectTimeWait: 100 }
+      const connection = await connect({ servers, ...patient })
+      return { driver: nats(connection), end: () => connection.close() }
+    },
+  },
+  kafka: {
+    carries: { topic: 'ordered' },
+    ttlMs: 1_000,
+    start: ({ kafkaServer }) => kafkaServer(),
+    async connect(url) {
+      const { kafka } = await import('holdfast/drivers/kafka')
+      return { driver: kafka([new URL(url).host]) }
+    },
+  },
 }
 
 function tablesInFile(folder) {

@@ -6,12 +6,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
 import { Kafka, logLevel } from 'kafkajs'
-import { afterAll, onTestFinished } from 'vitest'
+import { afterAll, expect, onTestFinished } from 'vitest'
 import { kafka } from '../../src/drivers/kafka/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { outcomeOf } from '../../src/errors.ts'
+import { topic } from '../../src/messaging/index.ts'
 import { holdfast } from '../../src/node/index.ts'
 import type { Driver, PortDrivers } from '../../src/ports/driver.ts'
+import type { LogStore } from '../../src/ports/log-store.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
+import { until } from '../../src/testing/engines/until.ts'
 
 export const patience = { timeout: 60_000, interval: 50 }
 
@@ -70,4 +74,57 @@ export const kafkaDrivers: Readonly<
 > = {
   platformatic: (urls, login) => kafka(hostsOf(urls), login),
   kafkajs: (urls, login) => kafka(kafkaJsAt(urls, login)),
+}
+
+/** Sends numbers in five lanes, each again until it is confirmed; `fault` strikes in the middle. Lane n sends n, n + 5, … */
+export async function sendThrough(
+  count: number,
+  send: (number: number) => Promise<unknown>,
+  fault: () => Promise<void>,
+): Promise<void> {
+  async function lane(first: number): Promise<void> {
+    for (let number = first; number < count; number += 5) {
+      if (number === count / 2) await fault()
+      const refusal = (error: unknown) =>
+        outcomeOf(error) === 'invalid' ? error : Promise.reject(error)
+      expect(
+        await until(`${number} is sent`, 90_000, () => send(number).then(() => 'sent', refusal)),
+      ).toBe('sent')
+    }
+  }
+  await Promise.all([0, 1, 2, 3, 4].map(lane))
+}
+
+/** Every confirmed message reaches a group through the fault, and first in the order of its key. */
+export async function expectTopicThrough(
+  node: HoldfastNode,
+  name: string,
+  fault: () => Promise<void>,
+): Promise<void> {
+  const events = topic<number>(node, name, { partitions: 3 })
+  const got = new Set<number>()
+  events.group('ledger').consume((number) => void got.add(number), { concurrency: 4, ttlMs: 4_000 })
+  await node.start()
+  await sendThrough(
+    300,
+    (number) => events.send(number, { id: `${number}`, key: `key-${number % 5}` }),
+    fault,
+  )
+  await expect.poll(() => got.size, patience).toBe(300)
+  const byKey = (one: number, other: number): number => (one % 5) - (other % 5)
+  expect([...got].sort(byKey)).toEqual([...Array(300).keys()].sort(byKey))
+}
+
+/** The largest entries fit, also several in one turn and beside others. */
+export async function expectLargeEntries(logs: LogStore, log: string): Promise<void> {
+  await logs.declare(log, { partitions: 2 })
+  const body = '€'.repeat(262_144)
+  await Promise.all([...'abcdef'].map((id) => logs.append(log, { id, body })))
+  async function idsAfter(partition: number, after: string): Promise<string[]> {
+    const { entries, next } = await logs.read(log, partition, after, { limit: 10 })
+    const ids = entries.filter((entry) => entry.body === body).map(({ id }) => id)
+    return entries.length === 0 ? [] : [...ids, ...(await idsAfter(partition, next))]
+  }
+  const found = await Promise.all([0, 1].map((partition) => idsAfter(partition, 'oldest')))
+  expect(found.flat().sort()).toEqual([...'abcdef'])
 }

@@ -6,6 +6,7 @@ import {
   type EngineServer,
   engineSuiteWith,
   etcdServer,
+  kafkaServer,
   mariadbServer,
   pgbouncer,
   postgresServer,
@@ -169,7 +170,15 @@ beforeAll(() => {
   for (const name of [...programs, ...shared]) {
     cpSync(join(source, name), join(installed.folder, name))
   }
-  for (const name of ['amqplib', 'ioredis', 'kysely', 'mysql2', 'pg']) {
+  for (const name of [
+    '@nats-io',
+    '@platformatic',
+    'amqplib',
+    'ioredis',
+    'kysely',
+    'mysql2',
+    'pg',
+  ]) {
     // The reader's own.
     symlinkSync(join(root, 'node_modules', name), join(installed.folder, 'node_modules', name))
   }
@@ -318,6 +327,20 @@ engineSuite('mariadb', 'on MariaDB', () => {
       expectPrinted(`${name}.mjs`, server.url, '--database', server.url)
     },
   )
+})
+
+engineSuite('nats', 'on NATS', () => {
+  it.each([...sending, 'topic'])('%s.mjs', (name) => expectPrinted(`${name}.mjs`, 'nats'))
+
+  it('order by key is refused by name', () =>
+    expectRefused('ordered-requests.mjs', 'nats', 'orderByKey'))
+})
+
+engineSuite('kafka', 'on Kafka', () => {
+  it('topic.mjs', async () => {
+    await using server = await kafkaServer()
+    expectPrinted('topic.mjs', server.url)
+  })
 })
 
 engineSuite('rabbitmq', 'on RabbitMQ', () => {

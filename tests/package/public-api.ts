@@ -5,6 +5,7 @@
 
 import * as clusterDriver from '../../src/drivers/cluster/index.ts'
 import * as etcdDriver from '../../src/drivers/etcd/index.ts'
+import { kafka } from '../../src/drivers/kafka/index.ts'
 import { sqlite, sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
 import * as zookeeperDriver from '../../src/drivers/zookeeper/index.ts'
 import { refuse } from '../../src/errors.ts'

@@ -135,7 +135,8 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
 
   return {
     async metadata(topic) {
-      const [{ partitionMetadata }] = (await (await anyBroker(topic)).metadata([topic])).topicMetadata
+      const [{ partitionMetadata }] = (await (await anyBroker(topic)).metadata([topic]))
+        .topicMetadata
       return { leaders: new Map(partitionMetadata.map((one) => [one.partitionId, one.leader])) }
     },
     async create(topic, numPartitions, configs) {

@@ -7,6 +7,7 @@ import {
   InvalidArgumentError,
   OutcomeUnknownError,
   outcomeOf,
+  UnavailableError,
 } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
 import type { LogShape } from '../../ports/log-store.ts'
@@ -27,8 +28,9 @@ import { boundsOf, offsetsAt, readPages, watchEnds } from './reading.ts'
 import { recordOf, sizeBytes } from './record-codec.ts'
 
 const topicLengthMax = 249
-/** Below the 1 MB that a broker takes in one batch by default. */
-const requestBytesMax = 900_000
+/** A topic can take less in one batch. */
+const requestBytesMax = 1_000_000
+const batchHeadBytes = 61
 /** The port's largest values stand for "no limit". */
 const unlimited = { retainMs: 315_576_000_000, lengthMax: 1_000_000_000 }
 const unknownTopic = /UNKNOWN_TOPIC/
@@ -56,13 +58,16 @@ interface PlacedRecord {
   readonly record: KafkaRecord
 }
 
-function* requestsOf(entries: readonly PlacedEntry[]): Iterable<readonly PlacedRecord[]> {
+function* requestsOf(
+  entries: readonly PlacedEntry[],
+  bytesMax = requestBytesMax,
+): Iterable<readonly PlacedRecord[]> {
   let request: PlacedRecord[] = []
   let bytes = 0
   for (const { partition, entry } of entries) {
     const record = recordOf(entry)
     const size = sizeBytes(record)
-    if (request.length > 0 && bytes + size > requestBytesMax) {
+    if (request.length > 0 && batchHeadBytes + bytes + size > bytesMax) {
       yield request
       request = []
       bytes = 0
@@ -108,6 +113,7 @@ export function kafkaLogs(
   const writing = kafkaCluster(newClient, timers)
   /** Apart from appends, which hold their connection while they wait for replicas. */
   const reading = kafkaCluster(newClient, timers)
+  const batchBytes = new Map<string, number>()
   const named = (log: string): string => topicOf(namespace, log)
 
   /** Looks first: a user may have the right to a topic, and not the right to create it. */
@@ -139,6 +145,7 @@ export function kafkaLogs(
         `the topic "${topic}" is compacted, which drops entries unread; expected cleanup.policy=delete`,
       )
     }
+    batchBytes.set(topic, Math.min(requestBytesMax, Number(configs['max.message.bytes'])))
     const retainMs = Number(configs['retention.ms'])
     return { partitions: partitions.length, ...unlimited, ...(retainMs < 0 ? {} : { retainMs }) }
   }
@@ -187,10 +194,15 @@ export function kafkaLogs(
     async append(log, entries) {
       const offsets: number[] = []
       try {
-        for (const records of requestsOf(entries))
+        for (const records of requestsOf(entries, batchBytes.get(named(log))))
           offsets.push(...(await produce(writing, named(log), records)))
         return offsets
       } catch (cause) {
+        if (offsets.length === 0 && entries.length > 1 && cause instanceof InvalidArgumentError) {
+          throw new UnavailableError(`one of several entries was refused: ${cause.message}`, {
+            cause,
+          })
+        }
         if (offsets.length === 0 || outcomeOf(cause) === 'unknown') throw cause
         throw new OutcomeUnknownError(`a part of the entries was not appended: ${cause}`, { cause })
       }

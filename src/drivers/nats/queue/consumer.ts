@@ -68,8 +68,8 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
 
   const leftMs = ({ leasedAtMs }: InFlight): number =>
     leasedAtMs + ttlMs * sureShare - clock.monotonicMs()
-  const pause = (failures: number, signal: AbortSignal): Promise<void> =>
-    sleep(timers, backoffMs(backoff, random, 'nats-consumer', failures), { signal }).catch(() => {})
+  const pauseMs = (failures: number): number =>
+    backoffMs(backoff, random, 'nats-consumer', failures)
 
   function accept(message: PulledMessage, leasedAtMs: number): void {
     const entry: InFlight = { message, leasedAtMs, state: 'held' }
@@ -99,7 +99,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
         else await changed.wait({ signal, timeoutMs: waitMs })
         failures = 0
       } catch {
-        await pause(++failures, signal)
+        await sleep(timers, pauseMs(++failures), { signal }).catch(() => {})
       }
     }
   }
@@ -143,7 +143,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
         return true
       } catch {
         if (isClosed) break
-        await pause(failures, ended.signal)
+        await sleep(timers, pauseMs(failures))
       }
     }
     return false
