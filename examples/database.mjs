@@ -42,7 +42,9 @@ const databases = {
   },
 }
 
-const [dialect, driver] = await databases[values.database.split(':')[0]]()
+/** `sqlite`, `postgres` or `mysql`. */
+export const [dialectName] = values.database.split(':')
+const [dialect, driver] = await databases[dialectName]()
 
 /** For your tables. */
 export const db = new Kysely({ dialect })

@@ -3,6 +3,9 @@
  * `redis` and `postgres` a server of their own, which ends with the program. `redis://…`, `postgres://…`, `mysql://…`,
  * `etcd:http://…` and `zookeeper:HOST:PORT` are yours. `cluster` is a Raft cluster of one member inside this program. The last three have
  * no queues. `amqp://…`, `nats://…` and `kafka://…` are your broker, with a new file for the rest.
+ *
+ * `--leases` names an engine that gets a new file for all that it lacks: any of these, or `advisory:postgres://…`,
+ * `redis-cluster:redis://…`, `redlock:redis://…,redis://…,…`, `memcached://HOST:PORT`, `s3:http://KEY:SECRET@HOST/BUCKET`.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -98,6 +101,33 @@ const engines = {
     const { kafka } = await import('holdfast/drivers/kafka')
     return besideFile(kafka([new URL(await urlOf('kafka', address)).host]))
   },
+  async advisory(connectionString) {
+    const { default: pg } = await import('pg')
+    const { postgres } = await import('holdfast/drivers/postgres')
+    return postgres(new pg.Pool({ connectionString, allowExitOnIdle: true }), { locks: 'advisory' })
+  },
+  async 'redis-cluster'(url) {
+    const { Cluster } = await import('ioredis')
+    const { redis } = await import('holdfast/drivers/redis')
+    return redis(new Cluster([url], { lazyConnect: true }))
+  },
+  async redlock(urls) {
+    const { Redis } = await import('ioredis')
+    const { redlock } = await import('holdfast/drivers/redis')
+    return redlock(urls.split(',').map((url) => new Redis(url, { lazyConnect: true })))
+  },
+  async memcached(address) {
+    const { memcached } = await import('holdfast/drivers/memcached')
+    return memcached(new URL(`memcached:${address}`).host)
+  },
+  async s3(url) {
+    const { S3 } = await import('@aws-sdk/client-s3')
+    const { s3 } = await import('holdfast/drivers/s3')
+    const { origin: endpoint, username, password, pathname } = new URL(url)
+    const credentials = { accessKeyId: username, secretAccessKey: password }
+    const client = new S3({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true })
+    return s3(client, { bucket: pathname.slice(1) })
+  },
   etcd: (url) => etcd([url]),
   zookeeper: (server) => zookeeper([server]),
   async mysql(address) {
@@ -117,12 +147,15 @@ const engines = {
 export const { values } = parseArgs({
   options: {
     otherwise: { type: 'string', default: 'sqlite' },
+    leases: { type: 'string' },
     /** For examples with tables of their own: see `database.mjs`. */
     database: { type: 'string', default: 'sqlite' },
   },
 })
-const [name, address] = values.otherwise.split(/:(.*)/)
+const [name, address] = (values.leases ?? values.otherwise).split(/:(.*)/)
 if (!Object.hasOwn(engines, name)) throw new Error(`--otherwise is one of ${Object.keys(engines)}`)
 
+const named = await engines[name](address)
+
 /** For `holdfast({ namespace, otherwise })`. */
-export const otherwise = await engines[name](address)
+export const otherwise = values.leases ? besideFile(named) : named

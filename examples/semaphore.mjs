@@ -1,6 +1,6 @@
 /** Semaphore and read-write lock: so many holders at a time in all processes, or many readers beside no writer. */
 import { holdfast } from 'holdfast'
-import { readWriteLock, semaphore } from 'holdfast/coordination'
+import { lock, readWriteLock, semaphore } from 'holdfast/coordination'
 import { otherwise } from './engine.mjs'
 
 const node = holdfast({ namespace: 'examples', otherwise })
@@ -17,4 +17,9 @@ const answer = await priceLock.read.run('eu', async () => {
   return writer === undefined ? 'no writer beside a reader' : 'never'
 })
 console.log(answer)
+
+const stockLock = lock(node, 'stock', { ttlMs: 10_000, fair: true }) // first come, first served
+const held = await stockLock.acquire('soap')
+await held.reenter().release() // each entry is released once
+console.log('held after the inner release:', held.isHeld())
 await node.stop()

@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb etcd zookeeper memcached nats kafka, or all)" >&2
+  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka, or all)" >&2
   exit 2
 }
 
@@ -18,6 +18,7 @@ packages_of() {
     pgbouncer) echo postgresql pgbouncer ;;
     rabbitmq) echo rabbitmq-server ;;
     mariadb) echo mariadb-server-core mariadb-client-core ;;
+    s3) echo minio-server ;;
     etcd) echo etcd-server ;;
     zookeeper) echo zookeeper default-jre-headless ;;
     memcached) echo memcached ;;
@@ -27,8 +28,16 @@ packages_of() {
   esac
 }
 
+# Debian has no object store that obeys preconditions; conda-forge has MinIO.
+install_minio() {
+  command -v micromamba >/dev/null || { echo 's3 needs micromamba, or minio on the PATH' >&2; exit 1; }
+  micromamba create -y -q -p /usr/local/lib/minio -c conda-forge 'minio-server>=2025.01.20'
+  ln -sf /usr/local/lib/minio/bin/minio /usr/local/bin/minio
+  echo 'engines: installed minio-server'
+}
+
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb etcd zookeeper memcached nats kafka
+[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka
 
 missing=''
 needs_valkey=''
@@ -41,7 +50,9 @@ for name in "$@"; do
     case "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null || true)" in
       installed) continue ;;
     esac
-    if [ "$package" != valkey-server ]; then
+    if [ "$package" = minio-server ]; then
+      command -v minio >/dev/null || install_minio
+    elif [ "$package" != valkey-server ]; then
       missing="$missing $package"
     elif ! command -v valkey-server >/dev/null; then
       needs_valkey=yes

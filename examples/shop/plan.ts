@@ -15,5 +15,5 @@ export const plan: Plan = {
   front: 'gateway',
   // `npm start -- --leases cluster --registry cluster`: three members that agree among themselves.
   drivers: { cluster: [{ name: 'cluster', entry: 'cluster/main.js', instances: 3 }] },
-  engines: ['redis', 'postgres', 'amqp'],
+  engines: ['redis', 'postgres', 'amqp', 'etcd', 'zookeeper'],
 }

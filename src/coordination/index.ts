@@ -8,6 +8,13 @@ export {
   election,
   type Leader,
 } from './election/election.ts'
+export {
+  type FencedRequest,
+  fenceHeaders,
+  type HttpFence,
+  type HttpFenceOptions,
+  httpFence,
+} from './http-fence/http-fence.ts'
 export type { AddOptions, Counter, CounterOptions, TryAddOptions } from './ids/counter.ts'
 export { counter } from './ids/counter.ts'
 export type { GaplessSequence } from './ids/gapless-sequence.ts'

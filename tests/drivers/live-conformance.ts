@@ -27,6 +27,7 @@ import {
   natsServer,
   postgresServer,
   redisServer,
+  s3Server,
   zookeeperServer,
 } from '../../src/testing/engines/index.ts'
 
@@ -91,7 +92,7 @@ type LiveCase<Store> = Omit<ConformanceCase<Store>, 'run'> & {
 
 const servers: Readonly<
   Record<
-    'redis' | 'postgres' | 'mariadb' | 'memcached' | 'etcd' | 'zookeeper' | 'nats',
+    'redis' | 'postgres' | 'mariadb' | 'memcached' | 'etcd' | 'zookeeper' | 'nats' | 's3',
     () => Promise<EngineServer>
   >
 > = {
@@ -101,6 +102,7 @@ const servers: Readonly<
   memcached: () => memcachedServer(),
   nats: () => natsServer(),
   etcd: etcdServer,
+  s3: s3Server,
   zookeeper: zookeeperServer,
 }
 const engineSuite = engineSuiteWith(describe)

@@ -1,8 +1,7 @@
 /** Redis set up in ways that cannot work: each is refused when the node starts, by a typed error that says what to do. */
-import { Cluster, Redis } from 'ioredis'
-import { createCluster } from 'redis'
+import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
-import { type RedisClient, redis } from '../../src/drivers/redis/index.ts'
+import { redis } from '../../src/drivers/redis/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import {
@@ -134,11 +133,3 @@ for (const [name, clientFor] of Object.entries(redisClients)) {
     })
   })
 }
-
-test('a client of a cluster is refused at once', () => {
-  const cluster = new Cluster([{ host: '127.0.0.1', port: 1 }], { lazyConnect: true })
-  const nodeCluster = createCluster({ rootNodes: [{ url: 'redis://127.0.0.1:1' }] })
-  for (const client of [cluster, nodeCluster]) {
-    expect(() => redis(client as unknown as RedisClient)).toThrow(/one of a cluster; expected/)
-  }
-})

@@ -40,6 +40,9 @@ open`,
 at first 19
 a watcher saw 20
 { vatPercent: 20, changes: 10 }`,
+  'counter.mjs': `
+of 64 buyers 3 got one
+asked again: 2n and there are 0n`,
   'delayed-message.mjs': `
 paid in time: true
 to reindex: 1
@@ -59,6 +62,11 @@ others see the same token: true`,
   'events.mjs': `
 error messageFailed | mails: message mail-1 failed on attempt 1 of 10: no address; next: dead letter
 act on it: { queue: 'mails', id: 'mail-1', reason: 'no address' }`,
+  'fence.mjs': `
+invoice 1n
+invoice 2n
+the late holder: lease-lost
+invoice 3n`,
   'idempotency.mjs': `
 the bank gets an id of its own: true
 in-progress
@@ -67,9 +75,7 @@ replayed number 7
 id-reused`,
   'ids.mjs': `
 ids grow with time: true
-customers 1n 2n
-of 64 buyers 3 got one
-asked again: 2n and there are 0n`,
+customers 1n 2n`,
   'isolation.mjs': `
 paid 2 of 3
 two-phase locking: 1 on call
@@ -106,6 +112,10 @@ stock { soap: 5, glass: 0 }`,
 sold out
 it came again, and nothing changed
 invoice for soap`,
+  'permit.mjs': `
+rendering: true
+a second renderer: undefined
+free again: true`,
   'policy.mjs': `
 attempt 1
 attempt 2
@@ -137,7 +147,8 @@ a second apart: 1000 1000
 each once: true`,
   'semaphore.mjs': `
 a third: undefined
-no writer beside a reader`,
+no writer beside a reader
+held after the inner release: true`,
   'simulation.mjs': `
 without a lock, sales are lost: true
 with a lock, failures of 20 seeds: 0`,
@@ -217,8 +228,11 @@ engineSuiteWith(describe)(['etcd', 'zookeeper'], 'on etcd and ZooKeeper', () => 
   const agreeing = [
     'barrier',
     'configuration',
+    'counter',
     'discovery',
+    'dns',
     'election',
+    'fence',
     'ids',
     'lock',
     'membership',

@@ -45,6 +45,7 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
   const billing = election(node, 'billing', { ttlMs })
   const alone = barrier(node, 'alone', { ttlMs, parties: 1 })
   const tillsOpen = latch(node, 'tills open', { parties: 1 })
+  const reports = coordination.httpFence(node, 'reports', { ttlMs })
   const detector = coordination.leased({ ttlMs })
   const tills = coordination.membership(node, 'tills', { detector })
   const fair = { ttlMs: only(ttlMs), holdMaxMs: optional(only(5_000)), fair: optional(only(true)) }
@@ -73,6 +74,17 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
       only(db),
       options({ space: notYet(text()), name: notYet(text()), token: only(1n) }),
     ]),
+    fenceHeaders: row(coordination.fenceHeaders, () => [options({ token: only(1n) })]),
+    httpFence: row(coordination.httpFence, () => [
+      only(node),
+      name(),
+      options({ ttlMs: only(ttlMs) }),
+    ]),
+    'httpFence().handle': row(reports.handle, () => [
+      text(),
+      only({ headers: { 'fencing-token': '1' } }),
+      only(work),
+    ]),
     'lock().acquireAll': row(locks.acquireAll, () => [only(['a', 'b']), waiting]),
     'election().lead': row(
       (...values: Parameters<typeof billing.lead>) => billing.lead(...values).stop(),
@@ -96,6 +108,7 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
   }
   const objects = {
     'lock()': locks,
+    'httpFence()': reports,
     'semaphore()': slots,
     'readWriteLock().read': prices.read,
     'readWriteLock().write': prices.write,

@@ -6,8 +6,8 @@ import { memcached } from '../../src/drivers/memcached/index.ts'
 import { nats } from '../../src/drivers/nats/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
-import { redis, redlock } from '../../src/drivers/redis/index.ts'
-import { s3 } from '../../src/drivers/s3/index.ts'
+import { fencedCommands, redis, redlock } from '../../src/drivers/redis/index.ts'
+import { fencedObject, s3 } from '../../src/drivers/s3/index.ts'
 import { inbox, inboxTables, outbox, outboxTables, queue } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncTransaction } from '../../src/ports/transaction.ts'
@@ -85,7 +85,19 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
       options({ restartDelayMs: optional(only(60_000)) }),
     ]),
     s3: row(s3, () => [only(objects), options({ bucket: text() })]),
-    redis: row(redis, () => [{ good: {}, legal: [], either: ['an object'] }]),
+    fencedObject: row(fencedObject, () => [
+      only(objects),
+      options({ bucket: text(), key: text(), token: only(1n) }),
+    ]),
+    fencedCommands: row(fencedCommands, () => [
+      only({ eval: connect }),
+      options({ key: { good: 'fence', legal: [], either: ['"__proto__"'] }, token: only(1n) }),
+      only([['GET', 'cart']]),
+    ]),
+    redis: row(redis, () => [
+      only({ duplicate: connect, subscribe: connect }),
+      options({ confirmedBy: optional(only(1)) }),
+    ]),
   }
   return { calls, objects: { 'outbox()': mail, 'inbox()': billed, 'participant()': holds } }
 }

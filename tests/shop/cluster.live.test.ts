@@ -7,34 +7,12 @@ import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
 import { clusterOperator, clusterStores } from '../../src/drivers/cluster/index.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
+import { customers } from './customers.ts'
 import { raftLeader } from './raft-view.ts'
 import { type RunningShop, shopPlan, shops, until } from './running-shop.ts'
 
 const house = shops()
 afterEach(house.close, 60_000)
-
-const pieces = [{ sku: 'sku-004', quantity: 1 }]
-
-/** One order after the other by a few customers. */
-function customers(shop: RunningShop): { readonly accepted: string[]; stop(): Promise<void> } {
-  const accepted: string[] = []
-  let open = true
-  let next = 0
-  const one = async (): Promise<void> => {
-    while (open) {
-      accepted.push(await shop.order(`k-${next++}`, pieces, `u${1 + (next % 100)}`))
-      await new Promise((resolve) => setTimeout(resolve, 100))
-    }
-  }
-  const all = [one(), one(), one()]
-  return {
-    accepted,
-    async stop() {
-      open = false
-      await Promise.all(all)
-    },
-  }
-}
 
 /** @returns the leader that came after it. */
 async function killLeader(shop: RunningShop): Promise<{ id: string; term: number }> {

@@ -38,6 +38,16 @@ async function driverOf(engine: string, context: Chosen) {
     const { members, secret } = await clusterPlan(context.dataFolder)
     return cluster({ members: Object.values(members), secret })
   }
+  // `etcd://one:2379,two:2379,three:2379`
+  const [scheme, hosts = ''] = engine.split('://')
+  if (scheme === 'etcd') {
+    const { etcd } = await import('holdfast/drivers/etcd')
+    return etcd(hosts.split(',').map((host) => `http://${host}`))
+  }
+  if (scheme === 'zookeeper') {
+    const { zookeeper } = await import('holdfast/drivers/zookeeper')
+    return zookeeper(hosts.split(','))
+  }
   if (isPostgres(engine)) {
     const { postgres } = await import('holdfast/drivers/postgres')
     return postgres(await poolOf(engine, context))

@@ -2,9 +2,22 @@
  * `--start`: starts the engines that flags name, as servers of this process, and puts their URLs in place of the names:
  * `--leases redis --otherwise postgres --start`. They end with this process, and their data with them.
  */
-import { postgresServer, rabbitmqServer, redisServer } from 'holdfast/testing/engines'
+import {
+  type EngineServer,
+  etcdCluster,
+  postgresServer,
+  rabbitmqServer,
+  redisServer,
+  zookeeperEnsemble,
+} from 'holdfast/testing/engines'
+
+/** One URL for all members of a group. */
+export const groupUrl = (engine: string, members: readonly EngineServer[]): string =>
+  `${engine}://${members.map(({ host, port }) => `${host}:${port}`).join()}`
 
 const servers: Readonly<Record<string, () => Promise<{ readonly url: string }>>> = {
+  etcd: async () => ({ url: groupUrl('etcd', await etcdCluster()) }),
+  zookeeper: async () => ({ url: groupUrl('zookeeper', await zookeeperEnsemble()) }),
   redis: () => redisServer(),
   rabbitmq: () => rabbitmqServer(),
   postgres: () => postgresServer({ settings: { max_connections: '200' } }),

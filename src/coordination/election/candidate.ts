@@ -1,7 +1,7 @@
 /**
  * A candidate: stands for election, does the work of the leader while it leads, and stands again.
  */
-import { ClosedError, isHoldfastError } from '../../errors.ts'
+import { CapabilityMissingError, ClosedError, isHoldfastError } from '../../errors.ts'
 import { drainMsOf } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import {
@@ -86,6 +86,11 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Part {
     async start() {
       const store = await node.port('leases')
       if (resigning.signal.aborted || standing) return
+      if (store.capabilities.fencing === 'none') {
+        throw new CapabilityMissingError(
+          `the election "${name}" needs tokens to order its leaders, and this engine has none (fencing: none); choose another engine for leases`,
+        )
+      }
       const holder = leaseHolder(runtime, store, {
         ...{ ttlMs, observer },
         lost: (_, { message }) => node.emit('leaseLost', { name, key: name, reason: message }),

@@ -5,6 +5,7 @@ import type { LeaseCapabilities } from '../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/index.ts'
 import { withNode } from '../../testing/with-node.ts'
+import { election } from '../election/election.ts'
 import { lock } from './lock.ts'
 import type { Permit, Rights } from './rights.ts'
 
@@ -265,6 +266,8 @@ describe('an engine that cannot promise it', () => {
       }
       const none = { fencing: 'none' } as const
       expect(await refusal(none, (node) => lock(node, 'a', { ttlMs }))).toContain('fence: false')
+      const lead = (node: HoldfastNode) => election(node, 'a', { ttlMs }).lead(() => {})
+      expect(await refusal(none, lead)).toContain('the election "a" needs tokens')
       const unfenced = { ttlMs, fence: false } as const
       expect(await refusal(none, (node) => lock(node, 'a', unfenced))).toBe('started')
       expect(

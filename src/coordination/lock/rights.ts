@@ -84,7 +84,7 @@ export interface Rights<Right extends Permit> {
 
 export interface RightsDefinition {
   /** Begins every name at the store, so that features never meet: a format. */
-  readonly kind: 'lock' | 'semaphore' | 'read-write'
+  readonly kind: 'lock' | 'semaphore' | 'read-write' | 'fence'
   readonly name: string
   readonly options: LockOptions
   readonly capacity?: number

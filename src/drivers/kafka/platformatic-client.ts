@@ -2,12 +2,12 @@
  * Kafka client over `@platformatic/kafka`, which does the wire format, compression, TLS and SASL.
  */
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { loadTls } from '../../runtime/tls/credentials.ts'
 import { requireOneOf } from '../../ports/arguments.ts'
 import {
   type Credentials,
   requireCredentials,
   requireServers,
-  tlsOf,
 } from '../shared/credentials.ts'
 import {
   allReplicas,
@@ -83,7 +83,7 @@ function platformaticClient(
 
   async function connect({ host, port }: Address, name: string): Promise<PlatformaticConnection> {
     const { user: username, password, mechanism } = credentials
-    const tls = await tlsOf('kafka', credentials)
+    const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
     const kept = connections.get(name)
     if (isClosed || kept === undefined) throw new UnavailableError('the client of Kafka was closed')
     kept.connection = new library.Connection('holdfast', {

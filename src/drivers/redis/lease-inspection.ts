@@ -2,6 +2,7 @@
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import type { RedisConnection } from './client.ts'
+import { type ClusterConnection, primariesOf } from './cluster/connection.ts'
 import { evictLockScript } from './lease-scripts.ts'
 import { evictSharedScript, heldScript, ifShared } from './shared-lease-scripts.ts'
 
@@ -9,20 +10,26 @@ import { evictSharedScript, heldScript, ifShared } from './shared-lease-scripts.
 const scannedEach = 1_000
 
 export function redisLeaseInspection(
-  connection: RedisConnection,
+  connection: RedisConnection | ClusterConnection,
   keyPrefix: string,
   keysOf: (name: string) => readonly string[],
 ): LeaseInspection {
   return {
-    async list(prefix, { after = '0' } = {}) {
+    async list(prefix, { after = '0/0' } = {}) {
+      const [index, cursor = '0'] = after.split('/') // of the primary, and in it
+      const [primary, ...later] = (await primariesOf(connection)).slice(Number(index))
+      if (!primary) return { names: [] }
       const pattern = `${literal(keyPrefix + prefix)}*}`
-      const scan = ['SCAN', after, 'MATCH', pattern, 'COUNT', scannedEach]
-      const [next, keys] = (await connection.command(...scan)) as [string, string[]]
-      const held = keys.length === 0 ? [] : await connection.script(heldScript, keys, [])
+      const scan = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', scannedEach]
+      const [next, keys] = (await primary.command(...scan)) as [string, string[]]
+      const groups = 'primaries' in connection ? keys.map((key) => [key]) : [keys]
+      const asked = groups.map((group) => connection.script(heldScript, group, []))
+      const held = (await Promise.all(asked)).flat()
       const names = keys
-        .filter((_, index) => (held as number[])[index] === 1)
+        .filter((_, at) => held[at] === 1)
         .map((key) => key.slice(keyPrefix.length, -1))
-      return next === '0' ? { names } : { names, next }
+      if (next !== '0') return { names, next: `${index}/${next}` }
+      return later.length === 0 ? { names } : { names, next: `${Number(index) + 1}/0` }
     },
     async evict(name) {
       requireLeaseName(name)

@@ -25,6 +25,7 @@ import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import { turnBatch } from '../shared/turn-batch.ts'
 import type { RedisConnection } from './client.ts'
+import type { ClusterConnection } from './cluster/connection.ts'
 import { redisLeaseInspection } from './lease-inspection.ts'
 import {
   acquireLockScript,
@@ -56,7 +57,7 @@ const capabilities: LeaseCapabilities = {
   notes:
     'A failover can lose the last leases; a restart loses them, too, unless `appendfsync` is `always`. Tokens start at ' +
     "the server's clock, so they repeat only if that was set back by more than a minute or by more than a failover " +
-    'took. Needs `maxmemory-policy noeviction`. One server, with or without replicas; not Redis Cluster.',
+    'took. Needs `maxmemory-policy noeviction`.',
 }
 
 export interface RedisLeasesOptions {
@@ -72,7 +73,7 @@ interface FreeLockQuestion {
 }
 
 export function redisLeases(
-  connection: RedisConnection,
+  connection: RedisConnection | ClusterConnection,
   { namespace, runtime }: RedisLeasesOptions,
 ): LeaseStore {
   const { clock, timers, random } = runtime
@@ -88,7 +89,8 @@ export function redisLeases(
 
   /** -1: the long script must decide. */
   const askFreeLocks = turnBatch<FreeLockQuestion, number>({
-    sizeMax: 24, // so that client and server work at the same time
+    // Few, so that client and server work at the same time. In a cluster each name has a slot of its own.
+    sizeMax: 'primaries' in connection ? 1 : 24,
     inFlightMax: Number.POSITIVE_INFINITY,
     defer: (flush) => process.nextTick(flush),
     async ask(questions) {

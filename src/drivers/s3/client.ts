@@ -32,13 +32,26 @@ export interface StoredObject {
 
 export interface S3Objects {
   get(key: string): Promise<StoredObject | undefined>
-  /** @returns the new ETag, or `undefined` if the object is another one than `expected`. */
-  put(key: string, text: string, expected: string | undefined): Promise<string | undefined>
+  put(key: string, text: string, expected: string | undefined): Promise<PutAnswer>
+}
+
+export interface PutAnswer {
+  /** The new one. Absent: the object is another one than was expected. */
+  readonly etag?: string
+  /** Of a refusal: the client sent the write twice, so the first may have been applied. */
+  readonly wasRepeated?: boolean
 }
 
 interface S3Failure {
   readonly name?: string
-  readonly $metadata?: { readonly httpStatusCode?: number }
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number }
+}
+
+export function requireS3Client(subject: string, client: S3Client): void {
+  if (typeof client?.getObject === 'function' && typeof client.putObject === 'function') return
+  throw new InvalidArgumentError(
+    `${subject} has no getObject and putObject; expected \`new S3(…)\` of @aws-sdk/client-s3`,
+  )
 }
 
 export function s3Objects(client: S3Client, bucket: string): S3Objects {
@@ -50,7 +63,7 @@ export function s3Objects(client: S3Client, bucket: string): S3Objects {
       } catch (error) {
         if (statusOf(error) === 404 && (error as S3Failure).name !== 'NoSuchBucket')
           return undefined
-        throw s3Error(error)
+        throw s3Error(error, bucket)
       }
     },
     async put(key, text, expected) {
@@ -58,13 +71,16 @@ export function s3Objects(client: S3Client, bucket: string): S3Objects {
       const object = { Bucket: bucket, Key: key, Body: text, ContentType: 'application/json' }
       try {
         const { ETag: etag } = await client.putObject({ ...object, ...condition })
-        return requireEtag(etag)
+        return { etag: requireEtag(etag) }
       } catch (error) {
         // 409: another write was under way. 404: the object that was to match has been deleted.
-        const status = statusOf(error)
-        if (status === 412 || status === 409) return undefined
-        if (status === 404 && (error as S3Failure).name !== 'NoSuchBucket') return undefined
-        throw s3Error(error)
+        const { name, $metadata } = error as S3Failure
+        const isRefused = [412, 409, 404].includes(statusOf(error)) && name !== 'NoSuchBucket'
+        // The client repeats a write whose answer was lost. What the repeat hears says nothing about the first.
+        const wasRepeated = ($metadata?.attempts ?? 1) > 1
+        if (isRefused) return { wasRepeated }
+        if (!wasRepeated) throw s3Error(error, bucket)
+        throw new OutcomeUnknownError(`S3 failed a repeated write: ${error}`, { cause: error })
       }
     },
   }
@@ -78,7 +94,7 @@ function requireEtag(etag: string | undefined): string {
   throw new InvalidArgumentError('the bucket gives no ETag, which locks need')
 }
 
-function s3Error(cause: unknown): HoldfastError {
+function s3Error(cause: unknown, bucket: string): HoldfastError {
   if (cause instanceof InvalidArgumentError) return cause
   const status = statusOf(cause)
   const message = cause instanceof Error ? cause.message : String(cause)
@@ -86,6 +102,6 @@ function s3Error(cause: unknown): HoldfastError {
     return new UnavailableError(`S3 refused: ${message}`, { cause })
   }
   return status >= 400 && status < 500
-    ? new InvalidArgumentError(`S3: ${message}`, { cause })
+    ? new InvalidArgumentError(`S3, bucket "${bucket}": ${message}`, { cause })
     : new OutcomeUnknownError(`S3 did not answer: ${message}`, { cause })
 }

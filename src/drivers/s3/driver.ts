@@ -1,10 +1,10 @@
 /**
  * S3 as a driver for `holdfast()`: `leases: s3(client, { bucket })`.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { ConfigurationError } from '../../errors.ts'
 import { requireGiven, requireText } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { type S3Client, s3Objects } from './client.ts'
+import { requireS3Client, type S3Client, type S3Objects, s3Objects } from './client.ts'
 import { s3Leases } from './leases.ts'
 
 export interface S3Options {
@@ -17,20 +17,29 @@ export interface S3Options {
  * @param client `new S3(…)` of `@aws-sdk/client-s3`. The store must obey `If-Match` and `If-None-Match` on writes.
  */
 export function s3(client: S3Client, options: S3Options): Driver<'leases'> {
-  requireGiven('client of s3()', client)
+  requireS3Client('client of s3()', client)
   requireGiven('options of s3()', options)
-  if (typeof client.getObject !== 'function' || typeof client.putObject !== 'function') {
-    throw new InvalidArgumentError(
-      'client of s3() has no getObject and putObject; expected `new S3(…)` of @aws-sdk/client-s3',
-    )
-  }
   requireText('bucket', options.bucket, 255)
   return {
     name: 's3',
     offers: { leases: true },
-    open: async ({ runtime, namespace }) => ({
-      leases: s3Leases(s3Objects(client, options.bucket), { namespace, runtime }),
-      close: async () => {},
-    }),
+    async open({ runtime, namespace }) {
+      const objects = s3Objects(client, options.bucket)
+      await checkPreconditions(objects, options.bucket)
+      return { leases: s3Leases(objects, { namespace, runtime }), close: async () => {} }
+    },
+  }
+}
+
+/** Some stores that speak S3 accept every write, and would give a lock to all who ask. */
+async function checkPreconditions(objects: S3Objects, bucket: string): Promise<void> {
+  const key = 'holdfast/leases/probe.json'
+  await objects.put(key, '{}', undefined)
+  const mustFail = { 'If-None-Match': undefined, 'If-Match': `"${'0'.repeat(32)}"` }
+  for (const [header, expected] of Object.entries(mustFail)) {
+    if ((await objects.put(key, '{}', expected)).etag === undefined) continue
+    throw new ConfigurationError(
+      `bucket "${bucket}" ignores ${header} on writes; expected a store that obeys it, or two would hold one lock`,
+    )
   }
 }

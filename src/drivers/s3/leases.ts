@@ -92,7 +92,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     change: Omit<Entry, 'mark'>,
   ): Promise<Found | undefined> {
     const entry = { ...change, mark: random.id('s3-lease') }
-    const etag = await objects.put(keyOf(name), JSON.stringify(entry), before?.etag)
+    const { etag } = await objects.put(keyOf(name), JSON.stringify(entry), before?.etag)
     if (etag !== undefined) return { entry, etag }
     const now = await look(name)
     return now?.entry.mark === entry.mark ? now : undefined
@@ -197,7 +197,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
       requireNext(lease, next, capabilities)
       const found = known.get(lease) ?? (await look(lease.name))
       const passed = isOf(lease, found) ? await take(next, found) : undefined
-      if (passed?.lease) return { held: true, next: passed }
+      if (passed?.lease) return { held: !ended, next: passed }
       const held = (await change(lease, { isHeld: false })) !== undefined
       return { held, next: await acquire(next) }
     },

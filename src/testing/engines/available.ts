@@ -23,6 +23,7 @@ export type EngineName =
   | 'pgbouncer'
   | 'rabbitmq'
   | 'mariadb'
+  | 's3'
   | 'etcd'
   | 'zookeeper'
   | 'memcached'
@@ -49,6 +50,7 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['mariadb-server-core', 'mariadb-client-core'],
     folders: () => ['/usr/sbin'],
   },
+  s3: { file: 'minio', packages: ['minio-server'], install: 'micromamba install -c conda-forge minio-server' },
   etcd: { file: 'etcd', packages: ['etcd-server'] },
   zookeeper: {
     file: 'zookeeper.jar',

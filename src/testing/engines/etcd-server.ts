@@ -8,6 +8,7 @@ import type { Tls } from '../../runtime/tls/credentials.ts'
 import { enginePath } from './available.ts'
 import { type EngineServer, runningServer, startServer } from './engine-server.ts'
 import { freePorts } from './ports.ts'
+import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
 
 export async function etcdServer(): Promise<EngineServer> {
@@ -86,5 +87,13 @@ function startMember(
       })
       return (await response.text()).includes('"health":"true"')
     },
+  })
+}
+
+/** Waits until one of the members leads. */
+export function etcdLeader(members: readonly EngineServer[]): Promise<EngineServer> {
+  return untilOne('an etcd member leads', members, async ({ url }) => {
+    const response = await fetch(`${url}/metrics`, { signal: AbortSignal.timeout(2_000) })
+    return /^etcd_server_is_leader 1$/m.test(await response.text())
   })
 }

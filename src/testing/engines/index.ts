@@ -14,7 +14,7 @@ export {
   type EngineSuiteOptions,
   engineSuiteWith,
 } from './engine-suite.ts'
-export { etcdCluster, etcdServer } from './etcd-server.ts'
+export { etcdCluster, etcdLeader, etcdServer } from './etcd-server.ts'
 export {
   type KafkaServer,
   type KafkaServerOptions,
@@ -33,11 +33,17 @@ export {
 } from './postgres/replicated.ts'
 export { type RabbitmqServerOptions, rabbitmqServer } from './rabbitmq/rabbitmq-server.ts'
 export {
+  type RedisClusterGroup,
+  type RedisClusterOptions,
+  redisCluster,
+} from './redis/redis-cluster.ts'
+export {
   type RedisSentinelGroup,
   type RedisSentinelOptions,
   redisSentinel,
 } from './redis/redis-sentinel.ts'
 export { type RedisServerOptions, redisServer, valkeyServer } from './redis/redis-server.ts'
+export { s3Server } from './s3/s3-server.ts'
 export { type CertificateAuthority, certificateAuthority } from './tls/certificate-authority.ts'
 export { keepEngineLogs } from './workspace.ts'
-export { zookeeperEnsemble, zookeeperServer } from './zookeeper-server.ts'
+export { zookeeperEnsemble, zookeeperLeader, zookeeperServer } from './zookeeper-server.ts'

@@ -31,3 +31,15 @@ export async function until<T>(
     everyMs = Math.min(everyMs * 1.2, 100)
   }
 }
+
+/** Asks all servers, for up to a minute, until one says yes. Those that are down say no. */
+export function untilOne<Server>(
+  what: string,
+  servers: readonly Server[],
+  ask: (server: Server) => Promise<boolean>,
+): Promise<Server> {
+  return until(what, 60_000, async () => {
+    const answers = await Promise.all(servers.map((server) => ask(server).catch(() => false)))
+    return servers[answers.indexOf(true)]
+  })
+}

@@ -8,6 +8,7 @@ import { enginePath } from './available.ts'
 import { type EngineServer, runningServer, startServer } from './engine-server.ts'
 import { exchange } from './exchange.ts'
 import { freePort, freePorts } from './ports.ts'
+import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
 
 const javaOptions = [
@@ -115,4 +116,12 @@ async function startMember(
           /Mode: (standalone|leader|follower)/.test(received.toString()) || undefined,
       }),
   })
+}
+
+/** Waits until one of the servers leads. */
+export function zookeeperLeader(servers: readonly EngineServer[]): Promise<EngineServer> {
+  const read = (received: Buffer) => received.includes('Mode: leader') || undefined
+  return untilOne('a ZooKeeper server leads', servers, ({ port }) =>
+    exchange({ port, request: 'srvr', read }),
+  )
 }

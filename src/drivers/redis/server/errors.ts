@@ -23,7 +23,7 @@ const settings: readonly (readonly [what: RegExp, remedy: string])[] = [
   [/^NOPERM\b/, 'give this user (`ACL SETUSER`) all commands, keys and channels'],
   [
     /^(MOVED|ASK|CROSSSLOT)\b/,
-    'the server is part of a Redis Cluster; name a single server or a Sentinel group',
+    'the server is part of a Redis Cluster; give redis() a cluster client, which serves leases, or name a single server or a Sentinel group',
   ],
   [/^ERR unknown command/, 'the server is too old, or has commands renamed; upgrade it'],
   [/^ERR DB index is out of range/, 'check `db` of the client, or `databases` of the server'],
@@ -38,6 +38,10 @@ const reasonOf = (message: string): string =>
 
 export const isMissingScript = (error: unknown): boolean =>
   error instanceof HoldfastError && messageOf(error.cause).startsWith('NOSCRIPT')
+
+/** A server of a cluster has done nothing, because the key is elsewhere or on its way. */
+export const isRedirect = (error: unknown): boolean =>
+  error instanceof HoldfastError && /^(MOVED|ASK|TRYAGAIN)\b/.test(messageOf(error.cause))
 
 export function redisError(cause: unknown): HoldfastError {
   const message = reasonOf(messageOf(cause))

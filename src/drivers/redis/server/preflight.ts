@@ -10,6 +10,7 @@ import {
 } from '../../../errors.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
+import { type ClusterConnection, primariesOf } from '../cluster/connection.ts'
 
 /** Of the oldest server that the scripts run on. Valkey tells the version of Redis that it is like. */
 const versionMin = [6, 2] as const
@@ -59,9 +60,14 @@ return ARGV[1]`
  * Leaves a mark with the format, which also shows that the server takes writes.
  * @throws {ConfigurationError} names the setting and what to do. @throws {FormatTooNewError} @throws {UnavailableError}
  */
-export async function checkServer(connection: RedisConnection, namespace: string): Promise<void> {
-  const fault = serverFault(await infoOf(connection))
-  if (fault) throw fault
+export async function checkServer(
+  connection: RedisConnection | ClusterConnection,
+  namespace: string,
+): Promise<void> {
+  for (const primary of await primariesOf(connection)) {
+    const fault = serverFault(await infoOf(primary))
+    if (fault) throw fault
+  }
   const key = `{holdfast:format:${scopeOf(namespace, '')}}`
   const found = Number(await connection.script(formatScript, [key], [redisFormat]))
   if (found === redisFormat) return

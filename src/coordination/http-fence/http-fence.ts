@@ -1,0 +1,117 @@
+/**
+ * Fencing over HTTP: the holder sends its token in a header, and the service that owns the resource refuses every token
+ * below the largest that it has seen for the key. Requests for one key run one at a time, under a lock of the service, so
+ * that an old request which has passed ends before a newer one begins.
+ *
+ * Not promised: that order, if the service itself stands still for `ttlMs` inside a handler. A handler that writes to a
+ * database closes this gap with `fence(tx, …)`. A token is no credential: a made-up large one shuts all holders out, so
+ * authenticate first.
+ */
+import { isHoldfastError, StoreBusyError } from '../../errors.ts'
+import { requireBigint, requireFunction, requireGiven, shownValue } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { RecordStore } from '../../ports/record-store.ts'
+import { keyBelow, lastingRecords } from '../ids/tool.ts'
+import { requireKey } from '../lock/key-path.ts'
+import { livingPart } from '../lock/lock.ts'
+import { leasedRights, type Permit, permitOf, requireRights } from '../lock/rights.ts'
+
+export interface HttpFenceOptions {
+  /** How long after the death of a process inside a handler may the next request for its key begin? */
+  readonly ttlMs: number
+}
+
+/** A `Request` of the Fetch standard, or a request of `node:http`, Express or Fastify. */
+export interface FencedRequest {
+  readonly headers: Headers | Readonly<Record<string, string | readonly string[] | undefined>>
+}
+
+export interface HttpFence {
+  /**
+   * Middleware: calls `next` if the request's token passes, and returns what it returns. Otherwise it returns the refusal
+   * for you to send: 428 no token; 400 a malformed one; 412 a newer holder has been here; 503 try again.
+   * @param next must have ended its writes when it returns. Its signal aborts when its turn is lost.
+   */
+  handle<Answer>(
+    key: string,
+    request: FencedRequest,
+    next: (passed: {
+      readonly token: bigint
+      readonly signal: AbortSignal
+    }) => Answer | Promise<Answer>,
+  ): Promise<Answer | Response>
+}
+
+const header = 'fencing-token'
+const space = 'http-fence'
+
+/** For `fetch(url, { headers: fenceHeaders(held) })`. */
+export function fenceHeaders(held: { readonly token: bigint }): Record<string, string> {
+  requireGiven('what is held', held)
+  requireBigint('token', held.token, 1n)
+  return { [header]: String(held.token) }
+}
+
+/** Defines a fence for the tokens of one lock. One record stays for each key. Opens nothing. */
+export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOptions): HttpFence {
+  requireRights('fence', node, name, options)
+  const { ttlMs } = options
+  const title = `fence "${name}"`
+  return node.part('fence', name, { ttlMs }, () => {
+    const turns = leasedRights(node, { kind: 'fence', name, options: { ttlMs } }, permitOf)
+    const part = livingPart(title, [turns])
+
+    const handle: HttpFence['handle'] = async (key, request, next) => {
+      requireKey(name, key)
+      requireGiven('headers of the request', request?.headers)
+      requireFunction('next', next)
+      const token = tokenOf(request)
+      if (typeof token !== 'bigint') return token
+      let turn: Permit | undefined
+      let hasBegun = false
+      try {
+        const records = await lastingRecords(node, title)
+        turn = await turns.tryAcquire(key, { waitMs: ttlMs })
+        if (turn && !(await passes(records, keyBelow(name, key), token))) {
+          return refusal(412, `a newer holder has been here, so token ${token} is refused`)
+        }
+        if (!turn?.isHeld()) return refusal(503, 'another request for this key is under way')
+        hasBegun = true
+        return await next({ token, signal: turn.signal })
+      } catch (error) {
+        if (hasBegun || !isHoldfastError(error) || error.outcome === 'invalid') throw error
+        return refusal(503, `the token could not be compared (${error.code})`)
+      } finally {
+        await turn?.[Symbol.asyncDispose]()
+      }
+    }
+    return { ...part, handle, start: () => lastingRecords(node, title).then(part.start) }
+  })
+}
+
+function tokenOf({ headers }: FencedRequest): bigint | Response {
+  const sent =
+    typeof headers.get === 'function' ? headers.get(header) : Reflect.get(headers, header)
+  if (sent === null || sent === undefined) return refusal(428, `expected the header ${header}`)
+  if (/^[1-9]\d{0,18}$/.test(sent) && BigInt(sent) < 2n ** 63n) return BigInt(sent)
+  return refusal(
+    400,
+    `${header} is ${shownValue(sent)}; expected a whole number from 1 to 2^63 - 1`,
+  )
+}
+
+async function passes(records: RecordStore, key: string, token: bigint): Promise<boolean> {
+  const found = await records.get(space, key)
+  const seen = BigInt(found?.value ?? 0)
+  if (token <= seen) return token === seen
+  const expected = found?.version ?? 'absent'
+  if ((await records.put({ space, key, expected, value: String(token) })) !== undefined) return true
+  throw new StoreBusyError('a process that had lost its turn wrote the token first')
+}
+
+/** Problem details, RFC 9457. */
+const refusal = (status: number, detail: string): Response =>
+  Response.json(
+    { status, detail },
+    { status, headers: { 'content-type': 'application/problem+json' } },
+  )

@@ -1,0 +1,100 @@
+/**
+ * Redis Cluster clients of ioredis and node-redis. They find the first server and lend their options; no command of ours
+ * goes through them, because they send a command again whose answer was lost.
+ */
+import { UnavailableError } from '../../../errors.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
+import { redisError } from '../server/errors.ts'
+
+/** The part of `Cluster` of ioredis used here. */
+export interface IoredisCluster {
+  readonly slots: unknown
+  duplicate(startupNodes: [], options: object): IoredisCluster
+  connect(): Promise<void>
+  nodes(role: 'master'): readonly IoredisClient[]
+  on(event: string, listener: (error: unknown) => void): unknown
+  disconnect(): void
+}
+
+/** The part of `createCluster()` of node-redis used here. */
+export interface NodeRedisCluster {
+  readonly slots: unknown
+  readonly masters: readonly object[]
+  duplicate(options: object): NodeRedisCluster
+  connect(): Promise<unknown>
+  nodeClient(server: never): unknown
+  on(event: string, listener: (error: unknown) => void): unknown
+  destroy(): void
+}
+
+export type RedisClusterClient = IoredisCluster | NodeRedisCluster
+
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+type AddressMap = Readonly<Record<string, Address>> | ((announced: string) => Address | undefined)
+
+const findWithinMs = 5_000
+
+/**
+ * @returns a closed client of one server that answered, with the user's credentials and TLS options.
+ * @throws {UnavailableError | ConfigurationError}
+ */
+export async function seedClient(
+  cluster: RedisClusterClient,
+  timers: Timers,
+): Promise<IoredisClient | NodeRedisClient> {
+  const own =
+    'nodes' in cluster
+      ? cluster.duplicate([], { lazyConnect: true, clusterRetryStrategy: null })
+      : cluster.duplicate({ minimizeConnections: true, clientSideCache: undefined })
+  let giveUp: (error: unknown) => void = () => {}
+  const timer = timers.schedule(findWithinMs, () => giveUp(new Error('no server answered')))
+  for (const event of ['error', 'node error', 'node-error']) {
+    // A wrong password stays wrong however long we wait.
+    own.on(event, (error) => redisError(error).outcome === 'invalid' && giveUp(error))
+  }
+  try {
+    return await new Promise((resolve, reject) => {
+      giveUp = reject
+      answeringPrimary(own).then(resolve, reject)
+    })
+  } catch (cause) {
+    const known = redisError(cause)
+    if (known.outcome === 'invalid') throw known
+    throw new UnavailableError(`the Redis Cluster could not be reached: ${cause}`, { cause })
+  } finally {
+    timer.cancel()
+    if ('nodes' in own) own.disconnect()
+    else own.destroy()
+  }
+}
+
+async function answeringPrimary(own: RedisClusterClient): Promise<IoredisClient | NodeRedisClient> {
+  await own.connect()
+  if ('nodes' in own) {
+    return Promise.any(own.nodes('master').map((one) => one.call('PING').then(() => one)))
+  }
+  return Promise.any(own.masters.map((one) => own.nodeClient(one as never) as NodeRedisClient))
+}
+
+/** A client like `seed` for the server that announces this address, after the user's `natMap` or `nodeAddressMap`. */
+export function clientAt(
+  cluster: RedisClusterClient,
+  seed: IoredisClient | NodeRedisClient,
+  announced: Address,
+): RedisClient {
+  const { options, _options } = cluster as {
+    readonly options?: { readonly natMap?: AddressMap }
+    readonly _options?: { readonly nodeAddressMap?: AddressMap }
+  }
+  const map = options?.natMap ?? _options?.nodeAddressMap
+  const name = `${announced.host}:${announced.port}`
+  const { host, port } = (typeof map === 'function' ? map(name) : map?.[name]) ?? announced
+  // A server that announces no host is on the host of the one that was asked.
+  const address = host ? { host, port } : { port }
+  if ('call' in seed) return seed.duplicate({ ...address, lazyConnect: true })
+  return seed.duplicate({ url: undefined, socket: { ...seed.options?.socket, ...address } })
+}

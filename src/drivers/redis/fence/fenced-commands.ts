@@ -1,0 +1,118 @@
+/**
+ * Fencing for data in Redis: one script compares the token with the largest that was seen, and then runs your commands.
+ * The lock may be on any engine with tokens.
+ *
+ * Not promised: anything after Redis has forgotten the key of the fence, by a failover or an eviction.
+ */
+import { InvalidArgumentError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
+import {
+  requireBigint,
+  requireGiven,
+  requireList,
+  requireText,
+  shownValue,
+} from '../../../ports/arguments.ts'
+import { redisError } from '../server/errors.ts'
+
+/** A connected client of ioredis or node-redis, for a server, a Sentinel group or a cluster. */
+export type RedisScripting =
+  | {
+      readonly call: unknown
+      eval(script: string, keyCount: number, ...words: string[]): Promise<unknown>
+    }
+  | { eval(script: string, words: { keys: string[]; arguments: string[] }): Promise<unknown> }
+
+export interface RedisFence {
+  /** Keeps the largest token, and never expires. In a cluster it needs the hash tag of the data. */
+  readonly key: string
+  readonly token: bigint
+}
+
+export type KeyCommand = readonly [name: string, key: string, ...values: (string | number)[]]
+
+/**
+ * `KEYS`: the fence, then the key of each command. `ARGV`: the token, then of each command its name, its number of values
+ * and these. Tokens are compared as text of one length: Lua's numbers lose digits above 2^53.
+ */
+const script = `
+local seen = redis.call('GET', KEYS[1])
+if seen and not (#seen == 19 and string.find(seen, '^%d+$')) then
+  return redis.error_reply('WRONGTYPE the key of the fence holds no token')
+end
+if seen and seen > ARGV[1] then return { 'refused' } end
+redis.call('SET', KEYS[1], ARGV[1])
+local replies, at = { 'done' }, 2
+for i = 2, #KEYS do
+  local last = at + 1 + ARGV[at + 1]
+  local reply = redis.pcall(ARGV[at], KEYS[i], unpack(ARGV, at + 2, last))
+  if type(reply) == 'table' and reply.err then return { 'failed', i - 1, reply.err } end
+  replies[i], at = reply, last + 1
+end
+return replies`
+
+/**
+ * Runs the commands in one step, unless a larger token has been here. Send reads through it, too, if a write depends on them.
+ *
+ * They go over your client, with its habits: after a lost connection ioredis sends them again, unless
+ * `autoResendUnfulfilledCommands` is off, and then the answer is that of the second run.
+ * @param commands 1 to 1,000, each of at most 1,000 words.
+ * @returns their replies.
+ * @throws {LeaseLostError} none has run. @throws {OutcomeUnknownError} no answer, or one failed: Redis undoes nothing.
+ */
+export async function fencedCommands(
+  client: RedisScripting,
+  fence: RedisFence,
+  commands: readonly KeyCommand[],
+): Promise<readonly unknown[]> {
+  if (typeof client?.eval !== 'function') {
+    throw new InvalidArgumentError(
+      `client is ${shownValue(client)}; expected a client of ioredis or node-redis`,
+    )
+  }
+  requireGiven('the fence', fence)
+  const { key, token } = fence
+  requireText('key of the fence', key, 512)
+  requireBigint('token', token, 1n)
+  requireList('commands', commands, 1_000)
+  for (const command of commands) requireCommand(command, key)
+
+  const keys = [key, ...commands.map((command) => command[1])]
+  const words = commands.flatMap(([name, , ...rest]) => [name, rest.length, ...rest].map(String))
+  const values = [String(token).padStart(19, '0'), ...words]
+  const asked =
+    'call' in client
+      ? client.eval(script, keys.length, ...keys, ...values)
+      : client.eval(script, { keys, arguments: values })
+  const [status, ...replies] = (await asked.catch((cause: unknown) => {
+    if (!String(cause).includes('CROSSSLOT')) throw redisError(cause)
+    const message = `the keys lie in several slots; expected the hash tag of "${key}" in each`
+    throw new InvalidArgumentError(message, { cause })
+  })) as unknown[]
+  if (String(status) === 'done') return replies
+  if (String(status) === 'failed') {
+    throw new OutcomeUnknownError(
+      `command ${replies[0]} failed, and those before it have run: ${replies[1]}`,
+    )
+  }
+  throw new LeaseLostError(`a newer holder has been at "${key}", so token ${token} is refused`, {
+    details: { name: key, token: String(token) },
+  })
+}
+
+function requireCommand(command: KeyCommand, fenceKey: string): void {
+  requireList('a command', command, 1_000)
+  const [name, key, ...values] = command
+  requireText('name of a command', name, 100)
+  requireText(`key of ${name}`, key, 10_000)
+  if (key === fenceKey) {
+    throw new InvalidArgumentError(
+      `key of ${name} is "${key}"; expected another than that of the fence`,
+    )
+  }
+  for (const value of values) {
+    if (typeof value === 'string' || Number.isFinite(value)) continue
+    throw new InvalidArgumentError(
+      `a value of ${name} is ${shownValue(value)}; expected text or a number`,
+    )
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * Replica acknowledgement for leases (`WAIT`): a grant or a renewal counts only when enough replicas have it. This narrows
+ * the gap of a failover and does not close it: the replica that is promoted may be one that did not confirm.
+ */
+import process from 'node:process'
+import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
+import { scopeOf } from '../../shared/names.ts'
+import { turnBatch } from '../../shared/turn-batch.ts'
+import type { RedisConnection } from '../client.ts'
+
+const confirmWithinMs = 1_000
+
+/** @param connection one of its own, because `WAIT` blocks it. */
+export function confirmedLeases(
+  store: LeaseStore,
+  connection: RedisConnection,
+  { namespace, confirmedBy }: { readonly namespace: string; readonly confirmedBy: number },
+): LeaseStore {
+  const marker = `holdfast:confirmed:${scopeOf(namespace, '')}`
+  const tooFew = ({ name }: Lease): string =>
+    `the lease of "${name}" did not reach ${confirmedBy} of the replicas (confirmedBy) within ${confirmWithinMs} ms`
+
+  /** Replicas get writes in order: one that has the marker has all that was answered before it. */
+  const replicasWith = turnBatch<Lease, number>({
+    sizeMax: 10_000,
+    inFlightMax: 1,
+    defer: (flush) => process.nextTick(flush),
+    async ask(leases) {
+      const [, replicas] = await Promise.all([
+        connection.command('SET', marker, '', 'PX', 60_000),
+        connection.command('WAIT', confirmedBy, confirmWithinMs),
+      ])
+      return leases.map(() => Number(replicas))
+    },
+  })
+
+  async function isConfirmed(lease: Lease): Promise<boolean> {
+    try {
+      if ((await replicasWith(lease)) < confirmedBy) return false
+      // The marker may have gone to a new primary, which never had the lease.
+      return (await store.read(lease.name)).some(({ token }) => token === lease.token)
+    } catch {
+      return false
+    }
+  }
+
+  return {
+    ...store,
+    async acquire(request) {
+      const answer = await store.acquire(request)
+      const { lease } = answer
+      if (!lease || (await isConfirmed(lease))) return answer
+      await store.release(lease).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(tooFew(lease), { cause })
+      })
+      throw new UnavailableError(`${tooFew(lease)}, and was given back`)
+    },
+    async renew(lease, ttlMs) {
+      const renewed = await store.renew(lease, ttlMs)
+      if (await isConfirmed(renewed)) return renewed
+      throw new OutcomeUnknownError(tooFew(lease))
+    },
+    async release(lease, next) {
+      const released = await store.release(lease, next)
+      const passed = released.next?.lease
+      if (!passed || (await isConfirmed(passed))) return released
+      throw new OutcomeUnknownError(tooFew(passed))
+    },
+  }
+}

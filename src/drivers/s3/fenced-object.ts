@@ -1,0 +1,99 @@
+/**
+ * Fencing for an object in S3: the object carries the largest token that was seen, and each write is an `If-Match` on
+ * the version whose token was compared. The lock may be on any engine with tokens.
+ *
+ * The token stands in the body, `{ "format": 1, "token": "…", "text": "…" }`. In the metadata it would not change the
+ * ETag, and a late write would still match. So this is for small objects, such as a manifest that names large ones.
+ */
+import {
+  CorruptDataError,
+  FormatTooNewError,
+  LeaseLostError,
+  OutcomeUnknownError,
+  StoreBusyError,
+} from '../../errors.ts'
+import { requireBigint, requireGiven, requireLength, requireText } from '../../ports/arguments.ts'
+import { requireS3Client, type S3Client, s3Objects } from './client.ts'
+
+export interface FencedObjectOptions {
+  readonly bucket: string
+  readonly key: string
+  readonly token: bigint
+}
+
+/** Both throw `lease-lost` if a newer holder has been here. */
+export interface FencedObject {
+  /** Leaves the token first, so that no older holder changes what was read. `undefined`: never set. */
+  get(): Promise<string | undefined>
+  /** At most 1,000,000 characters. */
+  set(text: string): Promise<void>
+}
+
+interface Content {
+  readonly token: bigint
+  readonly text?: string | undefined
+}
+
+const format = 1
+const triesMax = 10
+
+export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
+  requireS3Client('client of fencedObject()', client)
+  requireGiven('options of fencedObject()', options)
+  const { bucket, key, token } = options
+  requireText('bucket', bucket, 255)
+  requireText('key', key, 1_024)
+  requireBigint('token', token, 1n)
+  const objects = s3Objects(client, bucket)
+
+  /** @param doubt hears of a write that may have been applied though it was refused. */
+  async function pass(newText?: string, doubt?: () => void): Promise<string | undefined> {
+    for (let tries = 0; tries < triesMax; tries += 1) {
+      const found = await objects.get(key)
+      const seen = found ? contentOf(key, found.text) : { token: 0n }
+      if (seen.token > token) {
+        const message = `a newer holder has been at "${key}", so token ${token} is refused`
+        throw new LeaseLostError(message, { details: { name: key, token: String(token) } })
+      }
+      const text = newText ?? seen.text
+      if (seen.token === token && seen.text === text) return text
+      const body = JSON.stringify({ format, token: String(token), text })
+      const { etag, wasRepeated } = await objects.put(key, body, found?.etag)
+      if (etag !== undefined) return text
+      if (wasRepeated) doubt?.()
+    }
+    throw new StoreBusyError(`others changed "${key}" first, ${triesMax} times in a row`)
+  }
+
+  return {
+    get: () => pass(),
+    async set(text) {
+      requireLength('text', text, 1_000_000)
+      let isInDoubt = false
+      try {
+        await pass(text, () => {
+          isInDoubt = true
+        })
+      } catch (cause) {
+        if (!isInDoubt) throw cause
+        throw new OutcomeUnknownError(`"${key}" may have been written first: ${cause}`, { cause })
+      }
+    },
+  }
+}
+
+function contentOf(key: string, body: string): Content {
+  let stored: { format?: number; token?: string; text?: string } | undefined
+  try {
+    stored = JSON.parse(body)
+    if (stored?.format === format) return { token: BigInt(String(stored.token)), text: stored.text }
+  } catch {
+    // Refused below, like all that is not ours.
+  }
+  if (Number(stored?.format) > format) {
+    throw new FormatTooNewError(`"${key}" has format ${stored?.format}; expected ${format}`)
+  }
+  throw new CorruptDataError(
+    `"${key}" carries no token; expected an object that fencedObject() wrote`,
+  )
+}

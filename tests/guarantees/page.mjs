@@ -1,0 +1,102 @@
+// The checker of the guarantee matrix, and its page. Both read only the recorded histories, never what a driver declares.
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { checkLease } from 'holdfast/verification'
+import { engines } from './engines.mjs'
+import { engineFaults, holderFaults, patienceMs, ttlMs } from './scenario.mjs'
+import { waitersMs } from './waiters.mjs'
+
+const faults = [...holderFaults, ...engineFaults]
+const features = ['lock', 'write lock', 'semaphore', 'election']
+
+/** Positions in the history stand for times. */
+function verdictOf(history, feature, fault) {
+  const events = history.filter((one) => (one.feature ?? feature) === feature)
+  const at = (process, event) =>
+    events.findIndex((one) => one.process === process && one.event === event)
+  if (at('A', 'unsupported') >= 0) return 'refused'
+  const second = at('B', 'granted')
+  let holders = 'passed on'
+  if (at('A', 'claimed') > second) holders = '**two holders**'
+  else if (second > at(undefined, 'waited')) {
+    const isKept = events[at('A', 'released')]?.held === true
+    if (holderFaults.includes(fault)) holders = '**blocked**'
+    else if (isKept) holders = 'kept'
+  }
+  if (events[second].token === undefined) return `${holders}, no token`
+
+  const withToken = (event) =>
+    events.flatMap((one, index) => {
+      const times = { calledAt: at(one.process, 'asked'), returnedAt: index, at: index }
+      return one.event === event ? [{ name: feature, token: BigInt(one.token), ...times }] : []
+    })
+  const { verdict } = checkLease(withToken('granted'), withToken('write accepted'), true)
+  const lastWriter = events.findLast(({ event }) => event === 'write accepted')?.process
+  return `${holders}, ${verdict === 'ok' && lastWriter === 'B' ? 'fenced' : '**not fenced**'}`
+}
+
+const table = (head, rows) =>
+  [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
+
+/** @param folder has the histories below `guarantees/`. */
+export function pageOf(folder) {
+  const has = (path) => existsSync(join(folder, path))
+  const read = (path) =>
+    readFileSync(join(folder, path), 'utf8')
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line))
+  const names = Object.keys(engines).filter((name) => has(`guarantees/${name}`))
+  function cell(name, feature, fault) {
+    const path = `guarantees/${name}/${fault}.jsonl`
+    return has(path) ? `[${verdictOf(read(path), feature, fault)}](${path})` : '–'
+  }
+  const matrices = features.map((feature) => {
+    const rows = names.map((name) => [name, ...faults.map((fault) => cell(name, feature, fault))])
+    return `## ${feature[0].toUpperCase()}${feature.slice(1)}\n\n${table(['engine', ...faults], rows)}`
+  })
+  const costs = names.flatMap((name) => {
+    const path = `guarantees/${name}/waiters.jsonl`
+    return (has(path) ? read(path) : []).map(({ line, questions, ttlMinMs }) => [
+      ...[`[${name}](${path})`, line === 'none' ? 'polling' : 'notification'],
+      ...[questions.one, questions.many, ttlMinMs],
+    ])
+  })
+  return `# What each engine keeps, and what it can lose
+
+\`node tests/guarantees/matrix.mjs --into docs\` printed this page from real servers and real processes. Process A holds a right, a fault
+comes, and process B asks for the same right. Then B writes through [the fence](guides/fence.md), and A writes late. Each cell links to its
+history, in which \`claimed\` is the last time that \`isHeld()\` said yes. A cell is one run: it shows what can happen, and proves no "never".
+
+| fault | what happens |
+| --- | --- |
+| kill, pause, partition | A gets SIGKILL or SIGSTOP, or none of its bytes arrive. \`ttlMs\` is ${ttlMs.holder}. |
+| restart | All servers get SIGKILL and start again with their files. This is no power cut. \`ttlMs\` is ${ttlMs.engine}. |
+| failover | See [the deployments](#deployments). \`ttlMs\` is ${ttlMs.engine}. |
+
+| a cell says | the history shows |
+| --- | --- |
+| passed on | A lost the right. B got it, and from then on \`isHeld()\` of A said no. |
+| kept | A held the right through the fault, and B got it only after A's release. |
+| **two holders** | B got the right while \`isHeld()\` of A still said yes. Only a fence protects your data here. |
+| **blocked** | B did not get the right in ${patienceMs.holder} ms, but only after A came back. |
+| fenced; **not fenced** | B's token was larger, and the late write of A, if it lived, was refused; or not so. |
+| no token | Nothing can refuse a late write. |
+| refused; – | The engine refuses the feature by name; the deployment has no such fault. |
+
+${matrices.join('\n\n')}
+
+## Waiting
+
+The questions that one process asked its driver in ${waitersMs} ms while the key was held. Polls come at random times.
+
+${table(['engine', 'waits by', '1 waiter', '10,000 waiters', 'shortest `ttlMs`'], costs)}
+
+## Deployments
+
+${table(
+  ['engine', 'deployment'],
+  names.map((name) => [name, engines[name].about]),
+)}
+`
+}
