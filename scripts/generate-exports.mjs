@@ -12,7 +12,10 @@ const target = (folder) => {
   return { types: `${file}.d.ts`, default: `${file}.js` }
 }
 const exports = Object.fromEntries([
-  ...entryPoints.map((folder) => [folder === '' ? '.' : `./${folder}`, target(folder)]),
+  ...entryPoints.map((folder) => [
+    folder === '' ? '.' : `./${folder.replace('adapters/', '')}`,
+    target(folder),
+  ]),
   ['./package.json', './package.json'],
 ])
 

@@ -71,6 +71,11 @@ export const areas = {
     floor: 'door',
     imports: ['errors', 'node', 'ports'],
   },
+  adapters: {
+    about: 'a place in each framework',
+    floor: 'door',
+    imports: [...underFeatures, ...features, 'node'],
+  },
   console: { about: 'the page', floor: 'door', imports: ['errors', 'runtime', 'observability'] },
   'testing/simulator': {
     about: 'the world from a seed',
@@ -95,6 +100,7 @@ export const machineFolders = [
   'src/testing/simulator/node/',
   'src/testing/engines/',
   'src/cli/',
+  'src/adapters/',
   'src/console/server/',
 ]
 /** Single files of the same kind: they meet a test runner or a browser. */

@@ -4,7 +4,12 @@ import { createServer } from 'node:tls'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { silentObserver } from '../../observability/observer.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import { certificateAuthority, cutter, engineSuiteWith, kafkaServer } from '../../testing/engines/index.ts'
+import {
+  certificateAuthority,
+  cutter,
+  engineSuiteWith,
+  kafkaServer,
+} from '../../testing/engines/index.ts'
 import { freePort } from '../../testing/engines/ports.ts'
 import { kafka } from './index.ts'
 

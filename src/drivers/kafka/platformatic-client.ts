@@ -2,13 +2,9 @@
  * Kafka client over `@platformatic/kafka`, which does the wire format, compression, TLS and SASL.
  */
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import { loadTls } from '../../runtime/tls/credentials.ts'
 import { requireOneOf } from '../../ports/arguments.ts'
-import {
-  type Credentials,
-  requireCredentials,
-  requireServers,
-} from '../shared/credentials.ts'
+import { loadTls } from '../../runtime/tls/credentials.ts'
+import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
 import {
   allReplicas,
   brokerTimeoutMs,

@@ -50,7 +50,11 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['mariadb-server-core', 'mariadb-client-core'],
     folders: () => ['/usr/sbin'],
   },
-  s3: { file: 'minio', packages: ['minio-server'], install: 'micromamba install -c conda-forge minio-server' },
+  s3: {
+    file: 'minio',
+    packages: ['minio-server'],
+    install: 'micromamba install -c conda-forge minio-server',
+  },
   etcd: { file: 'etcd', packages: ['etcd-server'] },
   zookeeper: {
     file: 'zookeeper.jar',
