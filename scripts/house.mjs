@@ -132,7 +132,6 @@ export const largeFolders = {
   'src/protocols/paxos': 19,
   'src/protocols/raft': 27,
   'src/runtime/nodejs': 28,
-  'src/services/rpc': 23,
   'src/testing/simulator': 46,
   'src/verification/isolation': 22,
 }

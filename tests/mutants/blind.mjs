@@ -43,7 +43,7 @@ export const blind = [
   mutant(
     'drain-disowns-accepted-calls',
     'rollingRestart',
-    'src/services/rpc/server-session.ts',
+    'src/services/rpc/server/server-session.ts',
     'connection.send(frameKind.goaway, lastAccepted, new Uint8Array(0))',
     'connection.send(frameKind.goaway, 0, new Uint8Array(0))',
     'a server that drains tells callers that it took none of the calls it works on',

@@ -303,7 +303,7 @@ export const features = [
   mutant(
     'lost-connection-is-not-applied',
     'badDay',
-    `${rpc}/pending-call.ts`,
+    `${rpc}/client/pending-call.ts`,
     "return call.outgoing?.state === 'left'",
     "return call.outgoing?.state === 'nowhere'",
     'a call whose connection broke is reported as one that never happened',
@@ -319,7 +319,7 @@ export const features = [
   mutant(
     'deadline-is-not-applied',
     'badDay',
-    `${rpc}/channel.ts`,
+    `${rpc}/client/channel.ts`,
     "neverLeft ? 'not-applied' : 'unknown',",
     "neverLeft ? 'not-applied' : 'not-applied',",
     'a call whose time ran out is reported as one that never happened',
@@ -327,7 +327,7 @@ export const features = [
   mutant(
     'cancel-is-not-applied',
     'badDay',
-    `${rpc}/client-session.ts`,
+    `${rpc}/client/client-session.ts`,
     'return neverLeft\n',
     'return true\n',
     'a call given up after it had left is reported as one that never happened',
@@ -335,7 +335,7 @@ export const features = [
   mutant(
     'drain-leaves-calls-behind',
     'rollingRestart',
-    `${rpc}/server-session.ts`,
+    `${rpc}/server/server-session.ts`,
     'if (!draining || calls.size > 0 || connection.assembling > 0) return',
     'if (!draining) return',
     'a server that drains says goodbye before its last answers',

@@ -16,10 +16,10 @@ import {
   inventory,
   withServer,
 } from '../../testing/scenarios/rpc/inventory.sim.ts'
+import { errorOfAttempts } from './client/retry-policy.ts'
 import { rpcClient } from './client.ts'
-import { recentCalls } from './response-cache.ts'
-import { errorOfAttempts } from './retry-policy.ts'
 import { EndpointUnreachableError, OverloadedError } from './rpc-error.ts'
+import { recentCalls } from './server/response-cache.ts'
 import { rpcServer } from './server.ts'
 import { procedure, service } from './service.ts'
 

@@ -20,12 +20,12 @@ import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, nameOf } from './connection.ts'
 import { deadlines } from './deadlines.ts'
-import { type Drain, drainSessions } from './drain.ts'
 import { readPayload } from './payload.ts'
 import type { Request } from './request.ts'
-import { type CallHistory, fingerprintOf } from './response-cache.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
-import { type ServedGroup, servedGroup } from './served-group.ts'
+import { type Drain, drainSessions } from './server/drain.ts'
+import { type CallHistory, fingerprintOf } from './server/response-cache.ts'
+import { type ServedGroup, servedGroup } from './server/served-group.ts'
 import {
   type Authorize,
   abortCall,
@@ -33,8 +33,8 @@ import {
   type RpcCall,
   type Served,
   type ServerCall,
-} from './server-call.ts'
-import { type ServerSession, serverSession } from './server-session.ts'
+} from './server/server-call.ts'
+import { type ServerSession, serverSession } from './server/server-session.ts'
 import type { InputOf, OutputOf, Procedures, Service } from './service.ts'
 
 export type Handlers<P extends Procedures> = {

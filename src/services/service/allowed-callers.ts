@@ -4,7 +4,7 @@
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Authorize } from '../rpc/server-call.ts'
+import type { Authorize } from '../rpc/server/server-call.ts'
 import type { Procedures, Service } from '../rpc/service.ts'
 
 export type Allow<P extends Procedures> = { readonly [Name in keyof P]?: readonly string[] }

@@ -17,8 +17,8 @@ import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { advertisedAddress, requireAdvertised } from '../discovery/advertised-address.ts'
 import type { InstanceRegistration } from '../discovery/instance-registration.ts'
 import { registerOn } from '../discovery/registration.ts'
+import type { Authorize, RpcCall } from '../rpc/server/server-call.ts'
 import type { ServedService } from '../rpc/server.ts'
-import type { Authorize, RpcCall } from '../rpc/server-call.ts'
 import {
   type InputOf,
   type OutputOf,

@@ -4,7 +4,7 @@
  */
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { recentCalls } from '../rpc/response-cache.ts'
+import { recentCalls } from '../rpc/server/response-cache.ts'
 import { type RpcServer, rpcServer } from '../rpc/server.ts'
 
 export interface ServiceHost {

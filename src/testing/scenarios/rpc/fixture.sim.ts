@@ -2,7 +2,7 @@
 import { type Labels, type Observer, silentObserver } from '../../../observability/observer.ts'
 import type { Picker } from '../../../services/balancing/picker.ts'
 import type { Endpoint, EndpointSource } from '../../../services/endpoint.ts'
-import type { RetryPolicy } from '../../../services/rpc/retry-policy.ts'
+import type { RetryPolicy } from '../../../services/rpc/client/retry-policy.ts'
 
 export function endpointAt(address: string, id: string = address): Endpoint {
   return { id, address, weight: 100, instance: id, metadata: {} }

@@ -7,15 +7,15 @@ import {
   LimitExceededError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../errors.ts'
-import type { ByteStream } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { type ConnectionOptions, type RpcConnection, rpcConnection } from './connection.ts'
-import { decodeError } from './error-codec.ts'
-import { frameKind } from './framing/wire-format.ts'
+} from '../../../errors.ts'
+import type { ByteStream } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
+import { decodeError } from '../error-codec.ts'
+import { frameKind } from '../framing/wire-format.ts'
+import { encodeRequest } from '../request.ts'
+import { RpcProtocolError } from '../rpc-error.ts'
 import { connectionLost, type PendingCall } from './pending-call.ts'
-import { encodeRequest } from './request.ts'
-import { RpcProtocolError } from './rpc-error.ts'
 
 export interface ClientSession {
   /** `leaving`: takes no new call, lives until those under way have ended. */

@@ -1,9 +1,9 @@
 /** One call on the server's side: what the procedure may know of it, and where its answer goes. */
-import type { Headers, Request } from './request.ts'
+import type { Headers, Request } from '../request.ts'
+import type { Procedure } from '../service.ts'
+import { carryDeadline } from '../signal-deadline.ts'
 import type { ServedGroup } from './served-group.ts'
 import type { ServerSession } from './server-session.ts'
-import type { Procedure } from './service.ts'
-import { carryDeadline } from './signal-deadline.ts'
 
 /** What a procedure is told beside its input. */
 export interface RpcCall {

@@ -1,8 +1,8 @@
 /** One attempt of a call, from the moment it waits for a connection until it is settled. */
-import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type { Outgoing } from '../framing/frame-writer.ts'
+import type { RequestParts } from '../request.ts'
 import type { ClientSession } from './client-session.ts'
-import type { Outgoing } from './framing/frame-writer.ts'
-import type { RequestParts } from './request.ts'
 
 export interface PendingCall {
   readonly request: RequestParts

@@ -2,12 +2,12 @@
  * One channel for each endpoint a client has used: made when a call first goes there, and let go when the
  * endpoint leaves the list, after the calls under way have ended.
  */
-import { ClosedError } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
-import { subscribers } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { Choice, Picker } from '../balancing/picker.ts'
-import type { Endpoint, EndpointSource } from '../endpoint.ts'
+import { ClosedError } from '../../../errors.ts'
+import type { Observer } from '../../../observability/observer.ts'
+import { subscribers } from '../../../runtime/notifier.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Choice, Picker } from '../../balancing/picker.ts'
+import type { Endpoint, EndpointSource } from '../../endpoint.ts'
 import { type Channel, type ChannelOptions, channel } from './channel.ts'
 
 export interface Channels {

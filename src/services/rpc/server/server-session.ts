@@ -2,14 +2,14 @@
  * One connection seen from the server: requests come in with a deadline, answers go out, and a caller
  * that cancels or disappears takes its calls with it.
  */
-import { CancelledError, type HoldfastError, UnavailableError } from '../../errors.ts'
-import type { ByteStream } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { type ConnectionOptions, type RpcConnection, rpcConnection } from './connection.ts'
-import { encodeError } from './error-codec.ts'
-import { frameKind } from './framing/wire-format.ts'
-import { decodeRequest } from './request.ts'
-import { OverloadedError, RpcProtocolError } from './rpc-error.ts'
+import { CancelledError, type HoldfastError, UnavailableError } from '../../../errors.ts'
+import type { ByteStream } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
+import { encodeError } from '../error-codec.ts'
+import { frameKind } from '../framing/wire-format.ts'
+import { decodeRequest } from '../request.ts'
+import { OverloadedError, RpcProtocolError } from '../rpc-error.ts'
 import type { ServerCall } from './server-call.ts'
 
 export interface ServerSession {

@@ -3,8 +3,8 @@
  * closed; or when every call is answered and each caller had a moment to hear it, because one that
  * is gone must not hold up a shutdown; or when time is up.
  */
-import type { Timer } from '../../runtime/clock.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Timer } from '../../../runtime/clock.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ServerSession } from './server-session.ts'
 
 export interface Drain {

@@ -2,10 +2,10 @@
  * The retry policy of an RPC, and the error of a call after all its attempts. The rule itself is the
  * one of every retry: `resilience/retry-rule.ts`.
  */
-import { type HoldfastError, OutcomeUnknownError } from '../../errors.ts'
-import type { RetryBudget } from '../../resilience/retry-budget.ts'
-import { outcomeOfAttempts } from '../../resilience/retry-rule.ts'
-import { rebuildError } from './rpc-error.ts'
+import { type HoldfastError, OutcomeUnknownError } from '../../../errors.ts'
+import type { RetryBudget } from '../../../resilience/retry-budget.ts'
+import { outcomeOfAttempts } from '../../../resilience/retry-rule.ts'
+import { rebuildError } from '../rpc-error.ts'
 
 /** How often and when. */
 export interface RetryPolicy {

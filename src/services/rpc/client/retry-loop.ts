@@ -9,16 +9,16 @@ import {
   type HoldfastError,
   isHoldfastError,
   OutcomeUnknownError,
-} from '../../errors.ts'
-import { mayRetry, retryAfterMsOf } from '../../resilience/retry-rule.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
-import type { Choice } from '../balancing/picker.ts'
+} from '../../../errors.ts'
+import { mayRetry, retryAfterMsOf } from '../../../resilience/retry-rule.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { Choice } from '../../balancing/picker.ts'
+import type { RequestParts } from '../request.ts'
+import { EndpointUnreachableError, OverloadedError } from '../rpc-error.ts'
 import type { Channels } from './channels.ts'
-import type { RequestParts } from './request.ts'
 import { errorOfAttempts, type RetryPolicy } from './retry-policy.ts'
-import { EndpointUnreachableError, OverloadedError } from './rpc-error.ts'
 
 export interface CallPlan {
   readonly service: string

@@ -10,17 +10,17 @@ import {
   type HoldfastError,
   LimitExceededError,
   OutcomeUnknownError,
-} from '../../errors.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
-import type { Timer } from '../../runtime/clock.ts'
-import type { StreamOptions } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { Endpoint } from '../endpoint.ts'
+} from '../../../errors.ts'
+import { backoffMs } from '../../../runtime/backoff.ts'
+import type { Timer } from '../../../runtime/clock.ts'
+import type { StreamOptions } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Endpoint } from '../../endpoint.ts'
+import { deadlines } from '../deadlines.ts'
+import type { RequestParts } from '../request.ts'
+import { EndpointUnreachableError } from '../rpc-error.ts'
 import { type ClientSession, type ClientSessionOptions, clientSession } from './client-session.ts'
-import { deadlines } from './deadlines.ts'
 import { connectionLost, type PendingCall } from './pending-call.ts'
-import type { RequestParts } from './request.ts'
-import { EndpointUnreachableError } from './rpc-error.ts'
 
 export interface Channel {
   readonly endpoint: Endpoint

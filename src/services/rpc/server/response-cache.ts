@@ -3,9 +3,9 @@
  * gets the first answer instead of a second execution. It is no promise: another process, or this one after a restart,
  * remembers nothing. What must happen once is answered by `idempotency`, beside the effect.
  */
-import { KeyReusedError } from '../../errors.ts'
-import { requireInteger } from '../../ports/arguments.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { KeyReusedError } from '../../../errors.ts'
+import { requireInteger } from '../../../ports/arguments.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 
 /** What a server needs in order to execute a keyed call once. */
 export interface CallHistory {

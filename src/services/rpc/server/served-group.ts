@@ -1,9 +1,9 @@
 /**
  * The calls of one service on a server: its own share of concurrency, and its own end while others are served on.
  */
-import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { notifier } from '../../runtime/notifier.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { notifier } from '../../../runtime/notifier.ts'
 import { type Admission, type AdmissionOptions, admission } from './admission.ts'
 import { abortCall, type ServerCall } from './server-call.ts'
 
