@@ -82,7 +82,7 @@ describe.each([
   ['last-resource', 14, 13],
   ['three-phase', 20, 10],
   ['saga', 12, 20],
-  ['saga-branches', 16, 24],
+  ['saga-branches', 14, 22],
 ] as const)('TP-2, TC-8, TH-1, SG-1: %s', (way, ofCommit, ofRefusal) => {
   it.each([false, true])('one end at every fail point; refused: %s', async (isRefused) => {
     const { labels, heard } = await afterFault({ way, isRefused }, async (fixture) => fixture)

@@ -150,7 +150,7 @@ export function logWith(driver: Driver<'records'>, point: FailPoint): Driver<'re
       const put: RecordStore['put'] = async (write) => {
         if (write.value === undefined) return opened.records.put(write)
         const { status, state } = JSON.parse(write.value)
-        const progress = state.saga && state.steps.map((step: { status: string }) => step.status)
+        const progress = state?.saga && state.steps.map((step: { status: string }) => step.status)
         const name = progress ?? (status === 'open' && state.arbiter ? 'arbiter' : status)
         await point(`before log ${name}`)
         const version = await opened.records.put(write)
