@@ -239,6 +239,10 @@ const services: Section = {
   endpointEjected: warn(
     '{service}: {instance} failed {failures} calls in a row; it gets none for {forMs}',
   ),
+  healthCheckFailed: warn('{service}: {instance} fails its checks[: {error}]; it gets no calls'),
+  endpointReturned: info('{service}: {instance} gets calls again'),
+  panicBegan: error('{service}: only {usable} of {listed} endpoints are usable; all get calls'),
+  panicEnded: info('{service}: {usable} of {listed} endpoints are usable; only they get calls'),
   nameUnresolved: warn(
     '{service}: no name server could say where {name} is[: {error}]; calls go to the endpoints last known',
   ),

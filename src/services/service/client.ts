@@ -18,7 +18,6 @@ import { inFlight } from '../../resilience/in-flight.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { type Balancer, powerOfTwo } from '../balancing/balancer.ts'
-import { ejectingPicker } from '../balancing/outlier-ejection.ts'
 import { isReachable } from '../discovery/advertised-address.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { subset } from '../discovery/subset.ts'
@@ -32,6 +31,7 @@ import {
   requireService,
   type Service,
 } from '../rpc/service.ts'
+import { clientPicker, type HealthOptions, requireHealth } from './client-picker.ts'
 
 export interface CallOptions extends Waiting {
   /** For all attempts of this call together. 1 to 3_600_000. Default: the client's. */
@@ -54,7 +54,7 @@ type Method<Input, Output> = undefined extends Input
   ? (input?: Input, options?: CallOptions) => Promise<Output>
   : (input: Input, options?: CallOptions) => Promise<Output>
 
-export interface ClientOptions {
+export interface ClientOptions extends HealthOptions {
   /** For all attempts together. 1 to 3_600_000. No default: only you know how long an answer is worth waiting for. */
   readonly timeoutMs: number
   /** The first included. 1 to 20, default 3. An unknown outcome is tried again only if the procedure is idempotent. */
@@ -88,6 +88,7 @@ export function client<P extends Procedures>(
   requireInteger(`timeoutMs ${subject}`, timeoutMs, 1, 3_600_000)
   requireInteger(`attemptsMax ${subject}`, attemptsMax, 1, 20)
   requireInteger(`endpointsMax ${subject}`, endpointsMax, 1, 10_000)
+  requireHealth(service, options)
   if (balancer !== undefined && typeof balancer?.picker !== 'function') {
     const shown = shownValue(balancer)
     throw new InvalidArgumentError(`balancer ${subject} is ${shown}; expected powerOfTwo()`)
@@ -138,10 +139,11 @@ function clientPart<P extends Procedures>(
   const rpc = rpcClient(runtime, service, {
     source:
       endpointsMax === undefined ? found : someOf(found, endpointsMax, runtime.identity.process),
-    balancer: ejectingPicker(balancer.picker(runtime), {
-      ...runtime,
-      ejected: ({ instance }, failures, forMs) =>
-        observer.event('endpointEjected', { service: name, instance, failures, forMs }),
+    balancer: clientPicker(node, service, {
+      ...options,
+      balancer,
+      source: found,
+      signal: over.signal,
     }),
     timeoutMs,
     waitForReadyMs,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import type { CallResult, Picker } from '../balancing/picker.ts'
+import { roundRobinPicker } from '../balancing/round-robin.ts'
 import type { Endpoint } from '../endpoint.ts'
-import { ejectingPicker } from './outlier-ejection.ts'
-import type { CallResult, Picker } from './picker.ts'
-import { roundRobinPicker } from './round-robin.ts'
+import { type HealthyPickerOptions, healthyPicker } from './healthy-picker.ts'
 
 const named = (count: number): Endpoint[] =>
   Array.from({ length: count }, (_, index) => {
@@ -15,9 +15,15 @@ function made(count: number) {
   const told: string[] = []
   const random = { fraction: () => 0, bytes: () => new Uint8Array(), id: () => 'id' }
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs, bootId: 'boot' }
-  const picker: Picker = ejectingPicker(roundRobinPicker(random), {
-    ...{ clock, random },
-    ejected: ({ id }, failures, forMs) => void told.push(`${id} ${failures} ${forMs}`),
+  const picker: Picker = healthyPicker(roundRobinPicker(random), {
+    // Without checks it needs no timers.
+    runtime: { clock, random } as unknown as HealthyPickerOptions['runtime'],
+    service: 's',
+    observer: {
+      event(name, { instance, failures, forMs } = {}) {
+        if (name === 'endpointEjected') told.push(`${instance} ${failures} ${forMs}`)
+      },
+    },
   })
   picker.update(named(count))
   /** The ids chosen by so many calls, where those of `broken` fail. */

@@ -1,0 +1,51 @@
+/**
+ * Active health checks: asks one endpoint again and again whether it can serve, so that no user's call has to find out.
+ */
+import { timeoutExecutor } from '../../resilience/timeout.ts'
+import { spreadMs } from '../../runtime/backoff.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import type { Endpoint } from '../endpoint.ts'
+
+export interface ActiveChecks {
+  /** Asks in the endpoint's own protocol. The check fails if this rejects, gives `false` or takes too long. */
+  probe(endpoint: Endpoint, signal: AbortSignal): Promise<unknown>
+  /** The pause between two checks of one endpoint, a fifth more or less. */
+  readonly everyMs: number
+  /** Default: `everyMs`, and at least a second. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** So many equal results in a row change the verdict, either way. */
+const inARow = 2
+
+/**
+ * Checks until the signal aborts. The endpoint counts as healthy at first. Never rejects.
+ * @param changed gets the last failure, or `undefined` when the endpoint is healthy again.
+ */
+export async function checkEndpoint(
+  runtime: Pick<Runtime, 'clock' | 'random' | 'timers'>,
+  { probe, everyMs, timeoutMs = Math.max(everyMs, 1_000) }: ActiveChecks,
+  endpoint: Endpoint,
+  signal: AbortSignal,
+  changed: (failure: string | undefined) => void,
+): Promise<void> {
+  const { random, timers } = runtime
+  const timed = timeoutExecutor(runtime, { timeoutMs })
+  let isHealthy = true
+  let contrary = 0
+  let pauseMs = everyMs * random.fraction('health-check')
+  for (;;) {
+    const failure = await sleep(timers, pauseMs, { signal, background: true })
+      .then(() => timed.execute((attempt) => probe(endpoint, attempt.signal), { signal }))
+      .then((answer) => (answer === false ? 'it says that it cannot serve' : undefined), String)
+    if (signal.aborted) return
+    contrary = isHealthy === (failure === undefined) ? 0 : contrary + 1
+    if (contrary === inARow) {
+      isHealthy = !isHealthy
+      contrary = 0
+      changed(failure)
+    }
+    pauseMs = spreadMs(everyMs, 0.2, random, 'health-check')
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Slow start: the share of a new endpoint grows from a tenth to all of it, while its caches fill.
+ *
+ * Each pick earns it a part of a call, and it gets a call only when it has earned one. A lower weight would not do: round
+ * robin ignores weights, and balancers that count calls in flight prefer the new endpoint because it is idle.
+ */
+import type { Clock } from '../../runtime/clock.ts'
+import type { Endpoint } from '../endpoint.ts'
+
+export interface SlowStart {
+  readonly warming: ReadonlyMap<string, unknown>
+  begin(endpoint: Endpoint): void
+  end(id: string): void
+  /** Counts one pick. @param weightSum of all usable endpoints. @returns those that must not get it. */
+  heldBack(weightSum: number): string[]
+  chosen(id: string): void
+}
+
+const shareMin = 0.1
+/** What it did not use is saved up to here, since random balancers do not come at even intervals. */
+const creditMax = 4
+
+/** @param durationMs 0: nobody is held back. A pick costs a look at each endpoint that is warming up. */
+export function slowStart(clock: Clock, durationMs: number): SlowStart {
+  const warming = new Map<string, { sinceMs: number; weight: number; credit: number }>()
+  return {
+    warming,
+    begin({ id, weight }) {
+      if (durationMs > 0) warming.set(id, { sinceMs: clock.monotonicMs(), weight, credit: 0 })
+    },
+    end: (id) => void warming.delete(id),
+    heldBack(weightSum) {
+      const nowMs = clock.monotonicMs()
+      const shareOf = (sinceMs: number) => Math.max(shareMin, (nowMs - sinceMs) / durationMs)
+      let effectiveSum = weightSum
+      for (const [id, { sinceMs, weight }] of warming) {
+        if (shareOf(sinceMs) >= 1) warming.delete(id)
+        else effectiveSum -= weight * (1 - shareOf(sinceMs))
+      }
+      const held: string[] = []
+      for (const [id, own] of warming) {
+        const earned = (own.weight * shareOf(own.sinceMs)) / Math.max(effectiveSum, shareMin)
+        own.credit = Math.min(creditMax, own.credit + earned)
+        if (own.credit <= 0) held.push(id)
+      }
+      return held
+    },
+    chosen(id) {
+      const own = warming.get(id)
+      if (own !== undefined) own.credit = Math.max(-1, own.credit - 1)
+    },
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * The picker of a client: its balancer, with endpoint health around it.
+ */
+import {
+  requireInteger,
+  requireNumber,
+  requireOneOf,
+  requireOptions,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Balancer } from '../balancing/balancer.ts'
+import type { Picker } from '../balancing/picker.ts'
+import type { Endpoint, EndpointSource } from '../endpoint.ts'
+import type { ActiveChecks } from '../health/active-checks.ts'
+import { healthyPicker } from '../health/healthy-picker.ts'
+import { rpcClient } from '../rpc/client.ts'
+import { type Procedures, registeredName, type Service } from '../rpc/service.ts'
+
+export interface HealthOptions {
+  /**
+   * Calls this procedure of every endpoint, without an input, every `everyMs` (10 to 3_600_000). An endpoint that throws,
+   * returns `false` or is late twice in a row gets no calls until it has passed twice. Default: only failed calls tell.
+   */
+  readonly health?: { readonly procedure: string; readonly everyMs: number }
+  /** The share of a new or recovered endpoint grows from a tenth to all in this time. 0 (default) to 3_600_000. */
+  readonly slowStartMs?: number
+  /** While less than this share of the endpoints is usable, all get calls. 0 (never) to 1, default 0.3. */
+  readonly panicShare?: number
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireHealth(service: Service<Procedures>, options: HealthOptions): void {
+  const { health, slowStartMs = 0, panicShare = 0 } = options
+  const subject = `of the client of "${service.name}"`
+  requireInteger(`slowStartMs ${subject}`, slowStartMs, 0, 3_600_000)
+  requireNumber(`panicShare ${subject}`, panicShare, 0, 1)
+  if (health === undefined) return
+  requireOptions(`health ${subject}`, health)
+  requireOneOf(`health.procedure ${subject}`, health.procedure, Object.keys(service.procedures))
+  requireInteger(`health.everyMs ${subject}`, health.everyMs, 10, 3_600_000)
+}
+
+interface Surroundings {
+  readonly balancer: Balancer
+  readonly source: EndpointSource
+  /** Aborts when the client has stopped. */
+  readonly signal: AbortSignal
+}
+
+export function clientPicker(
+  node: HoldfastNode,
+  service: Service<Procedures>,
+  options: HealthOptions & Surroundings,
+): Picker {
+  const { runtime, observer } = node
+  const { balancer, slowStartMs, panicShare, signal } = options
+  const checks = procedureChecks(node, service, options)
+  const health = {
+    runtime,
+    observer,
+    service: registeredName(service),
+    checks,
+    slowStartMs,
+    panicShare,
+  }
+  const picker = healthyPicker(balancer.picker(runtime), health)
+  signal.addEventListener('abort', picker.close)
+  return picker
+}
+
+/** Checks have connections of their own, and count in no balancer and no metric of the client. */
+function procedureChecks(
+  node: HoldfastNode,
+  service: Service<Procedures>,
+  { health, source, signal: over }: HealthOptions & Surroundings,
+): ActiveChecks | undefined {
+  if (health === undefined) return undefined
+  const { everyMs, procedure } = health
+  let listed = new Map<string | undefined, Endpoint>()
+  const balancer: Picker = {
+    name: 'by-id',
+    update(endpoints) {
+      listed = new Map(endpoints.map((endpoint) => [endpoint.id, endpoint]))
+    },
+    pick(_, id) {
+      const endpoint = listed.get(id)
+      return endpoint && { endpoint, finish() {} }
+    },
+  }
+  const timeoutMs = Math.max(everyMs, 1_000)
+  const rpc = rpcClient(node.runtime, service, {
+    source,
+    balancer,
+    timeoutMs,
+    tls: node.endpoint.tls,
+  })
+  over.addEventListener('abort', () => rpc.close())
+  return {
+    everyMs,
+    probe: async ({ id }, signal) => rpc[procedure]?.(undefined, { key: id, signal }),
+  }
+}
