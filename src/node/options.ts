@@ -39,6 +39,7 @@ const ports: readonly Port[] = [
   'records',
   'queues',
   'logs',
+  'cache',
   'rates',
   'database',
 ]

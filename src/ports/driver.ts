@@ -2,8 +2,10 @@
  * A driver is an engine ready to be opened: `holdfast({ leases: redis(client) })`. What it offers is part of its
  * type, so that a port it does not have does not compile.
  */
+
 import type { Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import type { CacheStore } from './data/cache-store.ts'
 import type { DatabaseStore } from './database-store.ts'
 import type { LeaseStore } from './lease-store.ts'
 import type { LogStore } from './log-store.ts'
@@ -21,6 +23,7 @@ export interface Stores {
   /** The database whose transactions features join: what runs by itself finds there what they have left. */
   readonly database: DatabaseStore
   readonly logs: LogStore
+  readonly cache: CacheStore
   readonly rates: RateStore
 }
 export type Port = keyof Stores

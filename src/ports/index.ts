@@ -12,6 +12,13 @@ export {
   UnavailableError,
 } from '../errors.ts'
 export type {
+  CacheAnswer,
+  CacheCapabilities,
+  CacheClaim,
+  CacheStore,
+  FillRight,
+} from './data/cache-store.ts'
+export type {
   Branch,
   BranchDatabase,
   BranchId,

@@ -2,11 +2,13 @@
  * Conformance of a driver: the contract of a port as cases that any test runner can run. Our own drivers pass them;
  * they are for yours, too.
  */
+
 import { silentObserver } from '../observability/index.ts'
 import type { Driver, Port, Stores } from '../ports/driver.ts'
 import { sleep } from '../runtime/index.ts'
 import { nodeRuntime } from '../runtime/nodejs/index.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { cacheStoreCases } from './conformance/cache/cache.conformance.ts'
 import { type ConformanceCase as ContractCase, titleOf } from './conformance/conformance.ts'
 import { databaseCases } from './conformance/database/database.conformance.ts'
 import { type FaultyRuntime, faultyRuntime } from './conformance/faulty-runtime.ts'
@@ -49,6 +51,7 @@ const contracts: { readonly [Name in Port]: readonly ContractCase<Stores[Name]>[
   registry: registryCases,
   records: recordStoreCases,
   queues: queueStoreCases,
+  cache: cacheStoreCases,
   logs: logStoreCases,
   database: databaseCases,
   rates: rateStoreCases,

@@ -155,6 +155,11 @@ function openSession(stream: ByteStream, number: number, over: () => void): Sess
   }
 }
 
+/** What follows the letter: `17` of `c17`. */
+export function flagOf({ flags }: Reply, letter: string): string {
+  return flags.find((one) => one.startsWith(letter))?.slice(1) ?? ''
+}
+
 /** @returns nothing while a part of it is still on its way. */
 function nextReply(
   received: string,

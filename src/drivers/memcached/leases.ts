@@ -22,7 +22,7 @@ import {
 } from '../shared/lease-arguments.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
-import type { MemcachedConnection, Reply } from './client.ts'
+import { flagOf, type MemcachedConnection, type Reply } from './client.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'none',
@@ -175,14 +175,12 @@ export function memcachedLeases(
 function itemOf(reply: Reply | undefined): Item | undefined {
   if (reply?.code !== 'VA') return undefined
   const [attemptId = '', validUntilMs, holder = ''] = reply.value.split(' ')
-  const flag = (letter: string): string =>
-    reply.flags.find((one) => one.startsWith(letter))?.slice(1) ?? ''
   return {
     attemptId,
     validUntilMs: Number(validUntilMs),
     holder: decodeURIComponent(holder),
-    cas: flag('c'),
+    cas: flagOf(reply, 'c'),
     session: reply.session,
-    leftSeconds: Number(flag('t')),
+    leftSeconds: Number(flagOf(reply, 't')),
   }
 }

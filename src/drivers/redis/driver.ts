@@ -1,9 +1,11 @@
 /**
  * Redis as a driver for `holdfast()`: `leases: redis(client)`.
  */
+
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { redisCache } from './cache/cache.ts'
 import { type RedisClient, redisConnection } from './client.ts'
 import type { RedisClusterClient } from './cluster/clients.ts'
 import { clusterConnection } from './cluster/connection.ts'
@@ -24,10 +26,12 @@ export interface RedisOptions {
   readonly confirmedBy?: number
 }
 
-type ServerDriver = Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates'>
+type ServerDriver = Driver<
+  'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates'
+>
 
 /**
- * Leases, registry, records, queues, logs and rates on one Redis server, or on the master of a Sentinel group.
+ * Leases, registry, records, queues, logs, cache and rates on one Redis server, or on the master of a Sentinel group.
  * @param client yours, of ioredis or node-redis. Connections of our own are made from its options; it stays as it is.
  */
 export function redis(client: RedisClient, options?: RedisOptions): ServerDriver
@@ -72,11 +76,20 @@ function onCluster(client: RedisClusterClient): Driver<'leases'> {
 function onServer(client: RedisClient, confirmedBy: number): ServerDriver {
   return {
     name: 'redis',
-    offers: { leases: true, registry: true, records: true, queues: true, logs: true, rates: true },
-    async open({ runtime, namespace }) {
+    offers: {
+      leases: true,
+      registry: true,
+      records: true,
+      queues: true,
+      logs: true,
+      cache: true,
+      rates: true,
+    },
+    async open({ runtime, namespace, ports }) {
       const { timers } = runtime
       const connection = redisConnection(client, { timers })
-      await checkServer(connection, namespace).catch((error: unknown) => {
+      const mayEvict = ports?.every((port) => port === 'cache')
+      await checkServer(connection, namespace, mayEvict).catch((error: unknown) => {
         connection.close()
         throw error
       })
@@ -91,6 +104,7 @@ function onServer(client: RedisClient, confirmedBy: number): ServerDriver {
         records: redisRecords(connection, { timers, namespace }),
         queues,
         logs,
+        cache: redisCache(connection, { runtime, namespace }),
         rates: redisRates(connection, { timers, namespace }),
         async close() {
           await Promise.all([queues.close(), logs.close()])

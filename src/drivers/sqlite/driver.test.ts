@@ -11,6 +11,7 @@ describe('SQLite in virtual time', () => {
   conforms(driver, 'records')
   conforms(driver, 'queues')
   conforms(driver, 'logs')
+  conforms(driver, 'cache')
   conforms(driver, 'rates')
 })
 

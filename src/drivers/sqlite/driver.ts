@@ -28,7 +28,7 @@ export interface SqliteOptions {
 export function sqlite(
   path: string,
   options?: SqliteOptions,
-): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'>
+): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'database'>
 /**
  * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
  * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
@@ -40,7 +40,7 @@ export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions = {},
 ):
-  | Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'>
+  | Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'database'>
   | Driver<'database'> {
   if (typeof (file as SyncSqlite | null)?.prepare === 'function') {
     return connectionDriver(file as SyncSqlite)
@@ -58,6 +58,7 @@ export function sqlite(
       records: true,
       queues: true,
       logs: true,
+      cache: true,
       rates: true,
       database: true,
     },

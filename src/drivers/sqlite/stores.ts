@@ -2,7 +2,9 @@
  * The stores of one SQLite file: every port for the processes of one machine, with no server to install. Machines
  * never share the file.
  */
+
 import type { DriverContext, DriverStores } from '../../ports/driver.ts'
+import { sqliteCache } from './cache/cache.ts'
 import { databaseOfFile } from './database.ts'
 import { sqliteLeases } from './leases/leases.ts'
 import { sqliteLogs } from './logs/logs.ts'
@@ -18,7 +20,7 @@ export interface SqliteStoresOptions extends Pick<DriverContext, 'runtime' | 'na
 }
 
 export type SqliteStores = DriverStores<
-  'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'
+  'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'database'
 >
 
 /** @throws as `SqlEngine.open` does. */
@@ -37,6 +39,7 @@ export async function openSqliteStores(options: SqliteStoresOptions): Promise<Sq
       queues,
       database: databaseOfFile(file),
       logs,
+      cache: sqliteCache(file, options),
       rates: sqliteRates(file, options),
       async close() {
         await Promise.all([queues.close(), logs.close()])

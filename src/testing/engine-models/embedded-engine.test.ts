@@ -11,6 +11,7 @@ describe('embedded behind a network', () => {
   conforms(embeddedEngine, 'registry')
   conforms(embeddedEngine, 'queues')
   conforms(embeddedEngine, 'logs')
+  conforms(embeddedEngine, 'cache')
   conforms(embeddedEngine, 'rates')
 })
 

@@ -6,6 +6,7 @@
  * Models: Holdfast's own stores on the real (in-memory) SQLite, with its durability and crashes. Leaves out:
  * authentication, several servers of one file, limits on connections.
  */
+
 import {
   type Link,
   type LinkOptions,
@@ -18,6 +19,7 @@ import {
   remoteRegistry,
 } from '../../drivers/cluster/connection/remote-registry.ts'
 import { type LinkService, linkServer } from '../../drivers/cluster/connection/server-connection.ts'
+import { sqliteCacheCapabilities, sqliteCacheEngine } from '../../drivers/sqlite/cache/cache.ts'
 import { sqliteLeases } from '../../drivers/sqlite/leases/leases.ts'
 import { sqliteLogEngine } from '../../drivers/sqlite/logs/logs.ts'
 import { migrations } from '../../drivers/sqlite/migrations.ts'
@@ -32,6 +34,7 @@ import type { SqlFile } from '../../runtime/sql.ts'
 import type { Process, World } from '../simulator/world.ts'
 import { clockTable, continuedClock } from './continued-clock.ts'
 import { embeddedCapabilities } from './embedded-capabilities.ts'
+import { cacheService, remoteCache } from './remote-cache.ts'
 import { logService, remoteLogs } from './remote-logs.ts'
 import { remoteQueues } from './remote-queues.ts'
 import { servedLeases } from './served-leases.ts'
@@ -40,7 +43,7 @@ import { queueService } from './served-queues.ts'
 /** The ends of sessions are not announced. */
 const lookEveryMs = 2_000
 
-type EmbeddedPort = 'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates'
+type EmbeddedPort = 'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates'
 
 export interface EmbeddedEngineOptions {
   /** The store's machine. Default `store`. */
@@ -90,6 +93,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       registry: remoteRegistry(runtime, connection, capabilities.registry, lookEveryMs),
       records: remoteRecords(runtime, connection, capabilities.records),
       ...{ queues, logs },
+      cache: remoteCache(runtime, connection, sqliteCacheCapabilities(durability)),
       rates: {
         capabilities: { forgets: 'what the store forgets' },
         take: (asks) => connection.call<RateAnswer>('rates.take', asks),
@@ -106,7 +110,15 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
     .process('server', (runtime) => serve(runtime, address, durability))
   return {
     name: 'sqlite behind a network',
-    offers: { leases: true, registry: true, records: true, queues: true, logs: true, rates: true },
+    offers: {
+      leases: true,
+      registry: true,
+      records: true,
+      queues: true,
+      logs: true,
+      cache: true,
+      rates: true,
+    },
     process,
     async restart() {
       process.kill()
@@ -171,6 +183,7 @@ async function storeService(
     registryService(sqliteRegistryCalls(file, options)),
     recordService(sqliteRecords(file, options)),
     queueService({ file, clock, namespace, queues }),
+    cacheService(sqliteCacheEngine(file, options)),
     logService(sqliteLogEngine(file, options)),
     { calls: { 'rates.take': sqliteRates(file, options).take }, sources: {} },
   ]

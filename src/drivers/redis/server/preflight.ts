@@ -19,7 +19,7 @@ const versionMin = [6, 2] as const
 const redisFormat = 1
 
 /** What is wrong with the server, and what to do. @param info the answer to `INFO`. */
-export function serverFault(info: string): HoldfastError | undefined {
+export function serverFault(info: string, mayEvict = false): HoldfastError | undefined {
   const facts = new Map(info.split(/\r?\n/).map((line) => line.split(/:(.*)/) as [string, string]))
   const fact = (name: string): string => facts.get(name) ?? ''
   const [major = 0, minor = 0] = fact('redis_version').split('.').map(Number)
@@ -41,7 +41,7 @@ export function serverFault(info: string): HoldfastError | undefined {
     )
   }
   const policy = fact('maxmemory_policy')
-  if (Number(fact('maxmemory')) > 0 && policy !== 'noeviction' && policy !== '') {
+  if (!mayEvict && Number(fact('maxmemory')) > 0 && policy !== 'noeviction' && policy !== '') {
     return new ConfigurationError(
       `this Redis deletes keys when its memory is full (\`maxmemory-policy ${policy}\`): locks and messages would vanish ` +
         'without an error. Set `maxmemory-policy noeviction`, and keep caches on another server',
@@ -58,14 +58,16 @@ return ARGV[1]`
 
 /**
  * Leaves a mark with the format, which also shows that the server takes writes.
+ * @param mayEvict the server keeps nothing but caches.
  * @throws {ConfigurationError} names the setting and what to do. @throws {FormatTooNewError} @throws {UnavailableError}
  */
 export async function checkServer(
   connection: RedisConnection | ClusterConnection,
   namespace: string,
+  mayEvict = false,
 ): Promise<void> {
   for (const primary of await primariesOf(connection)) {
-    const fault = serverFault(await infoOf(primary))
+    const fault = serverFault(await infoOf(primary), mayEvict)
     if (fault) throw fault
   }
   const key = `{holdfast:format:${scopeOf(namespace, '')}}`

@@ -1,0 +1,136 @@
+/**
+ * CacheStore in memcached, by its meta commands. A right to fill is the compare-and-set id of the value, or of an empty
+ * item in its place; a second item, which only one can add, keeps the other loaders away. The log of changed keys is a
+ * counter and an item for each of its numbers.
+ */
+import { Buffer } from 'node:buffer'
+import { createHash } from 'node:crypto'
+import { ConfigurationError, UnavailableError } from '../../errors.ts'
+import type {
+  CacheAnswer,
+  CacheCapabilities,
+  CacheStore,
+  FillRight,
+} from '../../ports/data/cache-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import {
+  type CacheEngine,
+  type CacheKey,
+  cacheStore,
+  valueMaxBytes,
+} from '../shared/cache/cache-store.ts'
+import { type Changes, changesMax } from '../shared/cache/change-log.ts'
+import { scopeOf } from '../shared/names.ts'
+import { flagOf, type MemcachedConnection, type Reply } from './client.ts'
+
+const capabilities: CacheCapabilities = {
+  valueMaxBytes,
+  stepMs: 1_000,
+  watchEveryMs: 250,
+  revives: 'never',
+}
+
+export function memcachedCache(
+  { ask }: Pick<MemcachedConnection, 'ask'>,
+  { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
+): CacheStore {
+  function itemOf({ space, key }: CacheKey): string {
+    const name = scopeOf(namespace, scopeOf(space, key))
+    return `holdfast:cache:${createHash('sha256').update(name).digest('base64url')}`
+  }
+  const logOf = (space: string): string => itemOf({ space, key: '' })
+
+  /** A counter that was lost begins anew far from where it was, which its readers see as a gap. */
+  function count(space: string, by: number): string {
+    const first = Math.floor(runtime.random.fraction('cache-log') * 2 ** 52)
+    return `ma ${logOf(space)} N0 J${first} D${by} v`
+  }
+  async function change(
+    space: string,
+    keys: readonly string[],
+    command: (item: string) => string,
+  ): Promise<void> {
+    const items = keys.map((key) => itemOf({ space, key }))
+    const commands = items.flatMap((item) => [command(item), `md ${item}:right`])
+    const counted = (await ask([...commands, count(space, 1)])).at(-1)
+    const entry = stored(`${logOf(space)}:${counted?.value}`, JSON.stringify(keys), 60_000)
+    await ask([entry]).catch(() => {}) // a number without its entry is a gap
+  }
+  async function changes(space: string, after: string | undefined): Promise<Changes> {
+    const [counted] = await ask([count(space, 0)])
+    if (counted?.code !== 'VA') throw new UnavailableError('memcached has no room for a counter')
+    const end = Number(counted.value)
+    const all = { position: `${end} ${end}`, keys: 'all' } as const
+    const [read = Number.NaN, endBefore = 0] = after?.split(' ').map(Number) ?? []
+    if (!(read <= end && end - read <= changesMax)) return all
+    if (read === end) return { ...all, keys: [] }
+    const entries = Array.from(
+      { length: end - read },
+      (_, index) => `mg ${logOf(space)}:${read + 1 + index} v`,
+    )
+    const texts = (await ask(entries)).map((reply) => answerOf(reply).value)
+    // An entry comes a moment after its number, so it is a gap only when it is missed for the second time.
+    const reached = texts.includes(undefined) ? read + texts.indexOf(undefined) : end
+    if (reached < endBefore) return all
+    const keys = texts.flatMap((text) => JSON.parse(text ?? '[]') as string[])
+    return { position: `${reached} ${end}`, keys }
+  }
+  async function release(right: FillRight): Promise<void> {
+    const [session, rightId] = right.token.split(' ')
+    await ask([`md ${itemOf(right)}:right C${rightId}`], Number(session))
+  }
+
+  const engine: CacheEngine = {
+    ...{ capabilities, changes, release },
+    look: async (keys) => (await ask(keys.map((key) => `mg ${itemOf(key)} v t`))).map(answerOf),
+    async claim(key, { ttlMs, staleMs }) {
+      const item = itemOf(key)
+      const seconds = secondsOf(ttlMs) + 1 // the first one has begun
+      const [added, found] = await ask([
+        `ms ${item}:right 0 T${seconds} ME c\r\n`,
+        `mg ${item} v t c N${3 * seconds}`,
+      ])
+      const answer = answerOf(found)
+      if (added?.code !== 'HD' || found?.code !== 'VA') return answer
+      if (!(Number(flagOf(added, 'c')) > 0)) {
+        throw new ConfigurationError(
+          'this memcached gives no compare-and-set ids; expected one that runs without -C',
+        )
+      }
+      const right = {
+        ...key,
+        token: `${added.session} ${flagOf(added, 'c')} ${flagOf(found, 'c')}`,
+      }
+      if (answer.leftMs <= staleMs) return { ...answer, right }
+      await release(right)
+      return answer
+    },
+    async fill(right, value, retainMs) {
+      const [session, rightId, valueId] = right.token.split(' ')
+      const item = itemOf(right)
+      const commands = [
+        stored(item, value, retainMs, ` C${valueId}`),
+        `md ${item}:right C${rightId}`,
+      ]
+      return (await ask(commands, Number(session)))[0]?.code === 'HD'
+    },
+    put: (space, key, value, retainMs) =>
+      change(space, [key], (item) => stored(item, value, retainMs)),
+    drop: (space, keys) => change(space, keys, (item) => `md ${item}`),
+  }
+  return cacheStore(engine, runtime.timers)
+}
+
+const secondsOf = (durationMs: number): number => Math.ceil(durationMs / 1_000)
+
+/** The connection carries ASCII. The first character tells an empty value from the item that stands for none. */
+function stored(item: string, value: string, retainMs: number, condition = ''): string {
+  const text = `:${Buffer.from(value).toString('base64')}`
+  return `ms ${item} ${text.length} T${secondsOf(retainMs)}${condition}\r\n${text}`
+}
+
+function answerOf(reply: Reply | undefined): CacheAnswer {
+  if (!reply?.value) return { leftMs: 0 }
+  const value = Buffer.from(reply.value.slice(1), 'base64').toString()
+  return { value, leftMs: Math.max(1, Number(flagOf(reply, 't')) * 1_000) }
+}

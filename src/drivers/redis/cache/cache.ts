@@ -1,0 +1,125 @@
+/**
+ * CacheStore in Redis: a string for each value, another for its right to fill, and a short stream of changed keys for each
+ * space. A value begins with the server's time at which it ends, so that a hit is a plain `MGET` and needs no script.
+ */
+import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import {
+  type CacheEngine,
+  type CacheKey,
+  cacheStore,
+  valueMaxBytes,
+} from '../../shared/cache/cache-store.ts'
+import { changesMax } from '../../shared/cache/change-log.ts'
+import { keptSubscription } from '../../shared/kept-subscription.ts'
+import { scopeOf } from '../../shared/names.ts'
+import type { RedisConnection } from '../client.ts'
+
+const capabilities: CacheCapabilities = {
+  valueMaxBytes,
+  stepMs: 1,
+  watchEveryMs: 1_000,
+  revives: 'on-failover-or-restart',
+}
+
+const CLAIM = `
+local value, left = redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1])
+local given = left <= tonumber(ARGV[3]) and redis.call('SET', KEYS[2], ARGV[1], 'NX', 'PX', ARGV[2])
+return {value, left, given and 1 or 0}`
+
+const store = `
+local time = redis.call('TIME')
+local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2])
+redis.call('SET', KEYS[1], ends .. ' ' .. ARGV[1], 'PXAT', ends)
+redis.call('DEL', KEYS[2])`
+
+/** The log is the last key, and its new entry the last value. */
+const append = `
+local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${changesMax}, '*', 'keys', ARGV[#ARGV])
+redis.call('EXPIRE', KEYS[#KEYS], 86400)
+redis.call('PUBLISH', KEYS[#KEYS], '')`
+
+const FILL = `if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end ${store} return 1`
+const RELEASE = `if redis.call('GET', KEYS[2]) == ARGV[1] then redis.call('DEL', KEYS[2]) end`
+const PUT = store + append
+const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${append}`
+/** An empty log gets an entry, whose absence later shows a flush or a restart. */
+const END = `
+local last = redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)[1]
+if last then return last[1] end ${append} return id`
+
+type LogEntry = readonly [id: string, fields: readonly [string, string]]
+
+export function redisCache(
+  connection: RedisConnection,
+  { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
+): CacheStore {
+  const { clock, random, timers } = runtime
+  const prefix = `holdfast:cache:${scopeOf(namespace, '')}`
+  const logOf = (space: string): string => prefix + scopeOf(space, 'changes')
+  const valueKey = ({ space, key }: CacheKey): string => `${prefix}${scopeOf(space, 'v:')}${key}`
+  const keysOf = (one: CacheKey): string[] => [
+    valueKey(one),
+    prefix + scopeOf(one.space, `r:${one.key}`),
+  ]
+  /** The server's clock less ours. Counted from before the question, so that values rather end early. */
+  let aheadMs = 0
+  let comparedAtMs = Number.NEGATIVE_INFINITY
+
+  async function compareClocks(askedMs: number): Promise<void> {
+    const [seconds, micros] = (await connection.command('TIME')) as readonly string[]
+    aheadMs = Number(seconds) * 1_000 + Number(micros) / 1_000 - askedMs
+    comparedAtMs = askedMs
+  }
+
+  const engine: CacheEngine = {
+    capabilities,
+    async look(keys) {
+      const askedMs = clock.monotonicMs()
+      const asked = connection.command('MGET', ...keys.map(valueKey))
+      if (askedMs - comparedAtMs > 1_000) await Promise.all([asked, compareClocks(askedMs)])
+      return ((await asked) as readonly (string | null)[]).map((text) =>
+        answerOf(text, Math.floor(Number.parseInt(text ?? '', 10) - askedMs - aheadMs)),
+      )
+    },
+    async claim(key, { ttlMs, staleMs }) {
+      const token = random.id('cache-right')
+      const reply = await connection.script(CLAIM, keysOf(key), [token, ttlMs, staleMs])
+      const [text, leftMs, given] = reply as readonly [string | null, number, number]
+      return { ...answerOf(text, leftMs), right: given === 1 ? { ...key, token } : undefined }
+    },
+    async fill(right, value, retainMs) {
+      return (await connection.script(FILL, keysOf(right), [value, retainMs, right.token])) === 1
+    },
+    async release(right) {
+      await connection.script(RELEASE, keysOf(right), [right.token])
+    },
+    async put(space, key, value, retainMs) {
+      const keys = [...keysOf({ space, key }), logOf(space)]
+      await connection.script(PUT, keys, [value, retainMs, JSON.stringify([key])])
+    },
+    async drop(space, keys) {
+      const stored = keys.flatMap((key) => keysOf({ space, key }))
+      await connection.script(DROP, [...stored, logOf(space)], [JSON.stringify(keys)])
+    },
+    async changes(space, after) {
+      if (after !== undefined) {
+        const reply = await connection.command('XRANGE', logOf(space), after, '+')
+        const [known, ...later] = reply as readonly LogEntry[]
+        const keys = later.flatMap(([, fields]) => JSON.parse(fields[1]) as string[])
+        if (known?.[0] === after) return { position: later.at(-1)?.[0] ?? after, keys }
+      }
+      return { position: String(await connection.script(END, [logOf(space)], ['[]'])), keys: 'all' }
+    },
+    listen: (space, wake) =>
+      keptSubscription(timers, wake, (message) =>
+        connection.subscribe(logOf(space), { message, missed: message }),
+      ),
+  }
+  return cacheStore(engine, timers)
+}
+
+function answerOf(text: string | null, leftMs: number): CacheAnswer {
+  if (text === null) return { leftMs: 0 }
+  return { value: text.slice(text.indexOf(' ') + 1), leftMs: Math.max(1, leftMs) }
+}

@@ -1,0 +1,81 @@
+/**
+ * CacheStore over an engine: checks arguments, gathers the looks of one turn of the event loop, and follows the engine's
+ * log of changed keys.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+import {
+  requireInteger,
+  requireLength,
+  requireList,
+  requireWellFormed,
+} from '../../../ports/arguments.ts'
+import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/cache-store.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { requireName, requireNoNul } from '../names.ts'
+import { turnBatch } from '../turn-batch.ts'
+import { type ChangeLog, followChangeLog } from './change-log.ts'
+
+export interface CacheKey {
+  readonly space: string
+  readonly key: string
+}
+
+export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeLog {
+  /** Answers in the order of the keys. */
+  look(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
+  claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
+}
+
+/** The same on all engines: in base64 it fits an item of memcached. */
+export const valueMaxBytes = 524_288
+const retainMaxMs = 2_592_000_000
+
+export function cacheStore(engine: CacheEngine, timers: Timers): CacheStore {
+  const { capabilities } = engine
+  const look = turnBatch({ defer: timers.defer, sizeMax: 32, inFlightMax: 64, ask: engine.look })
+  return {
+    capabilities,
+    async read(space, key, claim) {
+      requireKey(space, key)
+      if (claim === undefined) return await look({ space, key })
+      requireInteger('ttlMs', claim.ttlMs, 1, 86_400_000)
+      requireInteger('staleMs', claim.staleMs, 0, retainMaxMs)
+      return engine.claim({ space, key }, claim)
+    },
+    async fill(right, value, retainMs) {
+      requireValue(value, retainMs)
+      return engine.fill(right, value, retainMs)
+    },
+    release: engine.release,
+    async put(space, key, value, retainMs) {
+      requireKey(space, key)
+      requireValue(value, retainMs)
+      return engine.put(space, key, value, retainMs)
+    },
+    async drop(space, keys) {
+      requireList('keys', keys, 100)
+      for (const key of keys) requireKey(space, key)
+      return engine.drop(space, keys)
+    },
+    watch(space, changed) {
+      requireName('space', space, 100)
+      return followChangeLog(engine, { timers, space, everyMs: capabilities.watchEveryMs }, changed)
+    },
+  }
+}
+
+function requireKey(space: string, key: string): void {
+  requireName('space', space, 100)
+  requireName('key', key, 512)
+}
+
+function requireValue(value: string, retainMs: number): void {
+  requireInteger('retainMs', retainMs, 1, retainMaxMs)
+  requireLength('value', value, valueMaxBytes)
+  requireWellFormed('value', value)
+  requireNoNul('value', value)
+  if (value.length * 3 <= valueMaxBytes) return
+  const { length } = new TextEncoder().encode(value)
+  if (length <= valueMaxBytes) return
+  throw new InvalidArgumentError(`value has ${length} bytes; expected at most ${valueMaxBytes}`)
+}

@@ -1,0 +1,70 @@
+/**
+ * Cache invalidation by a short log of changed keys. A reader that knows its position can tell that it has missed
+ * something, which a subscriber cannot; change notifications only make it look sooner.
+ */
+import { isHoldfastError } from '../../../errors.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { answerWithin } from '../answer-within.ts'
+
+export interface Changes {
+  readonly position: string
+  readonly keys: readonly string[] | 'all'
+}
+
+export interface ChangeLog {
+  /** `all` and the end of the log, if there is no `after` or the log does not reach back to it. */
+  changes(space: string, after: string | undefined): Promise<Changes>
+  /** @returns stops. */
+  listen?(space: string, wake: () => void): () => void
+}
+
+/** Changes that an engine keeps for each space. */
+export const changesMax = 1_000
+const answerMs = 2_000
+/** Between two looks, so that a busy writer does not cost each watcher a round trip for each key. */
+const restMs = 5
+
+/** @returns stops. */
+export function followChangeLog(
+  log: ChangeLog,
+  options: { readonly timers: Timers; readonly space: string; readonly everyMs: number },
+  changed: (keys: Changes['keys']) => void,
+): () => void {
+  const { timers, space, everyMs } = options
+  const wakes = notifier(timers)
+  const unlisten = log.listen?.(space, wakes.notify)
+  let isOver = false
+  let position: string | undefined
+
+  function stop(): void {
+    isOver = true
+    unlisten?.()
+    wakes.notify()
+  }
+  async function look(): Promise<Changes['keys']> {
+    try {
+      const found = await answerWithin(timers, answerMs, log.changes(space, position), () => {})
+      position = found.position
+      return found.keys
+    } catch (error) {
+      if (isHoldfastError(error) && error.code === 'closed') stop()
+      return 'all'
+    }
+  }
+  async function follow(): Promise<void> {
+    while (!isOver) {
+      wakes.clear()
+      const keys = await look()
+      if (isOver) return
+      if (keys === 'all' || keys.length > 0) {
+        changed(keys)
+        await sleep(timers, restMs, { background: true })
+      }
+      await wakes.wait({ timeoutMs: everyMs, background: true })
+    }
+  }
+  void follow()
+  return stop
+}

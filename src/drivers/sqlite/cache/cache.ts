@@ -1,0 +1,159 @@
+/**
+ * CacheStore in one SQLite file: a row for each key, with its value and its right to fill, and a short log of changed
+ * keys. The tables are made at the first use and are no part of the file's format, since they hold only copies.
+ */
+import { outcomeOf, UnavailableError } from '../../../errors.ts'
+import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type {
+  SqlBatch,
+  SqlFile,
+  SqlResult,
+  SqlRow,
+  SqlStatement,
+  SqlValue,
+} from '../../../runtime/sql.ts'
+import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
+import { changesMax } from '../../shared/cache/change-log.ts'
+import { scopeOf } from '../../shared/names.ts'
+import { advanced, now, nowToReaders } from '../counter.ts'
+import { clockParameters, dueClock } from '../due-clock.ts'
+import { topicOf } from '../topic.ts'
+
+const tables = [
+  `CREATE TABLE IF NOT EXISTS holdfast_cache (
+    space TEXT NOT NULL,
+    key TEXT NOT NULL,
+    ends_ms INTEGER NOT NULL DEFAULT 0,
+    token TEXT,
+    token_ends_ms INTEGER NOT NULL DEFAULT 0,
+    value TEXT,
+    PRIMARY KEY (space, key)
+  ) STRICT`,
+  'CREATE INDEX IF NOT EXISTS holdfast_cache_ends ON holdfast_cache (max(ends_ms, token_ends_ms))',
+  `CREATE TABLE IF NOT EXISTS holdfast_cache_change (
+    space TEXT NOT NULL,
+    position INTEGER NOT NULL,
+    keys TEXT NOT NULL,
+    PRIMARY KEY (space, position)
+  ) STRICT, WITHOUT ROWID`,
+]
+
+const LOOK = `
+  SELECT c.value, c.ends_ms - ${nowToReaders} AS left_ms FROM json_each(?4) asked
+  LEFT JOIN holdfast_cache c ON c.space = asked.value ->> 0 AND c.key = asked.value ->> 1
+  ORDER BY asked.key`
+const CLAIM = `
+  INSERT INTO holdfast_cache (space, key, token, token_ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)
+  ON CONFLICT (space, key) DO UPDATE SET token = ?3, token_ends_ms = excluded.token_ends_ms
+  WHERE token_ends_ms <= ${now} AND ends_ms <= ${now} + ?5`
+const CLAIMED = `
+  SELECT value, ends_ms - ${now} AS left_ms, token FROM holdfast_cache WHERE space = ?1 AND key = ?2`
+const endRight = 'token = NULL, token_ends_ms = 0 WHERE space = ?1 AND key = ?2 AND token = ?3'
+const FILL = `UPDATE holdfast_cache SET value = ?4, ends_ms = ${now} + ?5, ${endRight}`
+const RELEASE = `UPDATE holdfast_cache SET ${endRight}`
+const PUT = `
+  INSERT OR REPLACE INTO holdfast_cache (space, key, value, ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)`
+const DROP = `
+  DELETE FROM holdfast_cache WHERE space = ?1 AND key IN (SELECT value FROM json_each(?2))`
+/** More than a write adds, so that what is over leaves faster than it comes. */
+const FORGET = `
+  DELETE FROM holdfast_cache WHERE rowid IN (
+    SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT 4)`
+
+const END =
+  'SELECT coalesce(max(position), 0) AS position FROM holdfast_cache_change WHERE space = ?1'
+const APPEND = `INSERT INTO holdfast_cache_change VALUES (?1, (${END}) + 1, ?2)`
+const TRIM = `
+  DELETE FROM holdfast_cache_change WHERE space = ?1 AND position <= (${END}) - ${changesMax}`
+const CHANGES = 'SELECT keys FROM holdfast_cache_change WHERE space = ?1 AND position > ?2'
+
+export interface SqliteCacheOptions {
+  readonly runtime: Runtime
+  readonly namespace: string
+  /** Of `drop` and `put`. A fill never waits for the disk: losing it costs one load. */
+  readonly durability: 'full' | 'relaxed'
+}
+
+export function sqliteCacheCapabilities(durability: 'full' | 'relaxed'): CacheCapabilities {
+  const revives = durability === 'full' ? 'never' : 'on-power-cut'
+  return { valueMaxBytes, stepMs: 1, watchEveryMs: 1_000, revives }
+}
+
+export function sqliteCache(file: SqlFile, options: SqliteCacheOptions): CacheStore {
+  return cacheStore(sqliteCacheEngine(file, options), options.runtime.timers)
+}
+
+const bound = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
+
+export function sqliteCacheEngine(
+  file: SqlFile,
+  { runtime, namespace, durability }: SqliteCacheOptions,
+): Required<CacheEngine> {
+  const reading = dueClock(runtime.clock)
+  const scope = (space: string): string => scopeOf(namespace, space)
+  let made: Promise<unknown> | undefined
+
+  async function run(batch: SqlBatch): Promise<readonly SqlResult[]> {
+    made ??= file.run({ statements: tables.map((sql) => ({ sql })) }).catch((cause: unknown) => {
+      made = undefined
+      if (outcomeOf(cause) !== 'unknown') throw cause
+      throw new UnavailableError('the tables of the cache could not be made', { cause })
+    })
+    await made
+    return (await file.run(batch)).results
+  }
+  /** @returns the result of the last statement. */
+  async function write(own: readonly SqlStatement[], more?: Partial<SqlBatch>) {
+    const statements = [advanced(reading()), bound(FORGET), ...own]
+    return (await run({ statements, durability: 'relaxed', ...more })).at(-1)
+  }
+  async function change(space: string, keys: readonly string[], statement: SqlStatement) {
+    const logged = [bound(APPEND, scope(space), JSON.stringify(keys)), bound(TRIM, scope(space))]
+    await write([statement, ...logged], { durability, hints: [topicOf('cache', namespace, space)] })
+  }
+
+  return {
+    capabilities: sqliteCacheCapabilities(durability),
+    async look(keys) {
+      const asked = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
+      const statements = [bound(LOOK, ...clockParameters(reading()), asked)]
+      const [found] = await run({ statements, mode: 'read' })
+      return found?.rows.map(answerOf) ?? []
+    },
+    async claim({ space, key }, { ttlMs, staleMs }) {
+      const token = runtime.random.id('cache-right')
+      const claim = bound(CLAIM, scope(space), key, token, ttlMs, staleMs)
+      const row = (await write([claim, bound(CLAIMED, scope(space), key)]))?.rows[0]
+      return row?.token === token
+        ? { ...answerOf(row), right: { space, key, token } }
+        : answerOf(row)
+    },
+    async fill({ space, key, token }, value, retainMs) {
+      return (await write([bound(FILL, scope(space), key, token, value, retainMs)]))?.changes === 1
+    },
+    async release({ space, key, token }) {
+      await write([bound(RELEASE, scope(space), key, token)])
+    },
+    put: (space, key, value, retainMs) =>
+      change(space, [key], bound(PUT, scope(space), key, value, retainMs)),
+    drop: (space, keys) => change(space, keys, bound(DROP, scope(space), JSON.stringify(keys))),
+    async changes(space, after) {
+      const from = Number(after ?? Number.MAX_SAFE_INTEGER)
+      const statements = [bound(END, scope(space)), bound(CHANGES, scope(space), from)]
+      const [end, later] = await run({ statements, mode: 'read' })
+      const position = String(end?.rows[0]?.position)
+      if (later?.rows.length !== Number(position) - from) return { position, keys: 'all' }
+      return {
+        position,
+        keys: later.rows.flatMap(({ keys }) => JSON.parse(String(keys)) as string[]),
+      }
+    },
+    listen: (space, wake) => file.listen(topicOf('cache', namespace, space), wake),
+  }
+}
+
+function answerOf(row: SqlRow | undefined): CacheAnswer {
+  const leftMs = Number(row?.left_ms)
+  return leftMs > 0 ? { value: String(row?.value), leftMs } : { leftMs: 0 }
+}

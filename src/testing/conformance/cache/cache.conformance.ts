@@ -1,0 +1,196 @@
+/**
+ * Conformance of CacheStore: every case that a driver must pass.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+import type { CacheStore, FillRight } from '../../../ports/data/cache-store.ts'
+import { check, checkEqual, checkRejects } from '../assertions.ts'
+import type { ConformanceCase } from '../conformance.ts'
+import { eventually, type NetworkBench } from '../network-fixture.ts'
+
+interface CacheFixture extends NetworkBench<CacheStore> {
+  restart?(): Promise<void>
+}
+export interface CacheCase extends ConformanceCase<CacheStore> {
+  run(fixture: CacheFixture): Promise<void>
+}
+
+const hourMs = 3_600_000
+const patienceMs = 20_000
+const claim = { ttlMs: hourMs, staleMs: 0 }
+
+async function rightOf(store: CacheStore, space: string, asked = claim): Promise<FillRight> {
+  const { right } = await store.read(space, 'key', asked)
+  check(right, 'the right is given')
+  return right
+}
+
+/** Watches from the first `all` on. */
+async function watching(fixture: CacheFixture, space: string) {
+  const heard: string[] = []
+  const stop = fixture.store.watch(space, (keys) => heard.push(...[keys].flat()))
+  const hears = (...any: string[]) =>
+    eventually(fixture, patienceMs, `hears ${any}`, () => any.some((key) => heard.includes(key)))
+  await hears('all')
+  heard.length = 0
+  return { heard, hears, stop }
+}
+
+export const cacheStoreCases: readonly CacheCase[] = [
+  {
+    name: 'of many who miss one gets the right, and all read what it fills',
+    shows: ['CS-1'],
+    async run({ store, another, unique }) {
+      const [space, other] = [unique('space'), await another()]
+      checkEqual((await store.read(space, 'key')).right, undefined, 'a look claims nothing')
+      const stores = Array.from({ length: 20 }, (_, index) => (index % 2 ? store : other))
+      const answers = await Promise.all(
+        stores.map(async (by) => ({ by, ...(await by.read(space, 'key', claim)) })),
+      )
+      const [first, ...more] = answers.filter(({ right }) => right)
+      check(first?.right && more.length === 0, 'one right')
+      checkEqual((await store.read(space, 'key')).value, undefined, 'a right is no value')
+      check(await first.by.fill(first.right, 'one', hourMs), 'it fills')
+      check(!(await first.by.fill(first.right, 'two', hourMs)), 'only once')
+      for (const asked of [claim, undefined]) {
+        const { value, right, leftMs } = await other.read(space, 'key', asked)
+        checkEqual([value, right], ['one', undefined], 'a hit')
+        check(Math.abs(leftMs - hourMs) < 60_000, `about an hour is left: ${leftMs}`)
+      }
+    },
+  },
+  {
+    name: 'a drop takes the right back, and its holder cannot harm the next one',
+    shows: ['CI-1', 'CI-4'],
+    async run({ store, another, unique }) {
+      const [space, other] = [unique('space'), await another()]
+      const old = await rightOf(store, space)
+      await other.drop(space, ['absent', 'key'])
+      check(!(await store.fill(old, 'old', hourMs)), 'refused while there is nothing')
+      const next = await rightOf(other, space)
+      check(!(await store.fill(old, 'old', hourMs)), 'refused beside the next right')
+      await store.release(old)
+      checkEqual((await store.read(space, 'key', claim)).right, undefined, 'still taken')
+      check(await other.fill(next, 'new', hourMs), 'the next one fills')
+      await store.drop(space, ['key'])
+      checkEqual((await other.read(space, 'key')).value, undefined, 'the value is dropped')
+    },
+  },
+  {
+    name: 'a stale value stays while one refreshes it, and a put takes that right back',
+    shows: ['CS-2', 'WU-1'],
+    async run({ store, unique }) {
+      const [space, stale] = [unique('space'), { ...claim, staleMs: 2 * hourMs }]
+      await store.put(space, 'key', 'stale', hourMs)
+      await store.release(await rightOf(store, space, stale))
+      const old = await rightOf(store, space, stale)
+      const { value, right } = await store.read(space, 'key', stale)
+      checkEqual([value, right], ['stale', undefined], 'the second reader')
+      await store.put(space, 'key', 'new', hourMs)
+      check(!(await store.fill(old, 'old', hourMs)), 'refused')
+      checkEqual((await store.read(space, 'key')).value, 'new', 'what was put')
+      check(await store.fill(await rightOf(store, space, stale), 'newer', hourMs), 'refreshed')
+    },
+  },
+  {
+    name: 'values and rights end by themselves',
+    shows: ['CI-5', 'CS-1'],
+    async run(fixture) {
+      const { store, unique } = fixture
+      const space = unique('space')
+      await store.put(space, 'put', 'value', 100)
+      await store.fill(await rightOf(store, space), 'value', 100)
+      await store.read(space, 'claimed', { ...claim, ttlMs: 100 })
+      for (const key of ['put', 'key', 'claimed']) {
+        await eventually(fixture, patienceMs, `"${key}" is free`, async () => {
+          if ((await store.read(space, key)).value !== undefined) return false
+          return (await store.read(space, key, claim)).right
+        })
+      }
+    },
+  },
+  {
+    name: 'keys and values come back as they were, and what is beyond the limits is refused',
+    shows: ['CA-4', 'CS-4'],
+    async run({ store, unique }) {
+      const space = unique('space')
+      const largest = 'é'.repeat(store.capabilities.valueMaxBytes / 2)
+      const entries = [
+        [space, '__proto__', ''],
+        [space, 'a:b', '1 zoë 🐙\r\nEN\r\n'],
+        [`${space}:a`, 'b', 'another space'],
+        [space, 'A:b', 'another case'],
+        [space, '12', '12'],
+        [space, '键 \r\n'.repeat(128), largest],
+      ] as const
+      for (const [where, key, value] of entries) await store.put(where, key, value, hourMs)
+      for (const [key, value, retainMs] of [
+        ['', 'value', 1],
+        ['12', `${largest}e`, 1],
+        ['12', '\ud800', 1],
+        ['12', 'value', 0],
+      ] as const) {
+        await checkRejects(store.put(space, key, value, retainMs), InvalidArgumentError, 'refused')
+      }
+      const answers = await Promise.all(entries.map(([where, key]) => store.read(where, key)))
+      for (const [index, { value }] of answers.entries())
+        check(value === entries[index]?.[2], `entry ${index}`)
+    },
+  },
+  {
+    name: 'a watcher hears the keys that others drop and put, in its space only',
+    shows: ['CO-5'],
+    async run(fixture) {
+      const [space, other] = [fixture.unique('space'), await fixture.another()]
+      const { heard, hears, stop } = await watching(fixture, space)
+      // On a slow machine `all` may stand for a key, but not every time.
+      await eventually(fixture, 100, 'keys are named', async () => {
+        heard.length = 0
+        await other.drop(fixture.unique('space'), ['foreign'])
+        await other.drop(space, ['a', 'b'])
+        await other.put(space, 'c', 'value', hourMs)
+        await hears('c', 'all')
+        return [...new Set(heard)].sort().join() === 'a,b,c'
+      })
+      stop()
+    },
+  },
+  {
+    name: 'a watcher whose engine has fallen silent hears "all", and keys again when it is back',
+    shows: ['CO-5'],
+    async run(fixture) {
+      const { network, unique, another } = fixture
+      if (!network) return
+      const [space, other] = [unique('space'), await another()]
+      const { heard, hears, stop } = await watching(fixture, space)
+      network.hold('replies')
+      await hears('all')
+      network.heal()
+      await eventually(fixture, patienceMs, 'keys are named again', async () => {
+        await other.drop(space, ['later'])
+        return heard.includes('later')
+      })
+      stop()
+    },
+  },
+  {
+    name: 'a right from before a restart does not pass for one from after it',
+    shows: ['CI-1'],
+    async run(fixture) {
+      const { store, restart, unique } = fixture
+      if (!restart) return
+      const space = unique('space')
+      const rights: FillRight[] = []
+      // Twice the same from a new server, so that what it counts comes out the same.
+      for (const _ of [1, 2]) {
+        await restart()
+        await eventually(fixture, patienceMs, 'it is back', () =>
+          store.read(space, 'key').catch(() => false),
+        )
+        await store.drop(space, ['key'])
+        rights.push(await rightOf(store, space))
+      }
+      const filled = await Promise.all(rights.map((right) => store.fill(right, 'value', hourMs)))
+      checkEqual(filled, [false, true], 'the old right and the new one')
+    },
+  },
+]

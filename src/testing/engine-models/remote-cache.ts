@@ -1,0 +1,28 @@
+/**
+ * CacheStore over a connection, for the SQLite stores behind a network. It has no change notifications, as memcached has
+ * none: watchers poll.
+ */
+import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
+import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
+import { type CacheEngine, cacheStore } from '../../drivers/shared/cache/cache-store.ts'
+import type { CacheCapabilities, CacheStore } from '../../ports/data/cache-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+
+const methods = ['look', 'claim', 'fill', 'release', 'put', 'drop', 'changes'] as const
+
+export function cacheService(engine: CacheEngine): LinkService {
+  const calls = Object.fromEntries(methods.map((method) => [`cache.${method}`, engine[method]]))
+  return { calls, sources: {} }
+}
+
+export function remoteCache(
+  runtime: Runtime,
+  link: Link,
+  capabilities: CacheCapabilities,
+): CacheStore {
+  const calls = methods.map((method) => [
+    method,
+    (...values: unknown[]) => link.call(`cache.${method}`, ...values),
+  ])
+  return cacheStore({ ...Object.fromEntries(calls), capabilities }, runtime.timers)
+}
