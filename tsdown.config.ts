@@ -47,7 +47,7 @@ const config: UserConfig[] = defineConfig([
     unbundle: true,
     root: 'examples/shop',
     dts: false,
-    deps: { neverBundle: [/^node:/, /^holdfast/, 'zod', 'pg', 'ioredis'] },
+    deps: { neverBundle: [/^node:/, /^holdfast/, /^@?hono/, 'zod', 'pg', 'ioredis'] },
     fixedExtension: false,
     logLevel: 'warn',
   },

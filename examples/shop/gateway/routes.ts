@@ -3,62 +3,36 @@
  */
 import { z } from 'zod'
 import { name, OrderRequest, waitMaxMs } from '../shared/contracts.ts'
-import { type HttpAnswer, HttpError, type HttpRequest, type Route } from './http.ts'
+import { bodyOf, HttpError, headerOf, type ShopApp, type ShopRequest, shopApp } from './http.ts'
 import type { ShopApi } from './shop-api.ts'
 
-export function routes(api: ShopApi): readonly Route[] {
-  return [
-    {
-      method: 'POST',
-      path: /^\/api\/orders$/,
-      answer: (_, request) => place(api, request),
-    },
-    {
-      method: 'GET',
-      path: /^\/api\/orders\/([^/]+)$/,
-      answer: async ([orderId = ''], request) =>
-        found(`order "${orderId}"`, await api.read(text(orderId), waitMsOf(request))),
-    },
-    {
-      method: 'POST',
-      path: /^\/api\/orders\/([^/]+)\/cancel$/,
-      answer: async ([orderId = '']) => {
-        return { status: 200, body: { asked: await api.cancel(text(orderId)) } }
-      },
-    },
-    {
-      method: 'GET',
-      path: /^\/api\/inventory\/([^/]+)$/,
-      answer: async ([sku = '']) => found(`sku "${sku}"`, await api.level(sku)),
-    },
-    {
-      method: 'GET',
-      path: /^\/api\/accounts\/([^/]+)$/,
-      answer: async ([userId = '']) => found(`account "${userId}"`, await api.balance(userId)),
-    },
-    {
-      method: 'GET',
-      path: /^\/api\/invariants$/,
-      answer: async () => ({ status: 200, body: await api.invariants() }),
-    },
-    {
-      method: 'POST',
-      path: /^\/api\/admin\/stock$/,
-      answer: async (_, request) => {
-        const delivery = parse(StockRequest, request.body)
-        return { status: 200, body: await api.restock(delivery, keyOf(request)) }
-      },
-    },
-    {
-      method: 'POST',
-      path: /^\/api\/admin\/accounts$/,
-      answer: async (_, request) => {
-        const { userId, balanceCents: amountCents } = parse(DepositRequest, request.body)
-        const answer = await api.deposit({ userId, amountCents }, keyOf(request))
-        return { status: 200, body: answer }
-      },
-    },
-  ]
+export function routes(api: ShopApi): ShopApp {
+  const app = shopApp()
+  app.post('/api/orders', (c) => place(api, c))
+  app.get('/api/orders/:orderId', async (c) => {
+    const orderId = text(c.req.param('orderId'))
+    return c.json(found(`order "${orderId}"`, await api.read(orderId, waitMsOf(c))))
+  })
+  app.post('/api/orders/:orderId/cancel', async (c) => {
+    return c.json({ asked: await api.cancel(text(c.req.param('orderId'))) })
+  })
+  app.get('/api/inventory/:sku', async (c) => {
+    const sku = c.req.param('sku')
+    return c.json(found(`sku "${sku}"`, await api.level(sku)))
+  })
+  app.get('/api/accounts/:userId', async (c) => {
+    const userId = c.req.param('userId')
+    return c.json(found(`account "${userId}"`, await api.balance(userId)))
+  })
+  app.get('/api/invariants', async (c) => c.json(await api.invariants()))
+  app.post('/api/admin/stock', async (c) => {
+    return c.json(await api.restock(parse(StockRequest, await bodyOf(c)), keyOf(c)))
+  })
+  app.post('/api/admin/accounts', async (c) => {
+    const { userId, balanceCents: amountCents } = parse(DepositRequest, await bodyOf(c))
+    return c.json(await api.deposit({ userId, amountCents }, keyOf(c)))
+  })
+  return app
 }
 
 const StockRequest = z.object({ sku: name, quantity: z.number().int().min(1).max(1_000_000) })
@@ -67,33 +41,33 @@ const DepositRequest = z.object({
   balanceCents: z.number().int().min(1).max(1_000_000_000),
 })
 
-async function place(api: ShopApi, request: HttpRequest): Promise<HttpAnswer> {
-  const key = keyOf(request)
+async function place(api: ShopApi, c: ShopRequest): Promise<Response> {
+  const body = await bodyOf(c)
+  const key = keyOf(c)
   if (key === undefined) {
     throw new HttpError(400, 'missing-key', 'invalid', 'header Idempotency-Key is missing')
   }
-  const answer = await api.place(parse(OrderRequest, request.body), key, waitMsOf(request))
+  const answer = await api.place(parse(OrderRequest, body), key, waitMsOf(c))
   if (answer.status === 'full') {
     throw new HttpError(429, 'limit-exceeded', 'not-applied', 'too many orders are under way')
   }
   const { orderId, end } = answer
-  return end ? { status: 200, body: { orderId, ...end } } : { status: 202, body: { orderId } }
+  return end ? c.json({ orderId, ...end }) : c.json({ orderId }, 202)
 }
 
 /** `Prefer: wait=10` (RFC 7240): the answer comes when the order has ended, or after so many seconds. */
-function waitMsOf(request: HttpRequest): number {
-  const [, seconds = '0'] =
-    /(?:^|[,;\s])wait=(\d{1,3})\b/.exec(request.header('prefer') ?? '') ?? []
+function waitMsOf(c: ShopRequest): number {
+  const [, seconds = '0'] = /(?:^|[,;\s])wait=(\d{1,3})\b/.exec(headerOf(c, 'prefer') ?? '') ?? []
   return Math.min(waitMaxMs, Number(seconds) * 1_000)
 }
 
-function found(subject: string, body: unknown): { status: number; body: unknown } {
+function found<Body>(subject: string, body: Body | null): Body {
   if (body === null) throw new HttpError(404, 'not-found', 'invalid', `there is no ${subject}`)
-  return { status: 200, body }
+  return body
 }
 
-function keyOf(request: HttpRequest): string | undefined {
-  const key = request.header('idempotency-key')
+function keyOf(c: ShopRequest): string | undefined {
+  const key = headerOf(c, 'idempotency-key')
   if (key === undefined || key.trim() === '') return undefined
   if (key.length <= 200) return key
   throw new HttpError(
