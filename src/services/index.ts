@@ -26,6 +26,11 @@ export { hashRing } from './hashing/hash-ring.ts'
 export { jumpHash } from './hashing/jump-hash.ts'
 export { maglev } from './hashing/maglev.ts'
 export { rendezvous } from './hashing/rendezvous.ts'
+export type { Codec } from './rpc/codec.ts'
+export type { Compression, GzipOptions } from './rpc/compression.ts'
+export { gzip } from './rpc/compression.ts'
+export type { Intercepted, Interceptor } from './rpc/interceptors.ts'
+export { msgpack } from './rpc/msgpack.ts'
 export type {
   InputOf,
   OutputOf,
@@ -36,6 +41,7 @@ export type {
   ServiceOptions,
 } from './rpc/service.ts'
 export { procedure, service } from './rpc/service.ts'
+export { streamOf } from './rpc/streaming/stream-schema.ts'
 export type { CallOptions, Client, ClientOptions } from './service/client.ts'
 export { client } from './service/client.ts'
 export type { Call, Handlers, ServeOptions } from './service/serve.ts'

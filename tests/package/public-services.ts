@@ -1,6 +1,8 @@
 /**
  * Services, discovery, balancing and hashing in the table of the public API.
  */
+import zlib from 'node:zlib'
+import * as msgpackr from 'msgpackr'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import * as services from '../../src/services/index.ts'
 import {
@@ -35,14 +37,26 @@ export function ofServices(node: HoldfastNode): {
   const calls = {
     service: row(services.service, () => [
       only('stock'),
-      options({ procedures: { good: {}, legal: ['an object'] }, version: optional(only(1)) }),
+      options({
+        procedures: { good: {}, legal: ['an object'] },
+        version: optional(only(1)),
+        codec: optional(only(undefined)),
+        compression: optional(only(undefined)),
+      }),
     ]),
     procedure: row(services.procedure, () => [
       options({
         idempotent: optional(only(true)),
+        oneWay: optional(only(false)),
         input: optional(only(undefined)),
         output: optional(only(undefined)),
       }),
+    ]),
+    streamOf: row(services.streamOf, () => [optional(only(undefined))]),
+    msgpack: row(services.msgpack, () => [only(msgpackr)]),
+    gzip: row(services.gzip, () => [
+      only(zlib),
+      options({ level: optional(only(1)), sizeBytesMin: optional(only(100)) }),
     ]),
     serve: row(
       (...values: Parameters<typeof services.serve>) => services.serve(...values).stop(),
@@ -54,6 +68,8 @@ export function ofServices(node: HoldfastNode): {
           concurrency: optional(only(5)),
           ttlMs: optional(only(5_000)),
           reportLoad: optional(only(false)),
+          streamsMax: optional(only(5)),
+          stallMaxMs: optional(only(5_000)),
         }),
       ],
     ),

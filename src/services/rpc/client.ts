@@ -2,22 +2,41 @@
  * The calling side: an object with a method for each procedure. A call ends by its deadline, with an
  * answer or with an error that says whether it can have happened.
  */
-import { ClosedError, DeadlineExceededError, outcomeOf } from '../../errors.ts'
+import {
+  ClosedError,
+  DeadlineExceededError,
+  InvalidArgumentError,
+  outcomeOf,
+} from '../../errors.ts'
 import { type Observer, type Span, silentObserver } from '../../observability/observer.ts'
-import { requireInteger, requireText } from '../../ports/arguments.ts'
+import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import type { Schema } from '../../ports/schema.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
 import type { EndpointSource } from '../endpoint.ts'
+import { aborted } from './client/channel.ts'
 import { channels } from './client/channels.ts'
+import type { Answer } from './client/pending-call.ts'
 import { retryLoop } from './client/retry-loop.ts'
 import type { RetryPolicy } from './client/retry-policy.ts'
 import { type Codec, jsonCodec } from './codec.ts'
+import { compressing } from './compression.ts'
 import { type Keepalive, nameOf } from './connection.ts'
+import { noBytes } from './framing/wire-format.ts'
 import { readPayload } from './payload.ts'
-import { encodeHeaders, type Headers, routeBytes } from './request.ts'
+import {
+  encodeHeaders,
+  flagsOf,
+  type Headers,
+  requestFlag,
+  routeBytes,
+  streamFlags,
+} from './request.ts'
 import type { InputOf, OutputOf, Procedure, Procedures, Service } from './service.ts'
 import { remainingMsOf } from './signal-deadline.ts'
+import type { StreamPlan } from './streaming/client-streams.ts'
+import { isAsyncIterable, messageSchema } from './streaming/stream-schema.ts'
 
 export interface CallOptions {
   /** 1 to 3_600_000. Default: the client's. */
@@ -33,6 +52,8 @@ export interface CallOptions {
   readonly id?: string
   /** For balancers that keep equal keys together. */
   readonly key?: string
+  /** Goes before all that are not, in the server's queue. */
+  readonly urgent?: boolean
 }
 
 export type RpcClient<P extends Procedures> = {
@@ -85,6 +106,8 @@ interface Target {
   readonly route: string
   readonly routeBytes: Uint8Array
   readonly subject: string
+  readonly flags: number
+  readonly outputSchema: Schema<unknown> | undefined
   labels(outcome: string): Readonly<Record<string, string>>
 }
 
@@ -95,9 +118,12 @@ export function rpcClient<P extends Procedures>(
   options: RpcClientOptions,
 ): RpcClient<P> {
   const { clock, random } = runtime
-  const { observer = silentObserver, codec = jsonCodec, waitForReadyMs = 0 } = options
+  const { observer = silentObserver, waitForReadyMs = 0 } = options
   const security = { tls: options.tls, serverName: service.name }
-  const pool = channels(runtime, { ...checked(options), security, name: nameOf(runtime), observer })
+  const settings = checked(options)
+  const plainCodec = service.codec ?? options.codec ?? jsonCodec
+  const codec = compressing(plainCodec, service.compression, settings.messageBytesMax)
+  const pool = channels(runtime, { ...settings, security, name: nameOf(runtime), observer })
   const calls = retryLoop(runtime, pool, options.retry)
   const clientId = random.id('rpc-client').slice(0, 20)
   let callCount = 0
@@ -111,31 +137,36 @@ export function rpcClient<P extends Procedures>(
     if (given.id !== undefined) requireText('id', given.id, 80)
     callCount += 1
     const id = given.id ?? `${clientId}${callCount.toString(36)}`
+    const streams = streamPlanOf(target, codec, input, given.signal)
+    const signals = given.signal === undefined ? noSignals : [given.signal]
     let outcome = 'ok'
-    const ask = ({ traceparent }: Span): Promise<Uint8Array> =>
+    const ask = ({ traceparent }: Span): Promise<Answer> =>
       calls.run({
         service: service.name,
         idempotent: target.procedure.idempotent,
         key: given.key,
         deadlineMs,
         readyUntilMs: Math.min(deadlineMs, startedMs + waitForReadyMs),
-        signals: given.signal === undefined ? noSignals : [given.signal],
+        signals: streams === undefined ? signals : [...signals, streams.cancellation.signal],
+        streams,
         parts: {
           route: target.routeBytes,
           version: service.version,
           attempt: 1,
           callId: id,
           keyed: given.id !== undefined,
+          flags: target.flags | (given.urgent ? requestFlag.urgent : 0),
           headers: encodeHeaders(
             traceparent === undefined ? given.headers : { ...given.headers, traceparent },
           ),
-          payload: codec.encode(input),
+          payload: streams?.input === undefined ? codec.encode(input) : noBytes,
         },
       })
     try {
       const attributes = { service: service.name, procedure: target.name, id }
       const answer = await observer.span(target.route, { kind: 'client', attributes }, ask)
-      const value = readPayload(codec, target.procedure.output, answer, target.subject)
+      if (!ArrayBuffer.isView(answer)) return answer
+      const value = readPayload(codec, target.outputSchema, answer, target.subject)
       return value instanceof Promise ? await value : value
     } catch (error) {
       outcome = outcomeOf(error)
@@ -172,7 +203,7 @@ export function rpcClient<P extends Procedures>(
   }
 
   const methods = Object.entries(service.procedures).map(([name, procedure]) => {
-    const target = targetOf(service.name, name, procedure)
+    const target = targetOf(service, name, procedure)
     return [name, (input: unknown, given?: CallOptions) => call(target, input, given)] as const
   })
   // Each method was made for the procedure of its name, which the compiler cannot follow.
@@ -185,7 +216,40 @@ export function rpcClient<P extends Procedures>(
 
 const noSignals: readonly AbortSignal[] = []
 
-function targetOf(service: string, name: string, procedure: Procedure<unknown, unknown>): Target {
+/** @throws {InvalidArgumentError} the procedure takes a stream, and the input is none. */
+function streamPlanOf(
+  target: Target,
+  codec: Codec,
+  input: unknown,
+  signal: AbortSignal | undefined,
+): StreamPlan | undefined {
+  if (!(target.flags & streamFlags)) return undefined
+  const streamsInput = (target.flags & requestFlag.streamsInput) !== 0
+  const items = streamsInput && isAsyncIterable(input) ? input : undefined
+  if (streamsInput && items === undefined) {
+    throw new InvalidArgumentError(
+      `input of ${target.route} is ${shownValue(input)}; expected an async iterable`,
+    )
+  }
+  return {
+    input: items,
+    streamsOutput: (target.flags & requestFlag.streamsOutput) !== 0,
+    inputBegun: false,
+    cancellation: new AbortController(),
+    encode: (item) => codec.encode(item),
+    decode(bytes) {
+      if (signal?.aborted) throw aborted(false, signal.reason)
+      return readPayload(codec, target.outputSchema, bytes, target.subject)
+    },
+  }
+}
+
+function targetOf(
+  definition: Service<Procedures>,
+  name: string,
+  procedure: Procedure<unknown, unknown>,
+): Target {
+  const service = definition.name
   const labels = new Map(
     ['ok', 'not-applied', 'unknown', 'invalid'].map((outcome) => [
       outcome,
@@ -198,6 +262,8 @@ function targetOf(service: string, name: string, procedure: Procedure<unknown, u
     route: `${service}/${name}`,
     routeBytes: routeBytes(`${service}/${name}`),
     subject: `output of ${service}/${name}`,
+    flags: flagsOf(definition, procedure),
+    outputSchema: messageSchema(procedure.output),
     labels: (outcome) => labels.get(outcome) ?? {},
   }
 }

@@ -1,9 +1,9 @@
 /**
- * A codec turns values into bytes and back. Both sides must use the same one; the hello says which, and
- * different ones refuse to talk.
+ * A codec turns values into bytes and back. The hello names the one that both sides have; a request may ask
+ * for the one of its service instead.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { encodeWithPrefix } from './framing/buffer-pool.ts'
+import { encodeWithPrefix, takeBytes } from './framing/buffer-pool.ts'
 
 export interface Codec {
   /** 1 to 64 ASCII characters. Change it when the bytes change meaning. */
@@ -14,11 +14,26 @@ export interface Codec {
   decode(bytes: Uint8Array): unknown
 }
 
-const plain = 0
-/** Somewhere in the text stands `{"$bigint":"…"}` for a bigint. */
-const withBigints = 1
-/** No value: `undefined`. */
-const absent = 2
+/** The first byte of a payload. */
+export const payloadFormat = {
+  plain: 0,
+  /** Somewhere in the JSON stands `{"$bigint":"…"}` for a bigint. */
+  withBigints: 1,
+  /** No value: `undefined`. */
+  absent: 2,
+  msgpack: 3,
+  /** Another payload, compressed. */
+  gzip: 4,
+} as const
+
+const { plain, withBigints, absent } = payloadFormat
+
+export function withFormat(format: number, body: Uint8Array): Uint8Array {
+  const bytes = takeBytes(1 + body.length)
+  bytes[0] = format
+  bytes.set(body, 1)
+  return bytes
+}
 
 /**
  * JSON, and `bigint` beside it without loss: JSON numbers end at 2^53. Not carried: `undefined` inside
@@ -28,7 +43,7 @@ export const jsonCodec: Codec = {
   name: 'json/1',
   encode(value) {
     if (value === undefined) return Uint8Array.of(absent)
-    let mode = plain
+    let mode: number = plain
     let text: string | undefined
     try {
       text = JSON.stringify(value)

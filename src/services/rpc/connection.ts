@@ -17,6 +17,7 @@ import {
   type Hello,
   helloBytesMax,
   moreFlag,
+  noBytes,
   windowBytes,
 } from './framing/wire-format.ts'
 import { RpcProtocolError } from './rpc-error.ts'
@@ -42,6 +43,8 @@ export interface ConnectionEvents {
   /** Both hellos are through: messages may be sent. Called once. */
   opened(peer: Hello): void
   message(kind: number, id: number, body: Uint8Array): void
+  /** A frame of a call's streams. */
+  streamed(kind: number, id: number, body: Uint8Array): void
   cancelled(id: number): void
   goneAway(lastId: number): void
   /** Over, once, whoever ended it. Nothing else is called afterwards. */
@@ -54,6 +57,7 @@ export interface RpcConnection {
   send(kind: number, id: number, body: Uint8Array): Outgoing
   withdraw(message: Outgoing): boolean
   readonly waitingBytes: number
+  readonly streamBytes: number
   /** Messages that have come in part. */
   readonly assembling: number
   /** Sends what waits, then ends. */
@@ -61,7 +65,8 @@ export interface RpcConnection {
   close(error: HoldfastError): void
 }
 
-const nothing = new Uint8Array(0)
+/** A large message must grow by a chunk in this time, or its sender could hold our memory for ever. */
+const progressEveryMs = 30_000
 
 /** What a process calls itself towards its peers: short enough for a hello, 255 bytes. */
 export function nameOf({ identity }: Runtime): string {
@@ -78,7 +83,10 @@ export function rpcConnection(
   const messages = messageReassembly(options.messageBytesMax)
   let peer: Hello | undefined
   let over = false
-  let heardMs = clock.monotonicMs()
+  let receivedMs = clock.monotonicMs()
+  /** Of the last whole frame: single bytes keep no connection alive. */
+  let heardMs = receivedMs
+  let progressSeenMs = receivedMs
   let pingedMs: number | undefined
   let pong: Outgoing | undefined
   /** Bytes of large messages taken since the last window frame. Never above `windowBytes`. */
@@ -110,11 +118,18 @@ export function rpcConnection(
       close(new UnavailableError(`${stream.remote} has not answered for ${timeoutMs} ms`))
       return
     }
+    if (nowMs - progressSeenMs >= progressEveryMs) {
+      progressSeenMs = nowMs
+      if (messages.stalled()) {
+        close(new RpcProtocolError(`a message grew by less than a chunk in ${progressEveryMs} ms`))
+        return
+      }
+    }
     let nextMs = heardMs + intervalMs - nowMs
     if (nextMs <= 0) {
       if (pingedMs === undefined || heardMs >= pingedMs) {
         pingedMs = nowMs
-        writer.send(frameKind.ping, 0, nothing)
+        writer.send(frameKind.ping, 0, noBytes)
       }
       nextMs = pingedMs + timeoutMs - nowMs
     }
@@ -123,6 +138,7 @@ export function rpcConnection(
 
   function accept(kind: number, flags: number, id: number, body: Uint8Array): void {
     if (over) return
+    heardMs = receivedMs
     if (peer === undefined) {
       welcome(kind, body)
       return
@@ -134,13 +150,20 @@ export function rpcConnection(
       case frameKind.continuation:
         takeMessage(kind, flags, id, body)
         break
+      case frameKind.open:
+      case frameKind.item:
+      case frameKind.itemPart:
+      case frameKind.end:
+      case frameKind.credit:
+        events.streamed(kind, id, body)
+        break
       case frameKind.cancel:
         messages.drop(id)
         events.cancelled(id)
         break
       case frameKind.ping:
         // One answer serves all questions that came before it left.
-        if (pong?.state !== 'waiting') pong = writer.send(frameKind.pong, 0, nothing)
+        if (pong?.state !== 'waiting') pong = writer.send(frameKind.pong, 0, noBytes)
         break
       case frameKind.pong:
         break
@@ -172,7 +195,7 @@ export function rpcConnection(
       taken += body.length
       if (taken > windowBytes) throw new RpcProtocolError('a large message overran its window')
       if (taken >= windowBytes / 2) {
-        writer.send(frameKind.window, taken, nothing)
+        writer.send(frameKind.window, taken, noBytes)
         taken = 0
       }
       // The rest of a message that was cancelled may still be under way.
@@ -190,7 +213,7 @@ export function rpcConnection(
   stream.receive({
     data(bytes) {
       if (over) return
-      heardMs = clock.monotonicMs()
+      receivedMs = clock.monotonicMs()
       try {
         reader.push(bytes)
       } catch (error) {
@@ -223,6 +246,9 @@ export function rpcConnection(
     withdraw: (message) => writer.withdraw(message),
     get waitingBytes() {
       return writer.waitingBytes
+    },
+    get streamBytes() {
+      return writer.streamBytes
     },
     get assembling() {
       return messages.size

@@ -1,6 +1,6 @@
 /** A payload on arrival: decoded, then held against its schema. Whatever comes is a stranger's. */
-import { SchemaMismatchError } from '../../errors.ts'
-import { parseWith, type Schema } from '../../ports/schema.ts'
+import { isHoldfastError, SchemaMismatchError } from '../../errors.ts'
+import { parseSoon, type Schema } from '../../ports/schema.ts'
 import type { Codec } from './codec.ts'
 
 /**
@@ -17,14 +17,8 @@ export function readPayload(
   try {
     value = codec.decode(bytes)
   } catch (cause) {
-    throw new SchemaMismatchError(`${subject} cannot be decoded`, { cause })
+    const why = isHoldfastError(cause) ? `: ${cause.message}` : ''
+    throw new SchemaMismatchError(`${subject} cannot be decoded${why}`, { cause })
   }
-  if (schema === undefined) return value
-  const result = schema['~standard'].validate(value)
-  if (!(result instanceof Promise) && result.issues === undefined) return result.value
-  return parseWith(
-    { '~standard': { ...schema['~standard'], validate: () => result } },
-    value,
-    subject,
-  )
+  return parseSoon(schema, value, subject)
 }

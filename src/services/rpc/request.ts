@@ -6,11 +6,41 @@
  *   route length u8, route │ call id length u8, call id │ headers length u16, headers JSON │ payload
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { requireLength, requireOptions } from '../../ports/arguments.ts'
 import { takeBytes } from './framing/buffer-pool.ts'
 import { decodeText, readU32, writeU32 } from './framing/wire-format.ts'
 import { RpcProtocolError } from './rpc-error.ts'
+import type { Procedure, Procedures, Service } from './service.ts'
+import { isStream } from './streaming/stream-schema.ts'
 
 export type Headers = Readonly<Record<string, string>>
+
+export const requestFlag = {
+  urgent: 2,
+  oneWay: 4,
+  streamsInput: 8,
+  streamsOutput: 16,
+  /** The payloads of this call, both ways, are MessagePack. */
+  msgpack: 32,
+  /** They may be compressed. */
+  gzip: 64,
+} as const
+
+export const streamFlags: number = requestFlag.streamsInput | requestFlag.streamsOutput
+
+/** The flags that follow from the definition. */
+export function flagsOf(
+  service: Service<Procedures>,
+  procedure: Procedure<unknown, unknown>,
+): number {
+  return (
+    (procedure.oneWay ? requestFlag.oneWay : 0) |
+    (isStream(procedure.input) ? requestFlag.streamsInput : 0) |
+    (isStream(procedure.output) ? requestFlag.streamsOutput : 0) |
+    (service.codec ? requestFlag.msgpack : 0) |
+    (service.compression ? requestFlag.gzip : 0)
+  )
+}
 
 export interface RequestHead {
   /** `service/procedure`. */
@@ -23,6 +53,8 @@ export interface RequestHead {
   readonly callId: string
   /** The caller chose the id on purpose: it is an idempotency key. */
   readonly keyed: boolean
+  /** Of `requestFlag`. */
+  readonly flags: number
   readonly headers: Headers
 }
 
@@ -35,13 +67,21 @@ export const callIdBytesMax = 255
 
 const fixedBytes = 8
 const keyedFlag = 1
-const noHeaders: Headers = {}
+const noHeaders: Headers = Object.freeze({})
 const encoder = new TextEncoder()
 const empty = new Uint8Array(0)
 
 /** Routes are few and repeat, so their bytes are made once, by `routeBytes`. */
 export function routeBytes(route: string): Uint8Array {
   return encoder.encode(route)
+}
+
+/** A header that is no text would cost all calls their connection. @throws {InvalidArgumentError} */
+export function requireHeaders(headers: Headers): void {
+  requireOptions('headers', headers)
+  for (const [name, text] of Object.entries(headers)) {
+    requireLength(`header "${name}"`, text, headersBytesMax)
+  }
 }
 
 /** @throws {InvalidArgumentError} headers or call id too long. */
@@ -60,6 +100,7 @@ export interface RequestParts {
   readonly attempt: number
   readonly callId: string
   readonly keyed: boolean
+  readonly flags?: number
   readonly headers: Uint8Array
   readonly payload: Uint8Array
 }
@@ -70,7 +111,7 @@ export function encodeRequest(parts: RequestParts, remainingMs: number): Uint8Ar
   const room = fixedBytes + 4 + route.length + callId.length * 3 + headers.length + payload.length
   const bytes = takeBytes(room)
   writeU32(bytes, 0, Math.min(0xffff_ffff, Math.max(1, Math.ceil(remainingMs))))
-  bytes[4] = parts.keyed ? keyedFlag : 0
+  bytes[4] = (parts.keyed ? keyedFlag : 0) | (parts.flags ?? 0)
   bytes[5] = Math.min(255, parts.attempt)
   bytes[6] = parts.version >>> 8
   bytes[7] = parts.version
@@ -119,6 +160,7 @@ export function decodeRequest(bytes: Uint8Array): Request {
     headers,
     remainingMs: readU32(bytes, 0),
     keyed: ((bytes[4] ?? 0) & keyedFlag) !== 0,
+    flags: (bytes[4] ?? 0) & ~keyedFlag,
     attempt: bytes[5] ?? 1,
     version: ((bytes[6] ?? 0) << 8) | (bytes[7] ?? 0),
     payload: bytes.subarray(at),

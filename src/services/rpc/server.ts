@@ -7,7 +7,6 @@ import {
   DeadlineExceededError,
   type HoldfastError,
   InvalidArgumentError,
-  isRefusal,
   type Refusal,
   refuse,
   UnavailableError,
@@ -20,20 +19,14 @@ import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, nameOf } from './connection.ts'
 import { deadlines } from './deadlines.ts'
-import { readPayload } from './payload.ts'
-import type { Request } from './request.ts'
+import { type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
 import { type Drain, drainSessions } from './server/drain.ts'
-import { type CallHistory, fingerprintOf } from './server/response-cache.ts'
+import { execute } from './server/execution.ts'
+import type { CallHistory } from './server/response-cache.ts'
 import { type ServedGroup, servedGroup } from './server/served-group.ts'
-import {
-  type Authorize,
-  abortCall,
-  callView,
-  type RpcCall,
-  type Served,
-  type ServerCall,
-} from './server/server-call.ts'
+import { mismatchOf, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
+import { abortCall, type RpcCall, type Served, type ServerCall } from './server/server-call.ts'
 import { type ServerSession, serverSession } from './server/server-session.ts'
 import type { InputOf, OutputOf, Procedures, Service } from './service.ts'
 
@@ -51,7 +44,7 @@ export interface RpcServer {
   serve<P extends Procedures>(
     service: Service<P>,
     handlers: Handlers<P>,
-    options?: { readonly concurrencyMax?: number; readonly authorize?: Authorize | undefined },
+    options?: ServingOptions,
   ): ServedService
   /**
    * Takes no new connections and no new calls (refused with `not-applied`), finishes what was accepted,
@@ -110,7 +103,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   const limits = checkedLimits(options.limits)
   const keepalive = { intervalMs: 15_000, timeoutMs: 10_000, ...options.keepalive }
   const nowMs = (): number => clock.monotonicMs()
-  const context = { observer, codec, nowMs }
+  const context = { observer, idempotency, nowMs, liftDeadline }
   const served = new Map<string, Served>()
   const sessions = new Set<ServerSession>()
   let currentDrain: Drain | undefined
@@ -124,6 +117,11 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     if (begun) abortCall(call, error)
     else observer.count('rpcCallsDropped', { reason: 'deadline' })
   })
+
+  function liftDeadline(call: ServerCall): void {
+    expiring.remove(call)
+    call.deadlineMs = Number.POSITIVE_INFINITY
+  }
 
   /** @returns whether it was still waiting for its turn. */
   function withdraw(call: ServerCall): boolean {
@@ -144,19 +142,31 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       session.fail(call, refuse(`"${session.caller}" is not allowed to call ${target.route}`), true)
       return
     }
+    const mismatch = mismatchOf(target, request.flags)
+    if (mismatch !== undefined) {
+      session.fail(call, mismatch, true)
+      return
+    }
     const { group } = target
+    if (!group.hasRoomFor(call)) {
+      refuseOverloaded(call, group)
+      return
+    }
     call.served = target
     expiring.add(call)
     group.accepted(call)
-    const taken = group.queue.offer(call)
+    const taken = group.queue.offer(call, (request.flags & requestFlag.urgent) !== 0)
     // Waiting, it must not keep alive the large buffer that it came in.
     if (taken === 'queued') call.payload = call.payload.slice()
-    if (taken !== 'refused') return
+    if (taken === 'refused') refuseOverloaded(call, group)
+  }
+
+  function refuseOverloaded(call: ServerCall, group: ServedGroup): void {
     expiring.remove(call)
     group.ended(call)
     const retryAfterMs = group.queue.retryAfterMs()
     const error = new OverloadedError('the server is overloaded', { details: { retryAfterMs } })
-    session.fail(call, error, true)
+    call.session.fail(call, error, true)
     observer.count('rpcCallsRefused')
   }
 
@@ -169,38 +179,10 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   function start(call: ServerCall): void {
     const target = call.served
     if (target === undefined) return
-    void execute(call, target).then(() => {
+    void execute(context, call, target).then(() => {
       expiring.remove(call)
-      target.group.queue.ended(nowMs() - call.startedMs)
       target.group.ended(call)
     })
-  }
-
-  /** Never rejects. */
-  async function execute(call: ServerCall, target: Served): Promise<void> {
-    const { request, session } = call
-    let begun = false
-    try {
-      const subject = `input of ${target.route}`
-      const read = readPayload(codec, target.procedure.input, call.payload, subject)
-      const input = read instanceof Promise ? await read : read
-      if (call.over) return
-      begun = true
-      const payload = await (request.keyed && idempotency !== undefined
-        ? idempotency.once(
-            // One caller must not get the answer that was kept for another.
-            JSON.stringify([request.route, request.version, session.caller, request.callId]),
-            fingerprintOf(request.route, call.payload),
-            async () => (await answerOf(context, call, target, input)).slice(),
-          )
-        : answerOf(context, call, target, input))
-      session.succeed(call, payload)
-      observer.count('rpcCallsServed', target.labels)
-    } catch (error) {
-      session.fail(call, error, !begun)
-      if (isRefusal(error)) observer.count('rpcCallsServed', target.labels)
-      else reportFailure(observer, call, target, error)
-    }
   }
 
   function accept(stream: ByteStream): void {
@@ -253,30 +235,23 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
 
   return {
     address: listener.address,
-    serve(service, handlers, { concurrencyMax = limits.concurrencyMax, authorize } = {}) {
+    serve(service, handlers, serving = {}) {
+      const { concurrencyMax = limits.concurrencyMax, streamsMax = 1_024 } = serving
       requireInteger('concurrencyMax', concurrencyMax, 1, 100_000)
-      const group = servedGroup(runtime.timers, { ...limits, concurrencyMax, start })
-      for (const [name, procedure] of Object.entries(service.procedures)) {
-        const route = `${service.name}/${name}`
-        const key = `${route}@${service.version}`
-        const handle: unknown = handlers[name]
-        if (typeof handle !== 'function') {
-          throw new InvalidArgumentError(`procedure ${route} has no handler`)
-        }
-        const known = served.get(key)
-        if (known !== undefined && !known.group.closing) {
+      const group: ServedGroup = servedGroup(runtime.timers, {
+        ...limits,
+        concurrencyMax,
+        streamsMax,
+        start,
+        displaced: (call) => refuseOverloaded(call, group),
+      })
+      const shared = { group, codec, messageBytesMax: limits.messageBytesMax }
+      for (const target of servedProcedures(service, handlers, serving, shared)) {
+        const key = `${target.route}@${service.version}`
+        if (served.get(key)?.group.closing === false) {
           throw new InvalidArgumentError(`${key} is served already`)
         }
-        const labels = { service: service.name, procedure: name }
-        const allows: Served['allows'] = (caller) => authorize?.(name, caller) ?? true
-        served.set(key, {
-          procedure,
-          route,
-          labels,
-          group,
-          allows,
-          handle: handle as Served['handle'],
-        })
+        served.set(key, target)
       }
       return {
         get active() {
@@ -303,54 +278,6 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     close,
     [Symbol.asyncDispose]: close,
   }
-}
-
-interface AnswerContext {
-  readonly observer: Observer
-  readonly codec: Codec
-  nowMs(): number
-}
-
-/** @throws what the handler throws, or the refusal that it returns. */
-async function answerOf(
-  { observer, codec, nowMs }: AnswerContext,
-  call: ServerCall,
-  target: Served,
-  input: unknown,
-): Promise<Uint8Array> {
-  const { callId: id, attempt, headers } = call.request
-  const options = {
-    kind: 'server',
-    parent: headers.traceparent,
-    attributes: { ...target.labels, id, attempt },
-  } as const
-  const value = await observer.span(target.route, options, async () => {
-    try {
-      return await target.handle(input, callView(call, nowMs))
-    } catch (error) {
-      // A refusal is an answer, thrown or not: the span did not fail.
-      if (isRefusal(error)) return error
-      throw error
-    }
-  })
-  if (isRefusal(value)) throw value
-  return codec.encode(value)
-}
-
-function reportFailure(
-  observer: Observer,
-  { request, over }: ServerCall,
-  { labels }: Served,
-  error: unknown,
-): void {
-  observer.count('rpcCallsFailed', labels)
-  observer.event('callFailed', {
-    ...labels,
-    id: request.callId,
-    attempt: request.attempt,
-    error: String(error).slice(0, 500),
-    callerWaits: !over,
-  })
 }
 
 function sumOf(

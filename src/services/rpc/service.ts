@@ -4,9 +4,19 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
+import {
+  requireBoolean,
+  requireInteger,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { requireSchema } from '../../ports/schema.ts'
+import type { Codec } from './codec.ts'
+import type { Compression } from './compression.ts'
+import { msgpackName } from './msgpack.ts'
+import { isStream } from './streaming/stream-schema.ts'
 
 export interface Procedure<Input, Output> {
   /** Checked by the server on arrival. Without one the value comes as it was sent. */
@@ -15,6 +25,7 @@ export interface Procedure<Input, Output> {
   readonly output?: Schema<Output> | undefined
   /** Executing it twice is as good as once, so that a retry is allowed when the outcome is unknown. */
   readonly idempotent: boolean
+  readonly oneWay?: boolean
 }
 
 export interface ProcedureOptions<Input, Output> {
@@ -22,6 +33,8 @@ export interface ProcedureOptions<Input, Output> {
   readonly output?: Schema<Output>
   /** Default `false`: at most once. */
   readonly idempotent?: boolean
+  /** The call resolves when the handler begins. How it ends, the caller never learns. Default `false`. */
+  readonly oneWay?: boolean
 }
 
 /** What goes in and comes out is checked by `input` and `output`; their types are inferred. Without them: nothing. */
@@ -29,15 +42,17 @@ export function procedure<Input = void, Output = void>(
   options: ProcedureOptions<Input, Output> = {},
 ): Procedure<Input, Output> {
   requireOptions('options of a procedure', options)
-  const { input, output, idempotent = false } = options
+  const { input, output, idempotent = false, oneWay = false } = options
   requireSchema('input of a procedure', input)
   requireSchema('output of a procedure', output)
-  if (typeof idempotent !== 'boolean') {
+  requireBoolean('idempotent of a procedure', idempotent)
+  requireBoolean('oneWay of a procedure', oneWay)
+  if (oneWay && (output !== undefined || isStream(input))) {
     throw new InvalidArgumentError(
-      `idempotent of a procedure is ${shownValue(idempotent)}; expected true or false`,
+      'a oneWay procedure has an output or a stream; expected one input at most',
     )
   }
-  return { input, output, idempotent }
+  return { input, output, idempotent, oneWay }
 }
 
 export type Procedures = Readonly<Record<string, Procedure<unknown, unknown>>>
@@ -45,6 +60,8 @@ export type Procedures = Readonly<Record<string, Procedure<unknown, unknown>>>
 export interface Service<P extends Procedures> {
   readonly name: string
   readonly version: number
+  readonly codec?: Codec | undefined
+  readonly compression?: Compression | undefined
   readonly procedures: P
 }
 
@@ -54,6 +71,10 @@ export interface ServiceOptions<P extends Procedures> {
    * a process can serve both while callers move.
    */
   readonly version?: number
+  /** `msgpack(msgpackr)`. Default: JSON. A server that has it still answers callers that do not. */
+  readonly codec?: Codec
+  /** `gzip(zlib)`, likewise. Default: none. */
+  readonly compression?: Compression
   readonly procedures: P
 }
 
@@ -74,7 +95,7 @@ export function service<P extends Procedures>(
   options: ServiceOptions<P>,
 ): Service<P> {
   requireName('name of the service', name)
-  const { version = 1, procedures } = options ?? {}
+  const { version = 1, procedures, codec, compression } = options ?? {}
   requireInteger(`version of the service "${name}"`, version, 1, 65_535)
   if (typeof procedures !== 'object' || procedures === null || Array.isArray(procedures)) {
     throw new InvalidArgumentError(
@@ -87,7 +108,19 @@ export function service<P extends Procedures>(
       throw new InvalidArgumentError(`procedure "${procedureName}" has a reserved name`)
     }
   }
-  return { name, version, procedures }
+  requireMade(`codec of the service "${name}"`, codec, msgpackName, 'msgpack(msgpackr)')
+  requireMade(`compression of the service "${name}"`, compression, 'gzip', 'gzip(zlib)')
+  return { name, version, procedures, codec, compression }
+}
+
+function requireMade(
+  subject: string,
+  given: { readonly name: string } | undefined,
+  name: string,
+  expected: string,
+): void {
+  if (given === undefined || (typeof given === 'object' && given?.name === name)) return
+  throw new InvalidArgumentError(`${subject} is ${shownValue(given)}; expected ${expected}`)
 }
 
 /** @throws {InvalidArgumentError} it was not made by `service()`. */

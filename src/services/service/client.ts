@@ -5,6 +5,7 @@
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import {
   drainMsOf,
+  requireBoolean,
   requireInteger,
   requireList,
   requireNode,
@@ -23,6 +24,8 @@ import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { subset } from '../discovery/subset.ts'
 import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
 import { rpcClient } from '../rpc/client.ts'
+import { type Interceptor, intercept, requireInterceptors } from '../rpc/interceptors.ts'
+import { type Headers, requireHeaders } from '../rpc/request.ts'
 import {
   type InputOf,
   type OutputOf,
@@ -43,6 +46,10 @@ export interface CallOptions extends Waiting {
   readonly id?: string
   /** What belongs together, in 1 to 200 characters: `consistentHash()` sends equal keys to the same endpoint. */
   readonly key?: string
+  /** Metadata beside the input, at most 8 KiB as JSON. The handler gets it as `call.headers`. */
+  readonly headers?: Headers
+  /** Goes before all that are not while calls wait at the server, and is the last to be refused there. */
+  readonly urgent?: boolean
 }
 
 export type Client<P extends Procedures> = {
@@ -68,6 +75,8 @@ export interface ClientOptions extends HealthOptions {
    * For hundreds of clients and processes, which else are tens of thousands of connections.
    */
   readonly endpointsMax?: number
+  /** Around every call with all its attempts, the first outermost. `timeoutMs` counts from the last `next`. */
+  readonly interceptors?: readonly Interceptor<CallOptions>[]
 }
 
 /** How long a call waits for somebody to appear before it is `unavailable`. */
@@ -89,6 +98,7 @@ export function client<P extends Procedures>(
   requireInteger(`attemptsMax ${subject}`, attemptsMax, 1, 20)
   requireInteger(`endpointsMax ${subject}`, endpointsMax, 1, 10_000)
   requireHealth(service, options)
+  requireInterceptors(subject, options.interceptors)
   if (balancer !== undefined && typeof balancer?.picker !== 'function') {
     const shown = shownValue(balancer)
     throw new InvalidArgumentError(`balancer ${subject} is ${shown}; expected powerOfTwo()`)
@@ -117,7 +127,10 @@ function requireAddresses(subject: string, addresses: readonly unknown[]): void 
 /** Before the registry is opened, which a wrong call needs not. @throws {InvalidArgumentError} */
 function requireCall(options: CallOptions | undefined): void {
   requireOptions('options of the call', options)
-  const { id, key, timeoutMs } = options ?? {}
+  if (options === undefined) return
+  const { id, key, timeoutMs, headers, urgent } = options
+  if (headers !== undefined) requireHeaders(headers)
+  if (urgent !== undefined) requireBoolean('urgent', urgent)
   if (key !== undefined) requireText('key', key, 200)
   if (id !== undefined) requireText('id', id, 80)
   if (timeoutMs !== undefined) requireInteger('timeoutMs', timeoutMs, 1, 3_600_000)
@@ -157,15 +170,23 @@ function clientPart<P extends Procedures>(
   })
 
   const methods = Object.keys(service.procedures).map((procedure) => {
-    const method = (input: never, given?: CallOptions): Promise<unknown> => {
-      if (stopping !== undefined) {
-        return Promise.reject(new ClosedError(`the client of "${name}" was stopped`))
-      }
-      return calls.run(async () => {
+    function send(input: unknown, given?: CallOptions): Promise<unknown> {
+      requireCall(given)
+      const call = rpc[procedure as keyof P]
+      if (found.isFollowed()) return call(input as never, given)
+      return found.follow().then<unknown>(() => call(input as never, given))
+    }
+    async function method(input: unknown, given?: CallOptions): Promise<unknown> {
+      if (stopping !== undefined) throw new ClosedError(`the client of "${name}" was stopped`)
+      calls.begin()
+      try {
+        if (options.interceptors === undefined) return await send(input, given)
         requireCall(given)
-        if (!found.isFollowed()) await found.follow()
-        return rpc[procedure as keyof P](input, given)
-      })
+        const call = { ...given, service: service.name, procedure, input }
+        return await intercept(options.interceptors, call, (last) => send(last.input, last))
+      } finally {
+        calls.end()
+      }
     }
     return [procedure, method] as const
   })

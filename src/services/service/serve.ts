@@ -17,7 +17,9 @@ import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { advertisedAddress, requireAdvertised } from '../discovery/advertised-address.ts'
 import type { InstanceRegistration } from '../discovery/instance-registration.ts'
 import { registerOn } from '../discovery/registration.ts'
-import type { Authorize, RpcCall } from '../rpc/server/server-call.ts'
+import { type Interceptor, requireInterceptors } from '../rpc/interceptors.ts'
+import type { ServingOptions } from '../rpc/server/served-procedures.ts'
+import type { RpcCall } from '../rpc/server/server-call.ts'
 import type { ServedService } from '../rpc/server.ts'
 import {
   type InputOf,
@@ -37,7 +39,7 @@ import { serviceHost } from './service-host.ts'
  * The `id` is the same for every attempt. Attempts may reach different processes, and each may run the handler: what must
  * happen once is answered by `idempotency` (`holdfast/transactions`) with this id, not by a server's memory.
  */
-export type Call = Pick<RpcCall, 'id' | 'caller' | 'signal' | 'remainingMs'>
+export type Call = RpcCall
 
 export type Handlers<P extends Procedures> = {
   readonly [Name in keyof P]: (
@@ -58,6 +60,12 @@ export interface ServeOptions<P extends Procedures = Procedures> {
   readonly reportLoad?: boolean
   /** Who may call what, by the first name in the certificate. Needs `tls`; with it the default is nobody. */
   readonly allow?: Allow<P>
+  /** Around every handler, the first outermost; after `allow`, the queue and the schema. */
+  readonly interceptors?: readonly Interceptor<Call>[]
+  /** How many streaming calls at a time in this process? 1 to 100_000, default 1_024; others are refused. */
+  readonly streamsMax?: number
+  /** A stream ends if its window is full and its caller takes no item for so long. 2_000 to 86_400_000, default 60_000. */
+  readonly stallMaxMs?: number
 }
 
 /** How long callers may go on calling who has left the registry: until they have heard of it. */
@@ -82,6 +90,12 @@ export function serve<P extends Procedures>(
   requireInteger(`concurrency of "${service.name}"`, concurrency, 1, 100_000)
   requireInteger(`ttlMs of "${service.name}"`, ttlMs, 500, 3_600_000)
   requireBoolean(`reportLoad of "${service.name}"`, reportLoad)
+  const { interceptors, streamsMax, stallMaxMs } = options
+  const subject = `of "${service.name}"`
+  requireInterceptors(subject, interceptors)
+  if (streamsMax !== undefined) requireInteger(`streamsMax ${subject}`, streamsMax, 1, 100_000)
+  if (stallMaxMs !== undefined)
+    requireInteger(`stallMaxMs ${subject}`, stallMaxMs, 2_000, 86_400_000)
   for (const name of Object.keys(service.procedures)) {
     const handler: unknown = Object.hasOwn(handlers ?? {}, name) ? handlers[name] : undefined
     if (typeof handler === 'function') continue
@@ -91,9 +105,10 @@ export function serve<P extends Procedures>(
   }
   requireAdvertised(node.endpoint)
   const authorize = allowedCallers(node, service, options.allow)
+  const serving = { authorize, interceptors, streamsMax, stallMaxMs }
   const definition = { service, handlers, ...options }
   return node.part('service', registeredName(service), definition, () =>
-    servicePart(node, service, handlers, { concurrency, ttlMs, reportLoad }, authorize),
+    servicePart(node, service, handlers, { concurrency, ttlMs, reportLoad }, serving),
   )
 }
 
@@ -106,8 +121,12 @@ function servicePart<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,
   handlers: Handlers<P>,
-  { concurrency, ttlMs, reportLoad }: Required<Omit<ServeOptions, 'allow'>>,
-  authorize: Authorize | undefined,
+  {
+    concurrency,
+    ttlMs,
+    reportLoad,
+  }: Required<Pick<ServeOptions, 'concurrency' | 'ttlMs' | 'reportLoad'>>,
+  serving: ServingOptions,
 ): Part {
   const { timers, clock, tasks } = node.runtime
   const host = serviceHost(node)
@@ -119,7 +138,7 @@ function servicePart<P extends Procedures>(
 
   async function begin(): Promise<Begun> {
     const server = await host.server()
-    const served = server.serve(service, handlers, { concurrencyMax: concurrency, authorize })
+    const served = server.serve(service, handlers, { concurrencyMax: concurrency, ...serving })
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight: 1, metadata: {} }

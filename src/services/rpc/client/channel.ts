@@ -19,8 +19,9 @@ import type { Endpoint } from '../../endpoint.ts'
 import { deadlines } from '../deadlines.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError } from '../rpc-error.ts'
+import type { StreamPlan } from '../streaming/client-streams.ts'
 import { type ClientSession, type ClientSessionOptions, clientSession } from './client-session.ts'
-import { connectionLost, type PendingCall } from './pending-call.ts'
+import { type Answer, connectionLost, type PendingCall } from './pending-call.ts'
 
 export interface Channel {
   readonly endpoint: Endpoint
@@ -32,7 +33,8 @@ export interface Channel {
     parts: RequestParts,
     deadlineMs: number,
     signals: readonly AbortSignal[],
-  ): Promise<Uint8Array>
+    streamPlan?: StreamPlan,
+  ): Promise<Answer>
   /** No new calls; the connection ends with the last call under way. */
   leave(): void
   close(): void
@@ -59,6 +61,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   let lastFailure: unknown
   let restUntilMs = 0
   let left = false
+  let active = 0
 
   const expiring = deadlines<PendingCall>(runtime, (call) => {
     const neverLeft = abandon(call)
@@ -181,11 +184,13 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
       return state()
     },
     get active() {
-      return expiring.size
+      return active
     },
-    request(parts, deadlineMs, signals) {
+    request(parts, deadlineMs, signals, streamPlan) {
       return new Promise((resolve, reject) => {
-        const settle = (): void => {
+        const settle = (error?: HoldfastError): void => {
+          active -= 1
+          call.streams?.close(error)
           expiring.remove(call)
           for (const signal of signals) signal.removeEventListener('abort', abort)
         }
@@ -195,12 +200,18 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
           id: 0,
           outgoing: undefined,
           owner: undefined,
+          streamPlan,
+          streams: undefined,
+          opened(items) {
+            expiring.remove(call)
+            resolve(items)
+          },
           resolve(payload) {
             settle()
             resolve(payload)
           },
           reject(error) {
-            settle()
+            settle(error)
             reject(error)
           },
         }
@@ -208,6 +219,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
           const reason: unknown = signals.find(({ aborted }) => aborted)?.reason
           call.reject(aborted(abandon(call), reason))
         }
+        active += 1
         if (left) return call.reject(new ClosedError(`the way to ${endpoint.address} is closed`))
         for (const signal of signals) signal.addEventListener('abort', abort, { once: true })
         expiring.add(call)
@@ -233,7 +245,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   }
 }
 
-function aborted(neverLeft: boolean, cause: unknown): HoldfastError {
+export function aborted(neverLeft: boolean, cause: unknown): HoldfastError {
   return neverLeft
     ? new CancelledError('the caller aborted before the request left', { cause })
     : new OutcomeUnknownError('the caller aborted after the request had left', { cause })

@@ -12,9 +12,10 @@ import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
 import { decodeError } from '../error-codec.ts'
-import { frameKind } from '../framing/wire-format.ts'
+import { frameKind, noBytes } from '../framing/wire-format.ts'
 import { encodeRequest } from '../request.ts'
 import { RpcProtocolError } from '../rpc-error.ts'
+import { clientStreams } from '../streaming/client-streams.ts'
 import { connectionLost, type PendingCall } from './pending-call.ts'
 
 export interface ClientSession {
@@ -45,7 +46,6 @@ export interface ClientSessionEvents {
 
 /** Then a new connection is made, long before the ids run out. */
 const idMax = 0x7fff_ffff
-const nothing = new Uint8Array(0)
 
 export function clientSession(
   runtime: Runtime,
@@ -79,7 +79,22 @@ export function clientSession(
     }
     if (kind === frameKind.request) throw new RpcProtocolError('a server sent a request')
     calls.delete(id)
-    if (kind === frameKind.response) call.resolve(body)
+    if (kind === frameKind.error) call.reject(decodeError(body))
+    else if (!call.streamPlan?.streamsOutput) call.resolve(body)
+    else call.reject(new OutcomeUnknownError('the server gave one answer; expected a stream'))
+    settled()
+  }
+
+  function streamed(kind: number, id: number, body: Uint8Array): void {
+    const call = calls.get(id)
+    if (call === undefined) return
+    if (call.streams === undefined) throw new RpcProtocolError('a call has no stream')
+    if (kind !== frameKind.end || !call.streams.opened) {
+      call.streams.accept(kind, body)
+      return
+    }
+    calls.delete(id)
+    if (body.length === 0) call.resolve(body)
     else call.reject(decodeError(body))
     settled()
   }
@@ -92,6 +107,7 @@ export function clientSession(
       events.opened()
     },
     message: answer,
+    streamed,
     cancelled(id) {
       const call = calls.get(id)
       calls.delete(id)
@@ -130,13 +146,22 @@ export function clientSession(
       if (refused !== undefined) return call.reject(new LimitExceededError(refused))
       call.id = ++lastId
       calls.set(call.id, call)
+      if (call.streamPlan !== undefined) {
+        call.streams = clientStreams(runtime, call.streamPlan, {
+          connection,
+          id: call.id,
+          inputBytesMax: peerMessageBytesMax,
+          outputBytesMax: options.messageBytesMax,
+          opened: (items) => call.opened(items),
+        })
+      }
       call.outgoing = connection.send(frameKind.request, call.id, body)
       if (lastId >= idMax) leave()
     },
     abandon(call) {
       if (!calls.delete(call.id) || call.outgoing === undefined) return false
       const neverLeft = connection.withdraw(call.outgoing)
-      if (!neverLeft) connection.send(frameKind.cancel, call.id, nothing)
+      if (!neverLeft) connection.send(frameKind.cancel, call.id, noBytes)
       settled()
       return neverLeft
     },

@@ -2,7 +2,11 @@
 import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Outgoing } from '../framing/frame-writer.ts'
 import type { RequestParts } from '../request.ts'
+import type { ClientStreams, StreamPlan } from '../streaming/client-streams.ts'
 import type { ClientSession } from './client-session.ts'
+
+/** One payload, or the items of a stream. */
+export type Answer = Uint8Array | AsyncIterable<unknown>
 
 export interface PendingCall {
   readonly request: RequestParts
@@ -13,6 +17,11 @@ export interface PendingCall {
   outgoing: Outgoing | undefined
   /** The session that took it. */
   owner: ClientSession | undefined
+  readonly streamPlan: StreamPlan | undefined
+  /** Made by the session, if there is a plan. */
+  streams: ClientStreams | undefined
+  /** The answer is a stream. The call goes on without a deadline, until `resolve` or `reject` ends the stream. */
+  opened(items: AsyncIterable<unknown>): void
   resolve(payload: Uint8Array): void
   reject(error: HoldfastError): void
 }

@@ -17,7 +17,9 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { Choice } from '../../balancing/picker.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError, OverloadedError } from '../rpc-error.ts'
+import type { StreamPlan } from '../streaming/client-streams.ts'
 import type { Channels } from './channels.ts'
+import type { Answer } from './pending-call.ts'
 import { errorOfAttempts, type RetryPolicy } from './retry-policy.ts'
 
 export interface CallPlan {
@@ -31,10 +33,11 @@ export interface CallPlan {
   readonly readyUntilMs: number
   readonly signals: readonly AbortSignal[]
   readonly parts: RequestParts
+  readonly streams: StreamPlan | undefined
 }
 
 export interface RetryLoop {
-  run(plan: CallPlan): Promise<Uint8Array>
+  run(plan: CallPlan): Promise<Answer>
 }
 
 /** Endpoints that failed this call. Most calls fail nowhere, so there is no set to begin with. */
@@ -49,7 +52,7 @@ export function retryLoop(
 ): RetryLoop {
   const { clock, timers, random } = runtime
 
-  async function once(plan: CallPlan, attempt: number, tried: Tried): Promise<Uint8Array> {
+  async function once(plan: CallPlan, attempt: number, tried: Tried): Promise<Answer> {
     const choice = channels.pick(tried.ids, plan.key)
     if (choice === undefined) {
       throw new EndpointUnreachableError(`no endpoint of ${plan.service} is available`)
@@ -58,7 +61,7 @@ export function retryLoop(
     const parts = attempt === 1 ? plan.parts : { ...plan.parts, attempt }
     try {
       const way = channels.channel(choice.endpoint)
-      const answer = await way.request(parts, plan.deadlineMs, plan.signals)
+      const answer = await way.request(parts, plan.deadlineMs, plan.signals, plan.streams)
       choice.finish('succeeded', clock.monotonicMs() - startedMs)
       return answer
     } catch (error) {
@@ -88,6 +91,7 @@ export function retryLoop(
     policy: RetryPolicy,
   ): Promise<boolean> {
     if (attempt >= policy.attemptsMax || !mayRetry(error, plan.idempotent)) return false
+    if (plan.streams?.inputBegun) return false
     const pauseMs = Math.max(policy.backoff(attempt), askedMs(error))
     // An attempt that cannot end in time is not begun, nor a pause before one.
     if (clock.monotonicMs() + pauseMs >= plan.deadlineMs || aborted(plan)) return false

@@ -3,6 +3,7 @@
  * Small messages go first, but after every 32 KiB of them one chunk of a large message has its turn;
  * large messages take turns among themselves and stop when the peer's window is used up. So a large
  * message delays a small one by one window at most, and neither starves the other.
+ * The frames of streams have a third queue, and as long a turn as one chunk.
  *
  * A message that has not left in full can be withdrawn, which is the difference between `not-applied`
  * and `unknown` for the caller.
@@ -13,7 +14,9 @@ import {
   chunkBytes,
   frameHeadBytes,
   frameKind,
+  isStreamContent,
   moreFlag,
+  noBytes,
   writeHead,
 } from './wire-format.ts'
 
@@ -32,7 +35,7 @@ export interface Outgoing {
 
 export interface FrameWriter {
   send(kind: number, id: number, body: Uint8Array): Outgoing
-  /** @returns `true`: the peer will never see the whole message. */
+  /** Not for frames of streams. @returns `true`: the peer will never see the whole message. */
   withdraw(message: Outgoing): boolean
   /** The peer took this many bytes of large messages. */
   credit(bytes: number): void
@@ -40,6 +43,8 @@ export interface FrameWriter {
   flush(): void
   /** Bytes of messages that wait here. */
   readonly waitingBytes: number
+  /** The same for the frames of streams, with their heads. */
+  readonly streamBytes: number
   /** Ends the stream once everything has left; messages sent later are dropped. */
   end(): void
   stop(): void
@@ -51,6 +56,8 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
   const bulkWaiting = new Set<Outgoing>()
   /** Invariant: at most `bulkMax`; the first one has the next turn. */
   const bulkBegun: Outgoing[] = []
+  const streamed = new Set<Outgoing>()
+  let streamBytes = 0
   let window = initialCredit
   let waitingBytes = 0
   let slab = new Uint8Array(0)
@@ -70,22 +77,25 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
   function flush(): void {
     scheduled = false
     while (!blocked && !stopped) {
-      const smallMoved = smallTurn()
+      const smallMoved = turn(small, smallTurnBytes)
       const bulkMoved = !blocked && bulkTurn()
-      if (!smallMoved && !bulkMoved) break
+      const streamMoved = turn(streamed, chunkBytes)
+      if (!smallMoved && !bulkMoved && !streamMoved) break
     }
     emit()
-    if (ending && !stopped && small.size + bulkBegun.length + bulkWaiting.size === 0) stream.end()
+    const waiting = small.size + streamed.size + bulkBegun.length + bulkWaiting.size
+    if (ending && !stopped && waiting === 0) stream.end()
   }
 
   /** @returns whether anything left. */
-  function smallTurn(): boolean {
+  function turn(queue: Set<Outgoing>, turnBytes: number): boolean {
     let bytes = 0
-    for (const message of small) {
-      if (bytes >= smallTurnBytes || blocked) break
-      small.delete(message)
+    for (const message of queue) {
+      if (bytes >= turnBytes || blocked) break
+      queue.delete(message)
       message.state = 'left'
-      waitingBytes -= message.body.length
+      if (queue === small) waitingBytes -= message.body.length
+      else streamBytes -= frameHeadBytes + message.body.length
       bytes += frameHeadBytes + message.body.length
       frame(message.kind, 0, message.id, message.body)
     }
@@ -103,7 +113,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     if (message === undefined) return false
     if (message.state === 'withdrawn') {
       // Its place is free for the peer only after the peer heard of it, hence not before this frame.
-      if (message.at > 0) frame(frameKind.cancel, 0, message.id, nothing)
+      if (message.at > 0) frame(frameKind.cancel, 0, message.id, noBytes)
       return true
     }
     const chunk = message.body.subarray(message.at, message.at + chunkBytes)
@@ -151,9 +161,14 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     send(kind, id, body) {
       const message: Outgoing = { kind, id, body, state: 'waiting', at: 0 }
       if (stopped || ending) return message
-      waitingBytes += body.length
-      if (body.length <= chunkBytes) small.add(message)
-      else bulkWaiting.add(message)
+      if (isStreamContent(kind)) {
+        streamBytes += frameHeadBytes + body.length
+        streamed.add(message)
+      } else {
+        waitingBytes += body.length
+        if (body.length <= chunkBytes) small.add(message)
+        else bulkWaiting.add(message)
+      }
       schedule()
       return message
     },
@@ -175,6 +190,9 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     get waitingBytes() {
       return waitingBytes
     },
+    get streamBytes() {
+      return streamBytes
+    },
     end() {
       ending = true
       schedule()
@@ -182,11 +200,10 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     stop() {
       stopped = true
       small.clear()
+      streamed.clear()
       bulkWaiting.clear()
       bulkBegun.length = 0
       waitingBytes = 0
     },
   }
 }
-
-const nothing = new Uint8Array(0)

@@ -3,7 +3,7 @@
  * claim any size, so both are limited: memory follows what was truly received.
  */
 import { RpcProtocolError } from '../rpc-error.ts'
-import { bulkMax, type FrameKind, frameKind, moreFlag } from './wire-format.ts'
+import { bulkMax, chunkBytes, type FrameKind, frameKind, moreFlag } from './wire-format.ts'
 
 export interface Assembly {
   /**
@@ -16,6 +16,8 @@ export interface Assembly {
   drop(id: number): void
   /** Is a message with this id begun? */
   has(id: number): boolean
+  /** Has a message grown by less than a chunk since this was last asked? */
+  stalled(): boolean
   /** Messages begun and not complete. */
   readonly size: number
 }
@@ -30,6 +32,8 @@ interface Part {
   readonly kind: FrameKind
   bytes: Uint8Array
   filled: number
+  /** At the last look for stalled messages. */
+  filledBefore?: number
 }
 
 export function messageReassembly(messageBytesMax: number): Assembly {
@@ -76,6 +80,13 @@ export function messageReassembly(messageBytesMax: number): Assembly {
     },
     drop(id) {
       parts.delete(id)
+    },
+    stalled() {
+      for (const part of parts.values()) {
+        if (part.filled - (part.filledBefore ?? -chunkBytes) < chunkBytes) return true
+        part.filledBefore = part.filled
+      }
+      return false
     },
     has: (id) => parts.has(id),
     get size() {

@@ -43,9 +43,26 @@ export const frameKind = {
   goaway: 9,
   /** `id` more bytes of large messages may be sent. */
   window: 10,
+  /** The answer to this call is a stream. This kind and those below follow only requests that ask for a stream. */
+  open: 11,
+  /** An item of a stream, or its last chunk. */
+  item: 12,
+  /** A chunk of an item, with more to come. */
+  itemPart: 13,
+  /** The last frame of a stream: empty, or an error. The server's ends the call. */
+  end: 14,
+  /** The reader of this call's stream allows so many more bytes: u32. */
+  credit: 15,
 } as const
 
 export type FrameKind = (typeof frameKind)[keyof typeof frameKind]
+
+/** These frames keep their order among themselves; any other may overtake them. */
+export function isStreamContent(kind: number): boolean {
+  return kind >= frameKind.open && kind <= frameKind.end
+}
+
+export const noBytes: Uint8Array = new Uint8Array(0)
 
 /** Flag: more chunks of this message follow. */
 export const moreFlag = 1

@@ -2,10 +2,11 @@
  * How much a server takes on: so many calls at a time, so many more in a queue, and beyond that a prompt
  * refusal, because a refusal in a millisecond is worth more than an answer after the caller has gone.
  * Whoever stops waiting leaves the queue at once, so a full queue is full of callers that are still there.
+ * Urgent calls go first, and in a full queue one takes the place of the ordinary call that has waited longest.
  */
 export interface Admission<Call> {
   /** @returns `refused`: nothing was begun and nothing will be. */
-  offer(call: Call): 'started' | 'queued' | 'refused'
+  offer(call: Call, urgent: boolean): 'started' | 'queued' | 'refused'
   /** The caller has gone. @returns `false` if it was not in the queue. */
   withdraw(call: Call): boolean
   /** A call that was started is over. */
@@ -20,16 +21,22 @@ export interface AdmissionOptions<Call> {
   readonly concurrencyMax: number
   readonly queueMax: number
   start(call: Call): void
+  /** It lost its place to an urgent call and will not be begun. */
+  displaced(call: Call): void
 }
 
 export function admission<Call>(options: AdmissionOptions<Call>): Admission<Call> {
   const { concurrencyMax, queueMax, start } = options
-  const queue = new Set<Call>()
+  const urgents = new Set<Call>()
+  const others = new Set<Call>()
+  const queued = (): number => urgents.size + others.size
   let running = 0
+  /** A call may end while it is started; a queue of those must not become a recursion. */
+  let starting = false
   /** Moving mean of how long calls take. */
   let meanMs = 1
 
-  function next(): void {
+  function startFrom(queue: Set<Call>): void {
     for (const call of queue) {
       if (running >= concurrencyMax) return
       queue.delete(call)
@@ -39,31 +46,41 @@ export function admission<Call>(options: AdmissionOptions<Call>): Admission<Call
   }
 
   return {
-    offer(call) {
+    offer(call, urgent) {
       if (running < concurrencyMax) {
         running += 1
         start(call)
         return 'started'
       }
-      if (queue.size >= queueMax) return 'refused'
+      if (queued() >= queueMax) {
+        const [oldest] = others
+        if (!urgent || oldest === undefined) return 'refused'
+        others.delete(oldest)
+        options.displaced(oldest)
+      }
+      const queue = urgent ? urgents : others
       queue.add(call)
       return 'queued'
     },
-    withdraw: (call) => queue.delete(call),
+    withdraw: (call) => others.delete(call) || urgents.delete(call),
     ended(tookMs) {
       running -= 1
       meanMs += (tookMs - meanMs) / 16
-      next()
+      if (starting || queued() === 0) return
+      starting = true
+      startFrom(urgents)
+      startFrom(others)
+      starting = false
     },
     retryAfterMs() {
-      const turnMs = (meanMs * (queue.size + 1)) / concurrencyMax
+      const turnMs = (meanMs * (queued() + 1)) / concurrencyMax
       return Math.min(5_000, Math.max(1, Math.ceil(turnMs)))
     },
     get running() {
       return running
     },
     get queued() {
-      return queue.size
+      return queued()
     },
   }
 }

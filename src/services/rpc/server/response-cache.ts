@@ -68,7 +68,7 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
       const known = running.get(key) ?? ended.get(key)
       if (known !== undefined) {
         if (known.fingerprint === fingerprint) return known.answer
-        throw new KeyReusedError(`call id "${key}" came before with another request`)
+        throw new KeyReusedError('the id of this call came before with another request')
       }
       const entry: Entry = {
         fingerprint,
@@ -78,7 +78,7 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
       }
       running.set(key, entry)
       entry.answer.then(
-        (answer) => keep(key, entry, answer.length),
+        (answer) => keep(key, entry, key.length + answer.length),
         // Whoever tries again after a failure must reach the procedure, which alone knows what it has done.
         () => void running.delete(key),
       )

@@ -4,6 +4,7 @@
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'
+import { streamFlags } from '../request.ts'
 import { type Admission, type AdmissionOptions, admission } from './admission.ts'
 import { abortCall, type ServerCall } from './server-call.ts'
 
@@ -12,6 +13,8 @@ export interface ServedGroup {
   readonly closing: boolean
   /** Calls that wait or are under way. */
   readonly active: number
+  /** `false` for a streaming call beyond `streamsMax`. */
+  hasRoomFor(call: ServerCall): boolean
   accepted(call: ServerCall): void
   /** Answered, refused or abandoned. */
   ended(call: ServerCall): void
@@ -19,16 +22,26 @@ export interface ServedGroup {
   stop(timeoutMs: number): Promise<number>
 }
 
-export function servedGroup(timers: Timers, options: AdmissionOptions<ServerCall>): ServedGroup {
+export function servedGroup(
+  timers: Timers,
+  options: AdmissionOptions<ServerCall> & { readonly streamsMax: number },
+): ServedGroup {
   const queue = admission(options)
   const calls = new Set<ServerCall>()
   const idle = notifier(timers)
   let closing = false
+  let streams = 0
+
+  function ended(call: ServerCall): void {
+    if (!calls.delete(call)) return
+    if (isStreaming(call)) streams -= 1
+    if (calls.size === 0) idle.notify()
+  }
 
   function giveUp(call: ServerCall): void {
     if (queue.withdraw(call)) {
       call.session.fail(call, new UnavailableError('the service was stopped'), true)
-      calls.delete(call)
+      ended(call)
       return
     }
     const error = new OutcomeUnknownError('the service was stopped before the answer')
@@ -44,10 +57,12 @@ export function servedGroup(timers: Timers, options: AdmissionOptions<ServerCall
     get active() {
       return calls.size
     },
-    accepted: (call) => void calls.add(call),
-    ended(call) {
-      if (calls.delete(call) && calls.size === 0) idle.notify()
+    hasRoomFor: (call) => !isStreaming(call) || streams < options.streamsMax,
+    accepted(call) {
+      calls.add(call)
+      if (isStreaming(call)) streams += 1
     },
+    ended,
     async stop(timeoutMs) {
       closing = true
       idle.clear()
@@ -57,4 +72,8 @@ export function servedGroup(timers: Timers, options: AdmissionOptions<ServerCall
       return left.length
     },
   }
+}
+
+function isStreaming({ request }: ServerCall): boolean {
+  return (request.flags & streamFlags) !== 0
 }

@@ -1,7 +1,12 @@
 /** One call on the server's side: what the procedure may know of it, and where its answer goes. */
+
+import type { Schema } from '../../../ports/schema.ts'
+import type { Codec } from '../codec.ts'
+import type { Interceptor } from '../interceptors.ts'
 import type { Headers, Request } from '../request.ts'
-import type { Procedure } from '../service.ts'
 import { carryDeadline } from '../signal-deadline.ts'
+import type { ItemReader } from '../streaming/item-reader.ts'
+import type { ItemWriter } from '../streaming/item-writer.ts'
 import type { ServedGroup } from './served-group.ts'
 import type { ServerSession } from './server-session.ts'
 
@@ -14,7 +19,7 @@ export interface RpcCall {
    * that you make: they end no later than this one.
    */
   readonly signal: AbortSignal
-  /** Time left to answer, 0 or more. */
+  /** Time left to answer, 0 or more. `Infinity` in an open stream and in a one-way call. */
   remainingMs(): number
   readonly headers: Headers
   /** The first name in the caller's certificate, or `undefined` without TLS. */
@@ -28,10 +33,17 @@ export type Authorize = (procedure: string, caller: string | undefined) => boole
 
 /** A procedure as it is served. */
 export interface Served {
-  readonly procedure: Procedure<unknown, unknown>
   readonly route: string
-  readonly labels: Readonly<Record<string, string>>
+  /** The request flags that follow from its definition. */
+  readonly flags: number
+  readonly inputSchema: Schema<unknown> | undefined
+  readonly inputSubject: string
+  readonly labels: { readonly service: string; readonly procedure: string }
+  readonly interceptors: readonly Interceptor<RpcCall>[]
+  readonly stallMaxMs: number
   readonly group: ServedGroup
+  /** A caller is answered in the format in which it asks. */
+  codecOf(flags: number): Codec
   allows(caller: string | undefined): boolean
   handle(input: unknown, call: RpcCall): unknown
 }
@@ -42,33 +54,50 @@ export interface ServerCall {
   readonly request: Request
   /** A view of what was received; copied if the call must wait. */
   payload: Uint8Array
-  readonly deadlineMs: number
+  deadlineMs: number
   readonly startedMs: number
   /** `undefined` until it is known, and for procedures that are not served here. */
   served: Served | undefined
   /** Nobody waits for the answer: it was sent, or the caller has gone. */
   over: boolean
+  /** The handler was called, so no failure is `not-applied` any more. */
+  begun: boolean
+  reader: ItemReader | undefined
+  writer: ItemWriter | undefined
   /** Made when the procedure first asks for its signal: most never do, and it is not free. */
   controller: AbortController | undefined
   abortedBy: unknown
 }
 
-export function callView(call: ServerCall, nowMs: () => number): RpcCall {
-  const remainingMs = (): number => Math.max(0, call.deadlineMs - nowMs())
-  return {
-    id: call.request.callId,
-    get signal() {
-      if (call.controller === undefined) {
-        call.controller = new AbortController()
-        carryDeadline(call.controller.signal, remainingMs)
-        if (call.abortedBy !== undefined) call.controller.abort(call.abortedBy)
-      }
-      return call.controller.signal
-    },
-    remainingMs,
-    headers: call.request.headers,
-    caller: call.session.caller,
-    attempt: call.request.attempt,
+/**
+ * A class, because V8 puts the getter of an object literal into the old generation, where it keeps its whole call alive
+ * through young collections. The price: `{ ...call }` has no `signal`.
+ */
+export class CallView implements RpcCall {
+  readonly #call: ServerCall
+  readonly id: string
+  readonly headers: Headers
+  readonly caller: string | undefined
+  readonly attempt: number
+  readonly remainingMs: () => number
+
+  constructor(call: ServerCall, nowMs: () => number) {
+    this.#call = call
+    this.id = call.request.callId
+    this.headers = call.request.headers
+    this.caller = call.session.caller
+    this.attempt = call.request.attempt
+    this.remainingMs = () => Math.max(0, call.deadlineMs - nowMs())
+  }
+
+  get signal(): AbortSignal {
+    const call = this.#call
+    if (call.controller === undefined) {
+      call.controller = new AbortController()
+      carryDeadline(call.controller.signal, this.remainingMs)
+      if (call.abortedBy !== undefined) call.controller.abort(call.abortedBy)
+    }
+    return call.controller.signal
   }
 }
 

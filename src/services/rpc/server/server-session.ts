@@ -5,11 +5,15 @@
 import { CancelledError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Codec } from '../codec.ts'
 import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
 import { encodeError } from '../error-codec.ts'
-import { frameKind } from '../framing/wire-format.ts'
-import { decodeRequest } from '../request.ts'
+import { frameKind, noBytes } from '../framing/wire-format.ts'
+import { decodeRequest, streamFlags } from '../request.ts'
 import { OverloadedError, RpcProtocolError } from '../rpc-error.ts'
+import { streamWindowBytes } from '../streaming/flow-control.ts'
+import { itemReader } from '../streaming/item-reader.ts'
+import { itemWriter } from '../streaming/item-writer.ts'
 import type { ServerCall } from './server-call.ts'
 
 export interface ServerSession {
@@ -19,6 +23,15 @@ export interface ServerSession {
   readonly waitingBytes: number
   /** Does nothing if the call is over. */
   succeed(call: ServerCall, payload: Uint8Array): void
+  /** The items that the caller sends, from the first read on. */
+  inputOf(call: ServerCall, decode: (bytes: Uint8Array) => unknown): AsyncIterable<unknown>
+  /** Answers with a stream, and resolves when it is over. @throws as `ItemWriter.write`: then `fail` the call. */
+  stream(
+    call: ServerCall,
+    items: AsyncIterable<unknown>,
+    codec: Codec,
+    stallMaxMs: number,
+  ): Promise<void>
   /** `vouched`: the error is our own refusal, made before the procedure ran. */
   fail(call: ServerCall, error: unknown, vouched: boolean): void
   /** Takes no new requests, finishes those it has, then ends. */
@@ -66,18 +79,34 @@ export function serverSession(
       deadlineMs: nowMs + request.remainingMs,
       served: undefined,
       over: false,
+      begun: false,
+      reader: undefined,
+      writer: undefined,
       controller: undefined,
       abortedBy: undefined,
     }
     calls.set(id, call)
+    // Open streams are bounded by their windows, so they stand only in the way of further streams.
+    const streamBytes = request.flags & streamFlags ? connection.streamBytes : 0
     if (draining && id > lastAccepted) {
       session.fail(call, new UnavailableError('the server is going away'), true)
-    } else if (connection.waitingBytes > options.sendBytesMax) {
+    } else if (connection.waitingBytes + streamBytes > options.sendBytesMax) {
       refuseSlowReader(call)
     } else {
       if (id > lastAccepted) lastAccepted = id
       events.request(call)
     }
+  }
+
+  function streamed(kind: number, id: number, body: Uint8Array): void {
+    const call = calls.get(id)
+    if (call === undefined) return
+    const { reader, writer } = call
+    const isItem = kind === frameKind.item || kind === frameKind.itemPart
+    if (isItem && reader !== undefined) reader.push(kind, body)
+    else if (kind === frameKind.end && reader !== undefined) reader.end()
+    else if (kind === frameKind.credit && writer !== undefined) writer.credit(body)
+    else throw new RpcProtocolError(`a frame of kind ${kind} fits no stream of its call`)
   }
 
   function refuseSlowReader(call: ServerCall): void {
@@ -93,6 +122,8 @@ export function serverSession(
     if (call.over) return false
     call.over = true
     calls.delete(call.id)
+    call.reader?.end(new CancelledError('the call ended before its input did'))
+    call.writer?.stop()
     return true
   }
 
@@ -127,9 +158,33 @@ export function serverSession(
       connection.send(frameKind.response, call.id, payload)
       endIfDrained()
     },
+    inputOf(call, decode) {
+      const { id } = call
+      const itemBytesMax = options.messageBytesMax
+      call.reader = itemReader(runtime, { connection, id, creditBytes: 0, itemBytesMax, decode })
+      return call.reader.items
+    },
+    async stream(call, items, codec, stallMaxMs) {
+      call.writer = itemWriter(runtime, {
+        connection,
+        id: call.id,
+        creditBytes: streamWindowBytes,
+        itemBytesMax: peerMessageBytesMax,
+        stallMaxMs,
+        encode: (item) => codec.encode(item),
+      })
+      if (call.over) call.writer.stop()
+      else connection.send(frameKind.open, call.id, noBytes)
+      await call.writer.write(items)
+      if (!finish(call)) return
+      connection.send(frameKind.end, call.id, noBytes)
+      endIfDrained()
+    },
     fail(call, error, vouched) {
       if (!finish(call)) return
-      connection.send(frameKind.error, call.id, encodeError(error, vouched))
+      // The error of an open stream must not overtake its items.
+      const kind = call.writer === undefined ? frameKind.error : frameKind.end
+      connection.send(kind, call.id, encodeError(error, vouched))
       endIfDrained()
     },
     drain() {
@@ -146,6 +201,7 @@ export function serverSession(
       peerMessageBytesMax = peer.messageBytesMax
     },
     message: arrived,
+    streamed,
     cancelled(id) {
       const call = calls.get(id)
       if (call !== undefined) abandon(call, new CancelledError('the caller cancelled'))

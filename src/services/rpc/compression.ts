@@ -1,0 +1,82 @@
+/**
+ * Compression of messages, each by itself, with limits against decompression bombs: a message unpacks
+ * to no more than a plain one may have, and to no more than a hundred times what was sent.
+ */
+import { LimitExceededError } from '../../errors.ts'
+import { requireFunction, requireInteger, requireOptions } from '../../ports/arguments.ts'
+import { type Codec, payloadFormat, withFormat } from './codec.ts'
+
+export interface Compression {
+  readonly name: 'gzip'
+  readonly sizeBytesMin: number
+  compress(bytes: Uint8Array): Uint8Array
+  /** Stops and throws at the limit. Ignores zeros after the end. */
+  decompress(bytes: Uint8Array, sizeBytesMax: number): Uint8Array
+}
+
+/** The part of Node's zlib that is used. */
+export interface Zlib {
+  gzipSync(bytes: Uint8Array, options: { level: number }): Uint8Array
+  gunzipSync(bytes: Uint8Array, options: { maxOutputLength: number }): Uint8Array
+}
+
+export interface GzipOptions {
+  /** Smaller messages are sent as they are. 1 to 4 MiB, default 1_024. */
+  readonly sizeBytesMin?: number
+  /** 1 (default, fastest) to 9 (smallest). The work is done on the event loop. */
+  readonly level?: number
+}
+
+const expansionMax = 100
+
+/** `gzip(zlib)`, with Node's zlib. */
+export function gzip(zlib: Zlib, options: GzipOptions = {}): Compression {
+  requireFunction('gzipSync of the zlib given to gzip()', zlib?.gzipSync)
+  requireFunction('gunzipSync of the zlib given to gzip()', zlib.gunzipSync)
+  requireOptions('options of gzip()', options)
+  const { sizeBytesMin = 1_024, level = 1 } = options
+  requireInteger('sizeBytesMin of gzip()', sizeBytesMin, 1, 4_194_304)
+  requireInteger('level of gzip()', level, 1, 9)
+  return {
+    name: 'gzip',
+    sizeBytesMin,
+    compress: (bytes) => zlib.gzipSync(bytes, { level }),
+    decompress: (bytes, maxOutputLength) => zlib.gunzipSync(bytes, { maxOutputLength }),
+  }
+}
+
+/** The codec, with its larger messages compressed. */
+export function compressing(
+  codec: Codec,
+  compression: Compression | undefined,
+  messageBytesMax: number,
+): Codec {
+  if (compression === undefined) return codec
+  return {
+    name: codec.name,
+    encode(value) {
+      const plain = codec.encode(value)
+      // What is too large stays so, and is refused before it is sent.
+      if (plain.length < compression.sizeBytesMin || plain.length > messageBytesMax) return plain
+      const packed = compression.compress(plain)
+      if (packed.length + 1 >= plain.length) return plain
+      // An honest message that shrinks like a bomb is padded with zeros.
+      const padded = new Uint8Array(Math.max(packed.length, Math.ceil(plain.length / expansionMax)))
+      padded.set(packed)
+      return withFormat(payloadFormat.gzip, padded)
+    },
+    decode(bytes) {
+      if (bytes[0] !== payloadFormat.gzip) return codec.decode(bytes)
+      const sizeBytesMax = Math.min(messageBytesMax, bytes.length * expansionMax)
+      return codec.decode(unpacked(compression, bytes.subarray(1), sizeBytesMax))
+    },
+  }
+}
+
+function unpacked(compression: Compression, bytes: Uint8Array, sizeBytesMax: number): Uint8Array {
+  try {
+    return compression.decompress(bytes, sizeBytesMax)
+  } catch (cause) {
+    throw new LimitExceededError(`it is no gzip of at most ${sizeBytesMax} bytes`, { cause })
+  }
+}

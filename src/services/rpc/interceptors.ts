@@ -1,0 +1,37 @@
+/**
+ * Interceptors: functions around every call of a client or a service. The first of a list is the outermost.
+ * For a stream, `input` or the result of `next` is the async iterable, and an interceptor may wrap it.
+ */
+import { requireFunction, requireList } from '../../ports/arguments.ts'
+
+export interface Intercepted {
+  readonly service: string
+  readonly procedure: string
+  readonly input: unknown
+}
+
+/** `next(call)` goes on, with this call or a changed copy. What the interceptor returns is the answer. */
+export type Interceptor<Call> = (
+  call: Call & Intercepted,
+  next: (call: Call & Intercepted) => Promise<unknown>,
+) => unknown
+
+export function intercept<Call>(
+  interceptors: readonly Interceptor<Call>[],
+  first: Call & Intercepted,
+  innermost: (call: Call & Intercepted) => unknown,
+): Promise<unknown> {
+  async function from(index: number, call: Call & Intercepted): Promise<unknown> {
+    const interceptor = interceptors[index]
+    if (interceptor === undefined) return innermost(call)
+    return interceptor(call, (changed = call) => from(index + 1, changed))
+  }
+  return from(0, first)
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireInterceptors(subject: string, given: readonly unknown[] | undefined): void {
+  if (given === undefined || (Array.isArray(given) && given.length === 0)) return
+  requireList(`interceptors ${subject}`, given, 100)
+  for (const one of given) requireFunction(`one of the interceptors ${subject}`, one)
+}

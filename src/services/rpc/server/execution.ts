@@ -1,0 +1,158 @@
+/**
+ * The execution of an admitted call: its input is checked, passes the interceptors and reaches the
+ * handler, and the result leaves as one answer or as a stream.
+ */
+import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.ts'
+import type { Observer } from '../../../observability/observer.ts'
+import { shownValue } from '../../../ports/arguments.ts'
+import type { Codec } from '../codec.ts'
+import { intercept } from '../interceptors.ts'
+import { readPayload } from '../payload.ts'
+import { requestFlag, streamFlags } from '../request.ts'
+import { isAsyncIterable } from '../streaming/stream-schema.ts'
+import { type CallHistory, fingerprintOf } from './response-cache.ts'
+import { abortCall, CallView, type RpcCall, type Served, type ServerCall } from './server-call.ts'
+
+export interface ExecutionContext {
+  readonly observer: Observer
+  readonly idempotency: CallHistory | undefined
+  nowMs(): number
+  /** The caller waits no longer, so its deadline holds no longer. */
+  liftDeadline(call: ServerCall): void
+}
+
+/** Never rejects. */
+export async function execute(
+  context: ExecutionContext,
+  call: ServerCall,
+  target: Served,
+): Promise<void> {
+  const { observer } = context
+  const { request, session } = call
+  const { group, labels } = target
+  const codec = target.codecOf(request.flags)
+  let holdsPlace = true
+  try {
+    const read = inputOf(call, target, codec)
+    const input = read instanceof Promise ? await read : read
+    if (call.over) return
+    const value = await traced(context, call, target, input)
+    if (isRefusal(value)) throw value
+    if (target.flags & requestFlag.streamsOutput) {
+      // An open stream may last for days: it counts towards `streamsMax` instead.
+      holdsPlace = false
+      context.liftDeadline(call)
+      group.queue.ended(context.nowMs() - call.startedMs)
+      await session.stream(call, streamFrom(value, target), codec, target.stallMaxMs)
+    } else if (!call.over) {
+      session.succeed(call, codec.encode(value))
+    }
+    observer.count('rpcCallsServed', labels)
+  } catch (error) {
+    // Leaving is the ordinary end of an endless stream.
+    const left = !holdsPlace && call.over
+    if (isRefusal(error) || left) observer.count('rpcCallsServed', labels)
+    else reportFailure(observer, call, target, error)
+    session.fail(call, error, !call.begun)
+    if (!holdsPlace) abortCall(call, error)
+  } finally {
+    if (holdsPlace) group.queue.ended(context.nowMs() - call.startedMs)
+  }
+}
+
+function inputOf(call: ServerCall, target: Served, codec: Codec): unknown {
+  const { inputSchema, inputSubject } = target
+  if (!(target.flags & requestFlag.streamsInput)) {
+    return readPayload(codec, inputSchema, call.payload, inputSubject)
+  }
+  return call.session.inputOf(call, (bytes) => readPayload(codec, inputSchema, bytes, inputSubject))
+}
+
+function streamFrom(value: unknown, { route }: Served): AsyncIterable<unknown> {
+  if (isAsyncIterable(value)) return value
+  throw new OutcomeUnknownError(
+    `the handler of ${route} gave ${shownValue(value)}; expected an async iterable`,
+  )
+}
+
+/** @returns the result or the refusal: a refusal is an answer, thrown or not, so its span does not fail. */
+function traced(
+  context: ExecutionContext,
+  call: ServerCall,
+  target: Served,
+  input: unknown,
+): Promise<unknown> {
+  const { callId: id, attempt, headers } = call.request
+  const { service, procedure } = target.labels
+  const attributes = { service, procedure, id, attempt }
+  const options = { kind: 'server', parent: headers.traceparent, attributes } as const
+  return context.observer.span(target.route, options, async () => {
+    try {
+      const view = new CallView(call, context.nowMs)
+      if (target.interceptors.length === 0) return await handle(context, call, target, input, view)
+      const whole = { ...view, signal: view.signal, service, procedure, input }
+      return await intercept<RpcCall>(target.interceptors, whole, async (last) =>
+        unlessRefusal(await handle(context, call, target, last.input, last)),
+      )
+    } catch (error) {
+      if (isRefusal(error)) return error
+      throw error
+    }
+  })
+}
+
+/** Inside all interceptors, so that neither a receipt nor a cached answer gets around them. */
+function handle(
+  { idempotency, liftDeadline }: ExecutionContext,
+  call: ServerCall,
+  target: Served,
+  input: unknown,
+  view: RpcCall,
+): unknown {
+  const { request, session } = call
+  // An interceptor may have answered `not-applied` already, which must stay true.
+  if (call.over && !call.begun) throw new CancelledError('the call ended before its handler began')
+  call.begun = true
+  const codec = target.codecOf(request.flags)
+  if (target.flags & requestFlag.oneWay) {
+    liftDeadline(call)
+    session.succeed(call, codec.encode(undefined))
+  }
+  if (!request.keyed || idempotency === undefined || target.flags & streamFlags) {
+    return target.handle(input, view)
+  }
+  return idempotency
+    .once(cacheKeyOf(call), fingerprintOf(request.route, call.payload), async () =>
+      codec.encode(unlessRefusal(await target.handle(input, view))).slice(),
+    )
+    .then((answer) => codec.decode(answer))
+}
+
+/** One caller must not get the answer that was kept for another, and headers may say who calls. */
+function cacheKeyOf({ request, session }: ServerCall): string {
+  const { route, version, flags, callId } = request
+  const headers = { ...request.headers, traceparent: undefined }
+  const format = flags & ~requestFlag.urgent
+  return JSON.stringify([route, version, format, session.caller, callId, headers])
+}
+
+function unlessRefusal(value: unknown): unknown {
+  if (isRefusal(value)) throw value
+  return value
+}
+
+function reportFailure(
+  observer: Observer,
+  { request, over }: ServerCall,
+  { labels }: Served,
+  error: unknown,
+): void {
+  observer.count('rpcCallsFailed', labels)
+  observer.event('callFailed', {
+    ...labels,
+    id: request.callId,
+    attempt: request.attempt,
+    error: String(error).slice(0, 500),
+    callerWaits: !over,
+  })
+}

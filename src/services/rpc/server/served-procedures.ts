@@ -1,0 +1,70 @@
+/** The procedures of a service as a server keeps them, and whether a request fits one. */
+import { type HoldfastError, InvalidArgumentError } from '../../../errors.ts'
+import type { Codec } from '../codec.ts'
+import { compressing } from '../compression.ts'
+import type { Interceptor } from '../interceptors.ts'
+import { flagsOf, requestFlag, streamFlags } from '../request.ts'
+import { UnimplementedError } from '../rpc-error.ts'
+import type { Procedures, Service } from '../service.ts'
+import { messageSchema } from '../streaming/stream-schema.ts'
+import type { ServedGroup } from './served-group.ts'
+import type { Authorize, RpcCall, Served } from './server-call.ts'
+
+export interface ServingOptions {
+  readonly concurrencyMax?: number
+  readonly authorize?: Authorize | undefined
+  readonly interceptors?: readonly Interceptor<RpcCall>[] | undefined
+  /** Streaming calls at a time; others are refused as overloaded. Default 1_024. */
+  readonly streamsMax?: number | undefined
+  /** How long a stream waits for a caller that reads nothing. Default 60_000. */
+  readonly stallMaxMs?: number | undefined
+}
+
+/** @throws {InvalidArgumentError} a handler is absent. */
+export function servedProcedures(
+  service: Service<Procedures>,
+  handlers: Readonly<Record<string, unknown>>,
+  { authorize, interceptors = [], stallMaxMs = 60_000 }: ServingOptions,
+  server: { readonly group: ServedGroup; readonly codec: Codec; readonly messageBytesMax: number },
+): Served[] {
+  function codecOf(flags: number): Codec {
+    const codec = flags & requestFlag.msgpack ? service.codec : undefined
+    const compression = flags & requestFlag.gzip ? service.compression : undefined
+    return compressing(codec ?? server.codec, compression, server.messageBytesMax)
+  }
+  return Object.entries(service.procedures).map(([name, procedure]) => {
+    const route = `${service.name}/${name}`
+    const handle = handlers[name]
+    if (typeof handle !== 'function') {
+      throw new InvalidArgumentError(`procedure ${route} has no handler`)
+    }
+    return {
+      route,
+      flags: flagsOf(service, procedure),
+      inputSchema: messageSchema(procedure.input),
+      inputSubject: `input of ${route}`,
+      labels: { service: service.name, procedure: name },
+      group: server.group,
+      interceptors,
+      stallMaxMs,
+      codecOf,
+      allows: (caller) => authorize?.(name, caller) ?? true,
+      handle: handle as Served['handle'],
+    }
+  })
+}
+
+/** Why a caller with another definition of the procedure cannot be served, if so. */
+export function mismatchOf(target: Served, flags: number): HoldfastError | undefined {
+  if ((flags ^ target.flags) & (streamFlags | requestFlag.oneWay)) {
+    return new UnimplementedError(
+      `caller and server differ in streamOf or oneWay of ${target.route}; expected one definition`,
+    )
+  }
+  if (flags & ~target.flags & (requestFlag.msgpack | requestFlag.gzip)) {
+    return new UnimplementedError(
+      `${target.route} is served without the caller's codec or compression; expected servers to get them first`,
+    )
+  }
+  return undefined
+}

@@ -1,0 +1,88 @@
+/**
+ * The streams of one attempt, seen from the caller. The input is not touched before the handler asks
+ * for it, so a call that a server refuses can be tried on another without keeping any item.
+ */
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { frameKind, noBytes } from '../framing/wire-format.ts'
+import { RpcProtocolError } from '../rpc-error.ts'
+import { type StreamAddress, streamWindowBytes } from './flow-control.ts'
+import { type ItemReader, itemReader } from './item-reader.ts'
+import { type ItemWriter, itemWriter } from './item-writer.ts'
+
+/** What all attempts of a streaming call share. */
+export interface StreamPlan {
+  readonly input: AsyncIterable<unknown> | undefined
+  readonly streamsOutput: boolean
+  /** Items were taken from the input, so no other attempt can be made. */
+  inputBegun: boolean
+  /** Cancels the call: its input failed, or its output is read no more. */
+  readonly cancellation: AbortController
+  encode(item: unknown): Uint8Array
+  decode(bytes: Uint8Array): unknown
+}
+
+export interface ClientStreams {
+  readonly opened: boolean
+  /** Takes any frame of a stream but `end`. @throws {RpcProtocolError} */
+  accept(kind: number, body: Uint8Array): void
+  /** The call is over. */
+  close(error?: Error): void
+}
+
+export interface ClientStreamsOptions extends StreamAddress {
+  readonly inputBytesMax: number
+  readonly outputBytesMax: number
+  opened(items: AsyncIterable<unknown>): void
+}
+
+export function clientStreams(
+  runtime: Runtime,
+  plan: StreamPlan,
+  options: ClientStreamsOptions,
+): ClientStreams {
+  const { connection, id } = options
+  const { input, encode, decode, cancellation } = plan
+  let reader: ItemReader | undefined
+  let writer: ItemWriter | undefined
+
+  function beginInput(source: AsyncIterable<unknown>, credit: Uint8Array): void {
+    const itemBytesMax = options.inputBytesMax
+    writer = itemWriter(runtime, { connection, id, creditBytes: 0, itemBytesMax, encode })
+    writer.credit(credit)
+    plan.inputBegun = true
+    writer.write(source).then(
+      (whole) => whole && connection.send(frameKind.end, id, noBytes),
+      (error: unknown) => cancellation.abort(error),
+    )
+  }
+
+  function beginOutput(): void {
+    reader = itemReader(runtime, {
+      connection,
+      id,
+      creditBytes: streamWindowBytes,
+      itemBytesMax: options.outputBytesMax,
+      decode,
+      abandoned: () => cancellation.abort(),
+    })
+    options.opened(reader.items)
+  }
+
+  return {
+    get opened() {
+      return reader !== undefined
+    },
+    accept(kind, body) {
+      const isItem = kind === frameKind.item || kind === frameKind.itemPart
+      if (isItem && reader !== undefined) reader.push(kind, body)
+      else if (kind === frameKind.credit && writer !== undefined) writer.credit(body)
+      else if (kind === frameKind.credit && input !== undefined) beginInput(input, body)
+      else if (kind === frameKind.open && plan.streamsOutput && !reader) beginOutput()
+      else throw new RpcProtocolError(`a frame of kind ${kind} fits no stream of its call`)
+    },
+    close(error) {
+      writer?.stop()
+      reader?.end(error)
+    },
+  }
+}
