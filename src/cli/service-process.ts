@@ -9,7 +9,7 @@ import { type Observer, silentObserver } from '../observability/index.ts'
 import type { HoldfastNode } from '../ports/node.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'
 import { processUsage } from './process-usage.ts'
-import type { FromChild, Operated, ToChild } from './up/ipc-messages.ts'
+import type { FromChild, Operated, Operation, ToChild } from './up/ipc-messages.ts'
 import { type DriverNames, defaultDriver } from './up/plan.ts'
 
 export interface ServiceContext {
@@ -22,7 +22,7 @@ export interface ServiceContext {
   readonly drivers: DriverNames
   /** Give it to what you open: its snapshots go to the console, its events to the log. */
   readonly observer: Observer
-  /** Lets the console retry, skip and force the parked transactions of this node. */
+  /** Lets the console retry, skip and force the parked transactions of this node, and drive its rollouts. */
   allowOperator(node: HoldfastNode): void
   /** Runs at the end, the last one registered first. */
   onStop(close: () => Promise<void> | void): void
@@ -57,9 +57,7 @@ export async function serviceProcess(
     const { type, request } = message
     if (type !== 'operate') void answer(message, sections)
     else
-      void operated(operable, message.body).then((result) =>
-        send({ type: 'operated', request, result }),
-      )
+      void operated(operable, message).then((result) => send({ type: 'operated', request, result }))
   })
   const ready = await start({
     instance: variable('HOLDFAST_INSTANCE'),
@@ -130,12 +128,20 @@ async function answer(
   send({ type: 'snapshots', request, sections: Object.fromEntries(await Promise.all(read)) })
 }
 
-async function operated(node: HoldfastNode | undefined, body: unknown): Promise<Operated> {
+async function operated(
+  node: HoldfastNode | undefined,
+  { subject, body }: Operation,
+): Promise<Operated> {
   try {
     if (node === undefined) {
       throw new ConfigurationError(
-        'this service has not called allowOperator(node); use "npx holdfast transactions"',
+        `this service has not called allowOperator(node)${subject === 'rollouts' ? '' : '; use "npx holdfast transactions"'}`,
       )
+    }
+    if (subject === 'rollouts') {
+      const { operateRollout } = await import('../services/rollout/operator-actions.ts')
+      await operateRollout(node, body as never)
+      return {}
     }
     const { operate } = await import('../transactions/find-transactions/stored-transactions.ts')
     if (await operate(node, body as never)) return {}

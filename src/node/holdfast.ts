@@ -55,6 +55,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
 
   const node: HoldfastNode = {
     namespace,
+    release: options.release,
     runtime: tasks.runtime,
     observer,
     endpoint: { listen, advertise, tls: hidden(options.tls) },

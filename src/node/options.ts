@@ -15,6 +15,8 @@ export interface HoldfastOptions extends PortDrivers {
   readonly otherwise?: Driver<never>
   /** Name of this process, stable over restarts: `order-1`. Default: made from the process id. */
   readonly process?: string
+  /** The release that this process runs: `2.4.0`. Its services are registered with it, for `rollout`. */
+  readonly release?: string
   /** Where services listen. Default `127.0.0.1:0`: this machine only, any free port. */
   readonly listen?: string
   /** The address that others are told: `10.0.0.5:7000`. Default: where this process listens. */
@@ -52,7 +54,7 @@ export function checkOptions(options: HoldfastOptions): void {
     )
   }
   requireText('namespace', options.namespace, 100)
-  for (const name of ['process', 'listen', 'advertise'] as const) {
+  for (const name of ['process', 'release', 'listen', 'advertise'] as const) {
     const value = options[name]
     if (value !== undefined) requireText(name, value, 200)
   }

@@ -243,6 +243,10 @@ const services: Section = {
   endpointReturned: info('{service}: {instance} gets calls again'),
   panicBegan: error('{service}: only {usable} of {listed} endpoints are usable; all get calls'),
   panicEnded: info('{service}: {usable} of {listed} endpoints are usable; only they get calls'),
+  rolloutAdvanced: info('{service}: release {release} gets {percent} % of the users'),
+  rolloutCommitted: info('{service}: release {release} has all users, and keeps them'),
+  rolloutRolledBack: warn('{service}: the rollout[ of {release}] was rolled back[: {reason}]'),
+  splitUnknown: warn('{service}: the traffic split is out of reach[: {error}]; the last one stays'),
   nameUnresolved: warn(
     '{service}: no name server could say where {name} is[: {error}]; calls go to the endpoints last known',
   ),

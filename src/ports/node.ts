@@ -33,6 +33,8 @@ export interface Part extends Running {
 
 export interface HoldfastNode extends Running {
   readonly namespace: string
+  /** The release that this process runs, if it has named one. */
+  readonly release?: string | undefined
   /** Opens the ports, checks what the features need, and begins what runs by itself. Safe to repeat. */
   start(): Promise<void>
   /** @returns stops listening. */

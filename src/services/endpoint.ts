@@ -33,3 +33,20 @@ export function fixedEndpoints(endpoints: readonly Endpoint[]): EndpointSource {
 export function endpointAt(address: string): Endpoint {
   return { id: address, address, weight: 1, instance: address, metadata: {} }
 }
+
+/** As `holdfast({ release })` has named it, or the metadata of a registration. */
+export function releaseOf({ metadata }: Endpoint): string {
+  return metadata.release ?? 'unnamed'
+}
+
+export function byRelease(
+  endpoints: readonly Endpoint[],
+): ReadonlyMap<string, readonly Endpoint[]> {
+  const groups = new Map<string, Endpoint[]>()
+  for (const endpoint of endpoints) {
+    const group = groups.get(releaseOf(endpoint)) ?? []
+    group.push(endpoint)
+    groups.set(releaseOf(endpoint), group)
+  }
+  return groups
+}

@@ -31,6 +31,9 @@ export type { Compression, GzipOptions } from './rpc/compression.ts'
 export { gzip } from './rpc/compression.ts'
 export type { Intercepted, Interceptor } from './rpc/interceptors.ts'
 export { msgpack } from './rpc/msgpack.ts'
+export type { Health } from './rollout/canary-analysis.ts'
+export type { Rollout, RolloutOptions } from './rollout/rollout.ts'
+export { rollout } from './rollout/rollout.ts'
 export type {
   InputOf,
   OutputOf,

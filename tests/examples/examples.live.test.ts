@@ -128,6 +128,10 @@ outcome-unknown after 3 attempts`,
 packed soap at attempt 1
 packed glass at attempt 2
 given up after 1 attempt: no such thing`,
+  'rollout.mjs': `
+1.1 rolled-back
+1.2 committed
+ada is served by 1.2`,
   'rpc.mjs': `
 left after two: 1
 refused: sold out

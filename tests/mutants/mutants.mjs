@@ -19,6 +19,7 @@ import { concurrencyControl } from './isolation.mjs'
 import { logs } from './logs.mjs'
 import { kernels } from './primitives.mjs'
 import { rights } from './rights.mjs'
+import { rollouts } from './rollouts.mjs'
 import { simulated } from './simulation.mjs'
 import { judges } from './verification.mjs'
 
@@ -42,6 +43,7 @@ export const mutants = [
   ...kernels,
   ...drivers,
   ...features,
+  ...rollouts,
   ...logs,
   ...once,
   ...commits,

@@ -28,6 +28,7 @@ export const trials = {
     'a message is seen if and only if',
   ),
   webhook: scenario('src/testing/scenarios/webhook/webhook.sim.test.ts', 'each webhook reaches'),
+  rollout: scenario('src/testing/scenarios/rollout/rollout.sim.test.ts', 'each rollout ends'),
   topic: scenario('src/testing/scenarios/topic/topic.sim.test.ts', 'nothing lost, nothing passed'),
   rates: test('src/drivers/sqlite/rates/rates.test.ts', ''),
   logs: test('src/drivers/sqlite/driver.test.ts', 'SQLite in virtual time'),

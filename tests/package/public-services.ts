@@ -34,6 +34,14 @@ export function ofServices(node: HoldfastNode): {
   const ring = services.hashRing({ nodes: ['a', 'b'] })
   const placement = (more: Readonly<Record<string, Place>> = {}): Place =>
     options({ nodes: only(['a', 'b']), seed: optional(text()), ...more })
+  const healthy = () => true
+  const canary = services.rollout(node, 'stock', {
+    service: stock,
+    percents: [100],
+    everyMs: 600_000,
+    healthy,
+  })
+  const release = options({ release: text() })
   const calls = {
     service: row(services.service, () => [
       only('stock'),
@@ -79,6 +87,9 @@ export function ofServices(node: HoldfastNode): {
       options({
         timeoutMs: only(50),
         attemptsMax: optional(only(3)),
+        slowStartMs: optional(only(1_000)),
+        panicShare: optional(only(0.5)),
+        health: optional(only(undefined)),
         endpointsMax: optional(only(5)),
         balancer: optional(only(services.roundRobin())),
         endpoints: optional(only(endpoints)),
@@ -92,6 +103,22 @@ export function ofServices(node: HoldfastNode): {
         file: optional(text('/stock.list')),
       }),
     ]),
+    rollout: row(services.rollout, () => [
+      only(node),
+      name(),
+      options({
+        service: text('stock'),
+        percents: only([10, 100]),
+        everyMs: only(1_000),
+        callsMin: optional(only(50)),
+        healthy: only(healthy),
+      }),
+    ]),
+    'rollout().run': row(canary.run, () => [options({ release: notYet(text()) }), notYet(options({ signal: notYet(signal) }))]),
+    'rollout().begin': row(canary.begin, () => [release, options({ id: optional(text()) })]),
+    'rollout().wait': row(canary.wait, () => [notYet(text()), notYet(options({ signal: notYet(signal) }))]),
+    'rollout().find': row(canary.find, () => [text()]),
+    'rollout().cancel': row(canary.cancel, () => [text(), text('why')]),
     dns: row(services.dns, () => [text('stock.internal')]),
     dnsServer: row(
       (...values: Parameters<typeof services.dnsServer>) => services.dnsServer(...values).stop(),
@@ -137,5 +164,13 @@ export function ofServices(node: HoldfastNode): {
     ]),
     'discovery().watch': row(endpoints.watch, () => [waiting]),
   }
-  return { calls, objects: { 'client()': caller, 'discovery()': endpoints, 'hashRing()': ring } }
+  return {
+    calls,
+    objects: {
+      'client()': caller,
+      'discovery()': endpoints,
+      'hashRing()': ring,
+      'rollout()': canary,
+    },
+  }
 }

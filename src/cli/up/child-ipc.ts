@@ -3,14 +3,14 @@
  * every question ends with an answer or, if the child is dead or slow, with nothing.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import type { FromChild, Operated, Question, Sections } from './ipc-messages.ts'
+import type { FromChild, Operated, Operation, Question, Sections } from './ipc-messages.ts'
 
 export interface ChildIpc {
   readonly pid: number | null
   kill(signal: NodeJS.Signals): boolean
   /** What the process publishes now; `undefined` if it does not answer within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections | undefined>
-  operate(body: unknown, timeoutMs: number): Promise<Operated | undefined>
+  operate(operation: Operation, timeoutMs: number): Promise<Operated | undefined>
   readonly gone: Promise<void>
 }
 
@@ -59,8 +59,8 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
     kill: (signal) => child.kill(signal),
     gone,
     snapshots: (timeoutMs) => ask(child, waiting, nextRequest++, timeoutMs, { type: 'snapshot' }),
-    operate: (body, timeoutMs) =>
-      ask(child, waiting, nextRequest++, timeoutMs, { type: 'operate', body }),
+    operate: (operation, timeoutMs) =>
+      ask(child, waiting, nextRequest++, timeoutMs, { type: 'operate', ...operation }),
   }
 }
 

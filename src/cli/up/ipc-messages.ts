@@ -10,10 +10,13 @@ export type FromChild =
   | { readonly type: 'snapshots'; readonly request: number; readonly sections: Sections }
   | { readonly type: 'operated'; readonly request: number; readonly result: Operated }
 
-export type Question =
-  | { readonly type: 'snapshot' }
-  /** An operator's request about a transaction, unchecked. */
-  | { readonly type: 'operate'; readonly body: unknown }
+export type Question = { readonly type: 'snapshot' } | ({ readonly type: 'operate' } & Operation)
+
+/** An operator's request, unchecked. */
+export interface Operation {
+  readonly subject: 'transactions' | 'rollouts'
+  readonly body: unknown
+}
 
 export type ToChild = Question & { readonly request: number }
 

@@ -1,11 +1,12 @@
 /**
  * The supervisor over HTTP: is everything ready, who runs, and the power to kill one or to
- * act on its transactions. Whatever a client
+ * act on its transactions and rollouts. Whatever a client
  * sends, or however it leaves, is answered or dropped here: nothing of it may reach the supervisor.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Access } from '../../console/server/index.ts'
 import { readJson, respondError, respondJson } from './http-responses.ts'
+import type { Operation } from './ipc-messages.ts'
 import type { Supervisor } from './supervisor.ts'
 
 const signals = ['SIGKILL', 'SIGTERM', 'SIGSTOP', 'SIGCONT'] as const
@@ -57,7 +58,13 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
     {
       path: /^\/api\/processes\/([^/]+)\/transactions$/,
       method: 'POST',
-      answer: (request, response, part) => operate(supervisor, part, request, response),
+      answer: (request, response, part) =>
+        operate(supervisor, 'transactions', part, request, response),
+    },
+    {
+      path: /^\/api\/processes\/([^/]+)\/rollouts$/,
+      method: 'POST',
+      answer: (request, response, part) => operate(supervisor, 'rollouts', part, request, response),
     },
   ]
   return {
@@ -111,6 +118,7 @@ async function kill(
 
 async function operate(
   supervisor: Supervisor,
+  subject: Operation['subject'],
   part: string,
   request: IncomingMessage,
   response: ServerResponse,
@@ -121,7 +129,7 @@ async function operate(
     const message = `there is no instance "${part}"`
     return respondError(response, 404, { code: 'not-found', message, outcome: 'invalid' })
   }
-  const result = await instance.operate(body, operateMs)
+  const result = await instance.operate({ subject, body }, operateMs)
   if (result === undefined) {
     const message = `instance "${part}" did not answer; it may have happened`
     return respondError(response, 504, { code: 'outcome-unknown', message, outcome: 'unknown' })

@@ -16,6 +16,7 @@ import { ProcessPage } from './processes/process.tsx'
 import { Processes } from './processes/processes.tsx'
 import { QueuePage } from './queues/queue.tsx'
 import { Queues } from './queues/queues.tsx'
+import { Releases } from './releases/releases.tsx'
 import { TransactionPage } from './transactions/transaction.tsx'
 import { Transactions } from './transactions/transactions.tsx'
 
@@ -27,6 +28,7 @@ const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
   queues: [Queues, QueuePage],
   transactions: [Transactions, TransactionPage],
   locks: [Locks],
+  releases: [Releases],
   processes: [Processes, ProcessPage],
 }
 

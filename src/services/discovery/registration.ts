@@ -78,13 +78,25 @@ function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
   }
 }
 
-/** Registers this process under the name of its node. Keeps trying until the signal aborts. */
-export function registerOn(
-  { runtime, observer }: HoldfastNode,
+/** Registers this process under the name and the release of its node. Keeps trying until the signal aborts. */
+export async function registerOn(
+  { runtime, observer, release }: HoldfastNode,
   session: SharedSession,
   entry: RegisteredEntry,
   signal: AbortSignal,
 ): Promise<InstanceRegistration> {
   const instance = runtime.identity.process
-  return registerInstance(session, { ...entry, instance, observer, signal })
+  const named = <Change extends Partial<RegisteredEntry>>(change: Change): Change =>
+    release === undefined || change.metadata === undefined
+      ? change
+      : { ...change, metadata: { release, ...change.metadata } }
+  const registered = await registerInstance(session, {
+    ...named(entry),
+    instance,
+    observer,
+    signal,
+  })
+  const { update } = registered
+  registered.update = (change, until) => update(named(change), until)
+  return registered
 }

@@ -8,10 +8,10 @@
  * goes moves the border between neighbours by one, and not everything.
  */
 import { requireInteger, requireText } from '../../ports/arguments.ts'
-import type { Endpoint, EndpointSource } from '../endpoint.ts'
+import { byRelease, type Endpoint, type EndpointSource } from '../endpoint.ts'
 
 export interface SubsetOptions {
-  /** How many endpoints to keep, 1 to 10_000. All, if there are no more than these. */
+  /** How many endpoints of each release to keep, 1 to 10_000. All, if there are no more than these. */
   readonly size: number
   /**
    * Which client this is. Numbered 0, 1, 2, … the subsets are even to one client per endpoint and
@@ -34,7 +34,8 @@ export function subset(source: EndpointSource, options: SubsetOptions): Endpoint
     endpoints() {
       const all = source.endpoints()
       if (all !== from) {
-        const next = choose(all, size, client)
+        // Else some clients would know only the canary, and others not know it.
+        const next = [...byRelease(all).values()].flatMap((same) => choose(same, size, client))
         const isSame =
           next.length === chosen.length && next.every((endpoint, at) => endpoint === chosen[at])
         if (!isSame) chosen = Object.freeze(next)

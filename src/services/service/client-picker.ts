@@ -1,5 +1,5 @@
 /**
- * The picker of a client: its balancer, with endpoint health around it.
+ * The picker of a client: its balancer, with endpoint health and routing by release around it.
  */
 import {
   requireInteger,
@@ -13,6 +13,7 @@ import type { Picker } from '../balancing/picker.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { ActiveChecks } from '../health/active-checks.ts'
 import { healthyPicker } from '../health/healthy-picker.ts'
+import { releasePicker } from '../rollout/release-picker.ts'
 import { rpcClient } from '../rpc/client.ts'
 import { type Procedures, registeredName, type Service } from '../rpc/service.ts'
 
@@ -63,7 +64,9 @@ export function clientPicker(
     slowStartMs,
     panicShare,
   }
-  const picker = healthyPicker(balancer.picker(runtime), health)
+  const picker = releasePicker(node, health.service, () =>
+    healthyPicker(balancer.picker(runtime), health),
+  )
   signal.addEventListener('abort', picker.close)
   return picker
 }

@@ -5,7 +5,7 @@ import { type Signal, signal } from '@preact/signals'
 import type { IconName } from '../parts/icon.tsx'
 
 export interface Place {
-  readonly page: 'overview' | 'queues' | 'transactions' | 'locks' | 'processes'
+  readonly page: 'overview' | 'queues' | 'transactions' | 'locks' | 'processes' | 'releases'
   readonly name: string
   /** Pressed after `g`. */
   readonly key: string
@@ -17,6 +17,7 @@ export const places: readonly (Place & { readonly page: IconName })[] = [
   { page: 'transactions', name: 'Transactions', key: 'x' },
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
   { page: 'processes', name: 'Processes', key: 'p' },
+  { page: 'releases', name: 'Releases', key: 'r' },
 ]
 
 export interface Route {

@@ -2,7 +2,8 @@
  * An operator's actions on a parked transaction: retry, skip and force. What cannot be taken back asks first.
  */
 import type { JSX } from 'preact'
-import { ask, notify, type Question } from '../parts/dialog.tsx'
+import { ask, type Question } from '../parts/dialog.tsx'
+import { operate } from '../processes/operate.ts'
 import type { Listed } from './transaction-list.ts'
 
 export function OperatorActions(props: {
@@ -15,22 +16,8 @@ export function OperatorActions(props: {
   } = props
   async function send(action: string, question?: Question): Promise<void> {
     if (question !== undefined && !(await ask({ ...question, hard: true }))) return
-    const answer = await fetch(`/api/processes/${encodeURIComponent(instance)}/transactions`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({
-        action,
-        name,
-        id,
-        step,
-        reason: 'an operator ended it in the console',
-      }),
-    }).catch(() => undefined)
-    const body: { error?: { message?: string } } | undefined = await answer
-      ?.json()
-      .catch(() => undefined)
-    const failure = body?.error?.message ?? 'The server did not answer; it may have happened.'
-    notify(answer?.ok ? `${id}: ${action} is requested.` : failure)
+    const reason = 'an operator ended it in the console'
+    await operate(instance, 'transactions', { action, name, id, step, reason })
   }
   const skip = {
     title: `Skip ${step} of ${id}?`,

@@ -1,0 +1,59 @@
+/**
+ * Canary analysis: decides from two samples whether a release goes on, goes back or waits. Pure.
+ *
+ * Two errors in a hundred calls against one prove nothing. So the user's rule is asked about the ends of confidence
+ * intervals: a release goes back if it fails with all doubt in its favour, and goes on if it passes with all doubt against
+ * it. Errors have the Wilson score interval; the p99 has that of its rank, which assumes no distribution.
+ */
+import { quantileMs, type Sample, type Samples } from './call-samples.ts'
+
+export interface Health {
+  readonly calls: number
+  /** Failed attempts as callers see them. A refusal by the application is no failure. */
+  readonly errorShare: number
+  /** Up to 9 % too high. */
+  readonly p99Ms: number
+}
+
+export interface AnalysisRules {
+  readonly healthy: (next: Health, present: Health) => boolean
+  readonly everyMs: number
+  readonly callsMin: number
+}
+
+export type Verdict = 'passed' | 'failed' | 'too-few-calls' | 'too-early' | 'inconclusive'
+
+/** In standard deviations. The one for failing is wide, since it is tried at every look. */
+const doubtToFail = 2.6
+const doubtToPass = 1.645
+const callsToFail = 20
+/** A rule without any tolerance never passes against the doubt. With this many calls the plain figures may pass it. */
+const callsBeyondDoubt = 50_000
+
+export function analyse(
+  { healthy, everyMs, callsMin }: AnalysisRules,
+  { next, present }: Samples,
+  elapsedMs: number,
+): Verdict {
+  const calls = Math.min(next.calls, present.calls)
+  const passes = (doubt: number) => healthy(healthOf(next, doubt), healthOf(present, -doubt))
+  if (calls >= callsToFail && !passes(-doubtToFail)) return 'failed'
+  if (calls < callsMin) return 'too-few-calls'
+  if (elapsedMs < everyMs) return 'too-early'
+  return passes(calls < callsBeyondDoubt ? doubtToPass : 0) ? 'passed' : 'inconclusive'
+}
+
+/** @param doubt so many standard deviations worse than measured; below 0, better. */
+export function healthOf(sample: Sample, doubt = 0): Health {
+  const { calls, errors } = sample
+  if (calls === 0) return { calls, errorShare: 0, p99Ms: 0 }
+  const p99Ms = quantileMs(sample, wilsonBound(0.99, calls, doubt))
+  // Rounding must not make an error out of none.
+  const errorShare = errors === 0 && doubt < 0 ? 0 : wilsonBound(errors / calls, calls, doubt)
+  return { calls, errorShare, p99Ms }
+}
+
+function wilsonBound(share: number, count: number, z: number): number {
+  const spread = z * Math.sqrt((share * (1 - share)) / count + (z / count / 2) ** 2)
+  return Math.min(1, (share + z ** 2 / count / 2 + spread) / (1 + z ** 2 / count))
+}

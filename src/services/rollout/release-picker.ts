@@ -1,0 +1,139 @@
+/**
+ * Routing by release: sends a percentage of the users to the canary and the others to the present release, each side with
+ * a picker of its own. While all endpoints run one release it opens no store and only passes the picks on.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import type { CallResult, Choice } from '../balancing/picker.ts'
+import { byRelease, type Endpoint, releaseOf } from '../endpoint.ts'
+import { textHash } from '../hashing/half-sip-hash.ts'
+import type { HealthyPicker } from '../health/healthy-picker.ts'
+import { countCall, emptySamples, type Sample } from './call-samples.ts'
+import { followSplit } from './split-follower.ts'
+import type { Split } from './traffic-split.ts'
+
+export interface ReleasePicker extends HealthyPicker {
+  /** There while the split is read for the first time, half a second at most. Until then a new caller picks nobody. */
+  readonly reading: Promise<void> | undefined
+  /** For sticky sessions: this very endpoint, if it is usable and runs the release of this user. */
+  pickAgain(endpoint: Endpoint, key: string | undefined): Choice | undefined
+}
+
+const firstReadMs = 500
+
+/** The key of a pick names the user. Calls without one are divided by chance. */
+export function releasePicker(
+  node: HoldfastNode,
+  service: string,
+  pickerOf: () => HealthyPicker,
+): ReleasePicker {
+  const { random, tasks, timers } = node.runtime
+  const sides = { present: pickerOf(), next: pickerOf() }
+  let listed: readonly Endpoint[] = []
+  let hasCanary = false
+  /** Until the record is read: the release that was alone before, if one was. */
+  let split: Split = {}
+  let samples = emptySamples()
+  let hash = textHash()
+  let following: AbortController | undefined
+  let reading: Promise<void> | undefined
+  let isClosed = false
+
+  function follow(): void {
+    following = new AbortController()
+    const { signal } = following
+    const read = new Promise<void>((resolve) => {
+      signal.addEventListener('abort', () => resolve())
+      tasks.spawn(`traffic split of ${service}`, () =>
+        followSplit(node, service, signal, (stored, fresh) => {
+          split = stored
+          samples = fresh
+          hash = textHash(split.rollout)
+          divide()
+          resolve()
+        }),
+      )
+    })
+    if (split.present !== undefined) return
+    reading = settledWithin(timers, firstReadMs, read).then(() => {
+      reading = undefined
+    })
+  }
+
+  function divide(): void {
+    const releases = byRelease(listed.filter(({ weight }) => weight > 0))
+    const { canary } = split
+    if (releases.size <= 1 && canary === undefined) {
+      following?.abort()
+      following = undefined
+      split = { present: [...releases.keys()][0] }
+    } else if (following === undefined && !isClosed) follow()
+    const next = (canary && releases.get(canary.release)) ?? []
+    const present = split.present === undefined ? undefined : releases.get(split.present)
+    hasCanary = next.length > 0
+    sides.next.update(next)
+    // Without a process of the present release, any other is better than no answer.
+    sides.present.update(present ?? listed.filter((one) => releaseOf(one) !== canary?.release))
+  }
+
+  /** A user who is in at 1 % is in at 10 %, in every process. */
+  function sideOf(key: string | undefined): keyof typeof sides {
+    if (!hasCanary) return 'present'
+    const place = key === undefined ? random.fraction('rollout') : hash(key).high / 2 ** 32
+    return place * 100 < (split.canary?.percent ?? 0) ? 'next' : 'present'
+  }
+
+  function pickFrom(side: keyof typeof sides, tried?: ReadonlySet<string>, key?: string) {
+    const choice = sides[side].pick(tried, key)
+    return choice && measured(choice, samples[side])
+  }
+
+  return {
+    name: sides.present.name,
+    get reading() {
+      return reading
+    },
+    update(endpoints) {
+      listed = endpoints
+      divide()
+    },
+    pick(tried, key) {
+      if (reading !== undefined) return undefined
+      if (split.canary === undefined) return sides.present.pick(tried, key)
+      // A call that the canary has failed is tried again by the present release.
+      const isRescued = [...(tried ?? [])].some((id) => sides.next.stateOf(id) !== undefined)
+      return (
+        pickFrom(isRescued ? 'present' : sideOf(key), tried, key) ?? pickFrom('next', tried, key)
+      )
+    },
+    pickAgain(endpoint, key) {
+      const side = sideOf(key)
+      const state = sides[side].stateOf(endpoint.id)
+      if (state !== 'healthy' && state !== 'warming') return undefined
+      const finish = (result: CallResult): void => sides[side].report(endpoint.id, result)
+      return measured({ endpoint, finish }, samples[side])
+    },
+    stateOf: (id) => sides.present.stateOf(id) ?? sides.next.stateOf(id),
+    report(id, result) {
+      for (const side of Object.values(sides)) side.report(id, result)
+    },
+    close() {
+      isClosed = true
+      following?.abort()
+      for (const side of Object.values(sides)) side.close()
+    },
+  }
+}
+
+function measured(choice: Choice, sample: Sample): Choice {
+  let isFinished = false
+  return {
+    endpoint: choice.endpoint,
+    finish(result, tookMs) {
+      if (isFinished) return
+      isFinished = true
+      choice.finish(result, tookMs)
+      if (result !== 'cancelled') countCall(sample, result === 'failed', tookMs)
+    },
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * The controller of a rollout: the owner of its decision. It keeps the traffic split as the decision says, reads the
+ * measurements, and stores each move before callers hear of it.
+ */
+import type { End } from '../../ports/durable.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { RecordStore } from '../../ports/record-store.ts'
+import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import { notifier } from '../../runtime/notifier.ts'
+import { readSamples } from './call-samples.ts'
+import type { AnalysisRules } from './canary-analysis.ts'
+import {
+  committed,
+  type Moved,
+  move,
+  type OperatorRequest,
+  type RolloutState,
+} from './rollout-state.ts'
+import { endCanary, readSplit, type StoredSplit, writeSplit } from './traffic-split.ts'
+
+export interface ControllerOptions {
+  readonly node: HoldfastNode
+  readonly records: RecordStore
+  readonly service: string
+  readonly rules: AnalysisRules
+  /** Those that take calls, the one with the most processes first. */
+  releases(): readonly string[]
+  /** Is the rollout to be left to another process? */
+  isLeaving(): boolean
+}
+
+/** Until the rollout has ended or is handed over. What it throws leaves the rollout to the next owner. */
+export async function controlRollout(
+  options: ControllerOptions,
+  own: Ownership<RolloutState, End>,
+): Promise<void> {
+  const { node, records, service, rules } = options
+  const { clock, timers } = node.runtime
+  const reportMs = Math.min(5_000, Math.max(50, Math.round(rules.everyMs / 10)))
+  const lookMs = Math.min(1_000, reportMs)
+  const changes = notifier(timers)
+  own.heed(changes.notify)
+  let lookedMs = clock.monotonicMs()
+
+  async function publish(
+    { split, version }: StoredSplit,
+    window: string,
+  ): Promise<Moved | undefined> {
+    const { state } = own
+    const { release, percents, step } = state
+    const listed = options.releases()
+    const present =
+      (split.rollout === own.key ? state.present : undefined) ??
+      listed.find((one) => one === split.present) ??
+      listed.find((one) => one !== release)
+    if (present === release) return { state, end: committed }
+    if (present === undefined) return undefined
+    // This write proves that the rollout was ours and open after the split was read; `endCanary` relies on it.
+    await own.save({ ...state, present })
+    const percent = percents[step] ?? 0
+    const next = { present, rollout: own.key, canary: { release, percent, window, reportMs } }
+    if (await writeSplit(records, service, { split: next, version })) {
+      node.observer.event('rolloutAdvanced', { service, release, percent })
+    }
+    return undefined
+  }
+
+  /** @returns how it ends, if it does. */
+  async function look(): Promise<Moved | undefined> {
+    const { state, requests } = own
+    const window = `${state.token}/${state.step}`
+    const stored = await readSplit(records, service)
+    const { canary, rollout } = stored.split
+    const passedMs = clock.monotonicMs() - lookedMs
+    lookedMs += passedMs
+    if (canary !== undefined && rollout !== own.key) {
+      const reason = `the rollout of ${canary.release} is under way`
+      return { state, end: { status: 'rolled-back', reason } }
+    }
+    if (canary?.window !== window) return publish(stored, window)
+    const moved = move(rules, state, {
+      samples: await readSamples(records, window),
+      passedMs,
+      isListed: options.releases().includes(state.release),
+      requests: requests.map(({ body }) => body as OperatorRequest),
+    })
+    if (moved.end !== undefined) return moved
+    await own.save(
+      moved.state,
+      requests.map(({ id }) => id),
+    )
+    if (moved.state.step > state.step || own.requests.length > 0) changes.notify()
+    return undefined
+  }
+
+  try {
+    while (own.outcome === undefined) {
+      if (options.isLeaving() || own.stopped)
+        return await own.giveUp({ state: own.state, dueInMs: 0 })
+      const { state, end } = (await look()) ?? {}
+      if (state !== undefined && end !== undefined) await own.resolve(end, state)
+      else await changes.wait({ timeoutMs: lookMs })
+    }
+  } catch (error) {
+    if (own.outcome === undefined) throw error
+  }
+  // It was cancelled from outside, which has made it due for a new owner.
+  if (own.stopped === undefined) await conclude(options, own, own.outcome as End)
+}
+
+async function conclude(
+  { node, records, service }: ControllerOptions,
+  own: Ownership<RolloutState | null, End>,
+  end: End,
+): Promise<void> {
+  await endCanary(records, service, own.key, end.status === 'committed')
+  await own.settle(end, own.state)
+  const fields = { service, release: own.state?.release }
+  if (end.status === 'committed') node.observer.event('rolloutCommitted', fields)
+  else node.observer.event('rolloutRolledBack', { ...fields, reason: end.reason })
+}

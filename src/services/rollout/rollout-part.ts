@@ -1,0 +1,181 @@
+/**
+ * A rollout as a part of its node: the five verbs, its kind of decision, and what the console sees and asks.
+ */
+import { ClosedError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
+import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
+import type { Durable, End } from '../../ports/durable.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
+import { persist } from '../../primitives/decision/conditional-write.ts'
+import { decisions } from '../../primitives/decision/decision.ts'
+import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { discovery, type Endpoints } from '../discovery/discovery.ts'
+import { byRelease } from '../endpoint.ts'
+import type { AnalysisRules } from './canary-analysis.ts'
+import { controlRollout } from './rollout-controller.ts'
+import {
+  committed,
+  firstState,
+  type OperatorRequest,
+  type RolloutState,
+  stepsOf,
+} from './rollout-state.ts'
+import { endCanary, readSplit } from './traffic-split.ts'
+
+export interface RolloutDefinition {
+  readonly name: string
+  readonly service: string
+  readonly percents: readonly number[]
+  readonly rules: AnalysisRules
+}
+
+export interface RolloutPart extends Part {
+  readonly verbs: Durable<{ readonly release: string }, End>
+  /** @returns `false`: it is not under way. */
+  request(id: string, request: OperatorRequest): Promise<boolean>
+}
+
+export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): RolloutPart {
+  const { name, service, percents, rules } = definition
+  const { runtime, observer } = node
+  const prefix = `rollout/${name}/`
+  const over = new AbortController()
+  const shared = decisionRunnerOf(node)
+  const endpoints =
+    (node.findPart('discovery', service) as Endpoints | undefined) ?? discovery(node, service)
+  const waiters = completionWaiters({ runtime, read: endOf, isHere: () => false })
+
+  const kind: DecisionKind<RolloutState, End> = {
+    prefix,
+    concurrency: 4,
+    ttlMs: 5_000,
+    accepts: (state) => !over.signal.aborted && (state === null || state.format === 1),
+    async work(own) {
+      const [records, runner] = [await node.port('records'), await shared.runner()]
+      const isLeaving = (): boolean => over.signal.aborted || runner.isDraining
+      await controlRollout({ node, records, service, rules, releases, isLeaving }, own)
+    },
+    left: ({ key }) => waiters.left(key, undefined),
+  }
+
+  function releases(): readonly string[] {
+    const groups = [...byRelease(endpoints.current().filter(({ weight }) => weight > 0))]
+    return groups
+      .sort(([, one], [, other]) => other.length - one.length)
+      .map(([release]) => release)
+  }
+
+  async function opened() {
+    if (over.signal.aborted) throw over.signal.reason
+    const records = await node.port('records')
+    requireDueTimes(records, 'rollouts')
+    return { records, stored: decisions(runtime, records) }
+  }
+
+  function keyOf(id: string): string {
+    requireText('id', id, 200)
+    return prefix + id
+  }
+
+  /** An end is reported only when the traffic split agrees with it, also if no controller lives. */
+  async function read(key: string) {
+    const { records, stored } = await opened()
+    const found = await stored.find<RolloutState | null, End>(key)
+    const isCommitted = found?.outcome?.status === 'committed'
+    if (found?.status === 'resolved')
+      await persist(runtime, () => endCanary(records, service, key, isCommitted))
+    return found && { state: found.state, end: isCommitted ? committed : found.outcome }
+  }
+
+  async function endOf(key: string): Promise<End | undefined> {
+    return (await read(key))?.end
+  }
+
+  async function runner() {
+    await opened()
+    const made = await shared.runner()
+    made.add(kind)
+    return made
+  }
+
+  const verbs: RolloutPart['verbs'] = {
+    async begin(input, options) {
+      requireGiven(`input of the rollout "${name}"`, input)
+      requireText('release', input.release, 200)
+      requireOptions('options', options)
+      const { id = runtime.random.id('rollout') } = options ?? {}
+      requireText('id', id, 200)
+      const state = firstState(input.release, percents, runtime.random.id('rollout'))
+      const begun = await (await runner()).open(kind, id, () => state)
+      const first = begun.status === 'found' ? begun.decision.state?.release : undefined
+      if (first === undefined || first === input.release) return { id }
+      throw new KeyReusedError(
+        `the id "${id}" names the rollout of ${first}, not of ${input.release}`,
+      )
+    },
+    async run(input, options) {
+      const { id } = await verbs.begin(input, options)
+      return verbs.wait(id, options).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(`the wait has ended, and the rollout "${id}" goes on`, {
+          cause,
+          details: { id },
+        })
+      })
+    },
+    async wait(id, options) {
+      requireOptions('options', options)
+      return waiters.wait(keyOf(id), options?.signal)
+    },
+    async find(id) {
+      const found = await read(keyOf(id))
+      if (found === undefined) return undefined
+      const { state, end } = found
+      const view = { name, id, steps: state === null ? [] : stepsOf(state, end) }
+      return end === undefined ? { ...view, status: 'running' } : { ...view, status: 'ended', end }
+    },
+    async cancel(id, reason) {
+      const key = keyOf(id)
+      requireText('reason', reason, 1_000)
+      const { stored } = await opened()
+      await stored.decide(key, { status: 'rolled-back', reason }, { followUp: true })
+      const end = await endOf(key).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(`"${id}" is decided, but callers may not know yet`, { cause })
+      })
+      waiters.left(key, end)
+      return end?.status === 'rolled-back'
+    },
+  }
+
+  const withdrawSnapshot = observer.snapshot(`rollouts/${name}`, async () => {
+    const { records, stored } = await opened()
+    const { present, rollout: key } = (await readSplit(records, service)).split
+    const found = key?.startsWith(prefix) ? await stored.find<RolloutState, End>(key) : undefined
+    const last = found && {
+      ...found.state,
+      baseline: undefined,
+      id: found.key.slice(prefix.length),
+      end: found.outcome,
+    }
+    return { name, service, present, releases: releases(), everyMs: rules.everyMs, last }
+  })
+
+  return {
+    verbs,
+    async request(id, body) {
+      const request = { id: runtime.random.id('rollout'), body }
+      return (await (await opened()).stored.request(keyOf(id), request)) === 'stored'
+    },
+    role: 'worker',
+    signal: over.signal,
+    start: async () => (await runner()).start(),
+    async stop() {
+      over.abort(new ClosedError(`the rollout "${name}" was stopped`))
+      withdrawSnapshot()
+      waiters.close()
+    },
+    async [Symbol.asyncDispose]() {
+      await this.stop()
+    },
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * The state machine of a rollout: what its decision stores, and how measurements and operators move it. Pure.
+ */
+import type { DurableView, End } from '../../ports/durable.ts'
+import type { Sample, Samples } from './call-samples.ts'
+import {
+  type AnalysisRules,
+  analyse,
+  type Health,
+  healthOf,
+  type Verdict,
+} from './canary-analysis.ts'
+
+export interface RolloutState {
+  readonly format: 1
+  readonly release: string
+  /** The release before it, once one was seen. */
+  readonly present?: string
+  /** Random: keeps its measurements apart from all others. */
+  readonly token: string
+  /** As they were defined when it began. Blue-green begins with 0, to measure the present release. */
+  readonly percents: readonly number[]
+  readonly step: number
+  /** Of this step, since the first call of the canary and while some process watched. */
+  readonly elapsedMs: number
+  /** An operator keeps it from going on. It still goes back by itself. */
+  readonly isHeld: boolean
+  /** Why it is still at this step. */
+  readonly waiting: Exclude<Verdict, 'failed'> | 'no-process'
+  readonly measured?: { readonly next: Health; readonly present: Health } | undefined
+  /** The present release in the last step in which it had users. */
+  readonly baseline?: Sample
+}
+
+export type OperatorRequest =
+  | { readonly action: 'hold' | 'resume' }
+  /** It names the step that the operator saw, so that two clicks are one step. */
+  | { readonly action: 'promote'; readonly step: number }
+
+export interface Look {
+  readonly samples: Samples
+  readonly passedMs: number
+  /** Does a process of the new release take calls? */
+  readonly isListed: boolean
+  readonly requests: readonly OperatorRequest[]
+}
+
+export interface Moved {
+  readonly state: RolloutState
+  readonly end?: End
+}
+
+export const committed: End = { status: 'committed', results: undefined }
+
+export function firstState(
+  release: string,
+  percents: readonly number[],
+  token: string,
+): RolloutState {
+  const steps = percents.length === 1 ? [0, ...percents] : percents
+  const start = { step: 0, elapsedMs: 0, isHeld: false, waiting: 'no-process' } as const
+  return { format: 1, release, token, percents: steps, ...start }
+}
+
+export function move(rules: AnalysisRules, before: RolloutState, look: Look): Moved {
+  const { step, percents } = before
+  const { next } = look.samples
+  const present = (percents[step] === 100 && before.baseline) || look.samples.present
+  const elapsedMs = next.calls === 0 ? 0 : Math.round(before.elapsedMs + look.passedMs)
+  const measured = { next: healthOf(next), present: healthOf(present) }
+  const order = look.requests.findLast(({ action }) => action !== 'promote')
+  const isHeld = order === undefined ? before.isHeld : order.action === 'hold'
+  const hasBaseline = percents[step] === 0 && present.calls >= rules.callsMin
+  const verdict = hasBaseline ? 'passed' : analyse(rules, { next, present }, elapsedMs)
+  const state = { ...before, elapsedMs, measured, isHeld }
+  if (verdict === 'failed') {
+    const reason = `at ${percents[step]} % of the users ${before.release} had ${shown(measured.next)}; the present release had ${shown(measured.present)}`
+    return { state, end: { status: 'rolled-back', reason } }
+  }
+  if (!look.isListed) return { state: { ...state, waiting: 'no-process' } }
+  // Old measurements promote nothing: the callers may have lost the store since.
+  const isFresh = hasBaseline || next.calls > (before.measured?.next.calls ?? 0)
+  const isOrdered = look.requests.some((one) => one.action === 'promote' && one.step === step)
+  const goesOn = isOrdered || (verdict === 'passed' && isFresh && !isHeld)
+  if (!goesOn) return { state: { ...state, waiting: verdict } }
+  if (step === percents.length - 1) return { state, end: committed }
+  const start = { elapsedMs: 0, measured: undefined, waiting: 'too-few-calls' } as const
+  return { state: { ...state, ...start, step: step + 1, baseline: present } }
+}
+
+function shown({ calls, errorShare, p99Ms }: Health): string {
+  return `${(errorShare * 100).toFixed(1)} % errors and a p99 of ${p99Ms.toFixed(1)} ms in ${calls} calls`
+}
+
+export function stepsOf(
+  { percents, step }: RolloutState,
+  end: End | undefined,
+): DurableView<End>['steps'] {
+  const last = end === undefined ? 'running' : end.status === 'committed' ? 'done' : 'undone'
+  return percents.map((percent, index) => ({
+    name: `${percent} %`,
+    status: index < step ? 'done' : index === step ? last : 'pending',
+    attempts: index <= step ? 1 : 0,
+  }))
+}

@@ -1,0 +1,78 @@
+/**
+ * Canary and blue-green release: gives a new release more and more of the users while it is healthy, and takes them back
+ * when it is not. A rollout is a decision, so it ends one way and goes on in another process after a crash.
+ *
+ * Not promised: that all callers switch at one instant. Each follows within a second, if it can reach the store.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import {
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireList,
+  requireNode,
+  requireNumber,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { Durable, End } from '../../ports/durable.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { requireSegment } from '../discovery/service-entry.ts'
+import { type Procedures, registeredName, requireService, type Service } from '../rpc/service.ts'
+import type { Health } from './canary-analysis.ts'
+import { rolloutPart } from './rollout-part.ts'
+
+export interface RolloutOptions {
+  /** A service, or the name of a `registration`. */
+  readonly service: Service<Procedures> | string
+  /** Of the users: 1 to 20 rising steps from 0.01, and the last is 100. Blue-green: `[100]`. */
+  readonly percents: readonly number[]
+  /** A step lasts at least so long. 100 to 86_400_000. */
+  readonly everyMs: number
+  /** A step needs so many calls of each release. 20 to 1_000_000, default 200. */
+  readonly callsMin?: number
+  /**
+   * Is the new release good enough? It is asked often, with the best and the worst figures that the calls so far allow.
+   * Leave some tolerance: the less there is, the more calls a step needs.
+   */
+  readonly healthy: (next: Health, present: Health) => boolean
+}
+
+export type Rollout = Durable<{ readonly release: string }, End>
+
+/** Defines the rollout. Any started node that has defined it may control it. */
+export function rollout(node: HoldfastNode, name: string, options: RolloutOptions): Rollout {
+  requireNode(node)
+  requireSegment('name of the rollout', name)
+  const subject = `of the rollout "${name}"`
+  requireGiven(`options ${subject}`, options)
+  const { service, percents, everyMs, callsMin = 200 } = options
+  if (typeof service === 'string') requireSegment(`service ${subject}`, service)
+  else requireService(service)
+  requirePercents(`percents ${subject}`, percents)
+  requireInteger(`everyMs ${subject}`, everyMs, 100, 86_400_000)
+  requireInteger(`callsMin ${subject}`, callsMin, 20, 1_000_000)
+  requireFunction(`healthy ${subject}`, options.healthy)
+
+  // The promise of an async rule would count as a yes.
+  function healthy(next: Health, present: Health): boolean {
+    const answer = options.healthy(next, present)
+    if (typeof answer === 'boolean') return answer
+    throw new InvalidArgumentError(
+      `healthy ${subject} returned ${shownValue(answer)}; expected true or false`,
+    )
+  }
+
+  const listedAs = typeof service === 'string' ? service : registeredName(service)
+  const definition = { name, service: listedAs, percents, rules: { everyMs, callsMin, healthy } }
+  return node.part('rollout', name, options, () => rolloutPart(node, definition)).verbs
+}
+
+function requirePercents(subject: string, percents: readonly number[]): void {
+  requireList(subject, percents, 20)
+  for (const percent of percents) requireNumber(`one of the ${subject}`, percent, 0.01, 100)
+  const isRising = percents.every((percent, index) => percent > (percents[index - 1] ?? 0))
+  if (isRising && percents.at(-1) === 100) return
+  throw new InvalidArgumentError(
+    `${subject} are [${percents.join(', ')}]; expected rising steps that end with 100`,
+  )
+}

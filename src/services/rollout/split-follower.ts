@@ -1,0 +1,64 @@
+/**
+ * A caller's side of a rollout: follows the traffic split, and stores what its calls have shown. While the store is out of
+ * reach the last split stays.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { RecordStore } from '../../ports/record-store.ts'
+import { notifier } from '../../runtime/notifier.ts'
+import { emptySamples, type Samples, storeSamples } from './call-samples.ts'
+import { readSplit, type Split, splitSpace } from './traffic-split.ts'
+
+/** Change notifications can be lost, so the record is read at least so often. */
+const readMs = 1_000
+
+/**
+ * Follows until the signal aborts. Never rejects.
+ * @param changed gets each new split, and the samples in which the calls under it are to be counted.
+ */
+export async function followSplit(
+  node: HoldfastNode,
+  service: string,
+  signal: AbortSignal,
+  changed: (split: Split, samples: Samples) => void,
+): Promise<void> {
+  const { clock, random, timers } = node.runtime
+  const caller = random.id('rollout-caller')
+  const changes = notifier(timers)
+  let unwatch: (() => void) | undefined
+  let known: Split | undefined
+  let samples = emptySamples()
+  let reported = { calls: 0, atMs: Number.NEGATIVE_INFINITY }
+  let isFailing = false
+
+  async function exchange(records: RecordStore): Promise<void> {
+    const { split } = await readSplit(records, service)
+    if (signal.aborted) return
+    if (JSON.stringify(split) !== JSON.stringify(known)) {
+      known = split
+      samples = emptySamples()
+      reported.calls = 0
+      changed(split, samples)
+    }
+    const now = { calls: samples.next.calls + samples.present.calls, atMs: clock.monotonicMs() }
+    if (split.canary === undefined || now.calls === reported.calls) return
+    if (now.atMs - reported.atMs < split.canary.reportMs) return
+    await storeSamples(records, split.canary.window, caller, samples)
+    reported = now
+  }
+
+  while (!signal.aborted) {
+    try {
+      const records = await node.port('records')
+      unwatch ??= records.watch(splitSpace, changes.notify)
+      await exchange(records)
+      isFailing = false
+    } catch (error) {
+      if (!isFailing && !signal.aborted)
+        node.observer.event('splitUnknown', { service, error: String(error) })
+      isFailing = true
+    }
+    const timeoutMs = Math.min(readMs, known?.canary?.reportMs ?? readMs)
+    await changes.wait({ timeoutMs, signal, background: true })
+  }
+  unwatch?.()
+}

@@ -1,0 +1,19 @@
+/** Bugs in rollouts: users stay with a release that must not have them. */
+export const rollouts = [
+  {
+    id: 'rollback-keeps-the-canary',
+    trial: 'rollout',
+    file: 'src/services/rollout/traffic-split.ts',
+    from: 'isCommitted ? canary?.release : split.present',
+    to: 'canary?.release',
+    breaks: 'a release that was rolled back gets all users',
+  },
+  {
+    id: 'end-told-before-the-split',
+    trial: 'rollout',
+    file: 'src/services/rollout/rollout-part.ts',
+    from: "found?.status === 'resolved'",
+    to: 'false',
+    breaks: 'a rollout is reported as rolled back while its release still has users',
+  },
+]
