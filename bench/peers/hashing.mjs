@@ -2,6 +2,7 @@
 // open({ nodes }) builds it. `balance` is the fullest node over the mean (1.00 is perfect), `moved`
 // the share of keys that change owner when one node is added, over the ideal 1 / (N + 1).
 import HashRing from 'hashring'
+import { hashRing } from 'holdfast/services'
 import { bench, check, now, version } from './lib.mjs'
 
 const KEYS = Array.from({ length: 100_000 }, (_, i) => `user:${i}`)
@@ -121,12 +122,15 @@ const contestant = (name, version, build, rest) => ({
 const rate = { unit: 'lookups/s', better: 'higher' }
 await bench({
   subject: 'hashing',
-  seconds: 0.5,
+  seconds: 0.2,
   rounds: 5,
   contestants: [
     contestant('jump hash, plain JS', process.version, jump, { floor: true }),
     contestant('ring 160 + binary search, plain JS', process.version, ring, { floor: true }),
     contestant('rendezvous, plain JS', process.version, rendezvous, { floor: true }),
+    contestant('holdfast hashRing', version('holdfast'), (nodes) => ({
+      get: hashRing(nodes).pick,
+    })),
     contestant('hashring (default, cache 5,000)', version('hashring'), hashring),
     contestant('hashring (cache 1)', version('hashring'), hashringNoCache),
   ],

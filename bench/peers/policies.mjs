@@ -14,7 +14,13 @@ import {
   wrap,
 } from 'cockatiel'
 import { holdfast as open } from 'holdfast'
-import { timeout as limit, policy, retry as retrying } from 'holdfast/resilience'
+import {
+  circuitBreaker as breaking,
+  timeout as limit,
+  policy,
+  retry as retrying,
+  bulkhead as room,
+} from 'holdfast/resilience'
 import CircuitBreaker from 'opossum'
 import { bench, check, now, version } from './lib.mjs'
 
@@ -55,6 +61,17 @@ const holdfast =
   }
 const hfRetry = retrying({ attemptsMax: 3 })
 const hfTimeout = limit({ timeoutMs: 1_000 })
+const four = policy(node, 'four', [
+  hfTimeout,
+  hfRetry,
+  breaking({ failureShareMax: 0.5, openMs: 1_000 }),
+  room({ concurrency: 1_000 }),
+])
+const holdfastFour = (name, work) => ({
+  name,
+  version: version('holdfast'),
+  open: async () => ({ call: () => four.run(work) }),
+})
 const handBoth = async () => ({
   call: () =>
     new Promise((resolve, reject) => {
@@ -135,8 +152,8 @@ const wide = async ({ call }, ms) => {
 const v = version('cockatiel')
 await bench({
   subject: 'policies',
-  seconds: 0.5,
-  rounds: 7,
+  seconds: 0.2,
+  rounds: 5,
   contestants: [
     {
       name: 'bare await',
@@ -158,6 +175,16 @@ await bench({
       open: cockatiel('timeoutNoAbort', 'retry'),
     },
     { name: 'cockatiel timeout+retry', version: v, open: cockatiel('timeout', 'retry') },
+    holdfastFour('holdfast four policies', noop),
+    holdfastFour(
+      'holdfast four policies reading signal',
+      async ({ signal }) => signal.aborted || 42,
+    ),
+    {
+      name: 'holdfast timeout around a cockatiel breaker',
+      version: v,
+      open: holdfast(hfTimeout, policies().breaker),
+    },
     { name: 'four policies by hand', version: process.version, open: byHand },
     {
       name: 'cockatiel retry+breaker+bulkhead+timeout',

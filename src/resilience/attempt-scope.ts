@@ -12,6 +12,10 @@ export class AttemptScope implements Attempt {
   #controller: AbortController | undefined
   #callerSignal: AbortSignal | undefined
   #callerAborted: (() => void) | undefined
+  /** Scopes follow each other directly, so that a call has one signal however many rules it passes. */
+  #parent: AttemptScope | undefined
+  #followers: Set<AttemptScope> | undefined
+  #isFollowing = false
   #state: 'running' | 'finished' | { readonly reason: unknown } = 'running'
 
   constructor(caller: ExecuteOptions, attempt: number) {
@@ -27,7 +31,7 @@ export class AttemptScope implements Attempt {
     if (this.#controller === undefined) {
       this.#controller = new AbortController()
       if (typeof this.#state === 'object') this.#controller.abort(this.#state.reason)
-      else if (this.#state === 'running') this.#follow(this.#caller.signal)
+      else this.#follow()
     }
     return this.#controller.signal
   }
@@ -50,9 +54,30 @@ export class AttemptScope implements Attempt {
     this.#state = { reason }
     this.#leave()
     this.#controller?.abort(reason)
+    for (const follower of this.#followers ?? []) follower.abort(reason)
   }
 
-  #follow(signal: AbortSignal | undefined): void {
+  #follow(): void {
+    if (this.#isFollowing || this.#state !== 'running') return
+    this.#isFollowing = true
+    const caller = this.#caller
+    if (caller instanceof AttemptScope) this.#followScope(caller)
+    else if (caller instanceof PolicyCaller) {
+      this.#followSignal(caller.own)
+      if (this.#state === 'running') this.#followScope(caller.policy)
+    } else this.#followSignal(caller.signal)
+  }
+
+  #followScope(parent: AttemptScope): void {
+    parent.#follow()
+    if (typeof parent.#state === 'object') this.abort(parent.#state.reason)
+    if (parent.#state !== 'running') return
+    this.#parent = parent
+    parent.#followers ??= new Set()
+    parent.#followers.add(this)
+  }
+
+  #followSignal(signal: AbortSignal | undefined): void {
     if (signal?.aborted) this.abort(signal.reason)
     if (signal === undefined || signal.aborted) return
     this.#callerSignal = signal
@@ -61,6 +86,7 @@ export class AttemptScope implements Attempt {
   }
 
   #leave(): void {
+    if (this.#parent !== undefined) this.#parent.#followers?.delete(this)
     if (this.#callerAborted === undefined) return
     this.#callerSignal?.removeEventListener('abort', this.#callerAborted)
     this.#callerSignal = undefined
@@ -68,30 +94,31 @@ export class AttemptScope implements Attempt {
   }
 }
 
-/** Two who may give up, joined only for work that wants to know. */
-export class EitherSignal implements ExecuteOptions {
-  readonly #one: AbortSignal
-  readonly #other: AbortSignal
+/** The two who may give up a run of a policy: its caller, and the policy when it stops. */
+export class PolicyCaller implements ExecuteOptions {
+  readonly own: AbortSignal | undefined
+  readonly policy: AttemptScope
   #joined: AbortSignal | undefined
 
-  constructor(one: AbortSignal, other: AbortSignal) {
-    this.#one = one
-    this.#other = other
+  constructor(own: AbortSignal | undefined, policy: AttemptScope) {
+    this.own = own
+    this.policy = policy
   }
 
   get signal(): AbortSignal {
-    this.#joined ??= AbortSignal.any([this.#one, this.#other])
+    if (this.own === undefined) return this.policy.signal
+    this.#joined ??= AbortSignal.any([this.own, this.policy.signal])
     return this.#joined
   }
 
   get isAborted(): boolean {
-    return this.#one.aborted || this.#other.aborted
+    return this.own?.aborted === true || this.policy.isAborted
   }
 }
 
 /** Has the caller given up? Between executors it costs no signal. */
 export function isAborted(caller: ExecuteOptions): boolean {
-  if (caller instanceof AttemptScope || caller instanceof EitherSignal) return caller.isAborted
+  if (caller instanceof AttemptScope || caller instanceof PolicyCaller) return caller.isAborted
   return caller.signal?.aborted === true
 }
 

@@ -31,9 +31,16 @@ class GatedExecutor<Pass> implements Executor {
     work: (attempt: Attempt) => Promise<Result>,
     caller: ExecuteOptions = {},
   ): Promise<Result> {
+    if (caller instanceof AttemptScope) return this.#admit(work, caller)
+    const own = new AttemptScope(caller, caller.attempt ?? 1)
+    return this.#admit(work, own).finally(() => own.finish())
+  }
+
+  #admit<Result>(
+    work: (attempt: Attempt) => Promise<Result>,
+    attempt: AttemptScope,
+  ): Promise<Result> {
     const { gate } = this
-    const attempt =
-      caller instanceof AttemptScope ? caller : new AttemptScope(caller, caller.attempt ?? 1)
     try {
       const pass = gate.enter(attempt)
       if (!(pass instanceof Promise)) return through(gate, pass, work, attempt)

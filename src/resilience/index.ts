@@ -7,6 +7,7 @@ export { bulkhead } from './concurrency/bulkhead.ts'
 export type { LoadSheddingOptions } from './concurrency/load-shedding.ts'
 export { loadShedding } from './concurrency/load-shedding.ts'
 export type { Attempt, Rule, RuleContext } from './executor.ts'
+export type { ForeignPolicy } from './foreign-policy.ts'
 export type { HedgeOptions } from './hedge.ts'
 export { hedge } from './hedge.ts'
 export type {

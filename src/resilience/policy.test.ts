@@ -2,11 +2,54 @@ import { describe, expect, it } from 'vitest'
 import { InvalidArgumentError, refuse, UnavailableError } from '../errors.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { withNode } from '../testing/with-node.ts'
+import { bulkhead } from './concurrency/bulkhead.ts'
+import type { ForeignPolicy } from './foreign-policy.ts'
 import { policy } from './policy.ts'
 import { retry } from './retry.ts'
 import { timeout } from './timeout.ts'
 
 describe('policy', () => {
+  it(
+    'a call that has ended is forgotten; one in flight hears of the stop through all rules',
+    withNode(async ({ node }) => {
+      const room = bulkhead({ concurrency: 2 })
+      const ended = await policy(node, 'gate', [room]).run(async ({ signal }) => signal)
+      const bank = policy(node, 'bank', [
+        room,
+        retry({ attemptsMax: 2 }),
+        timeout({ timeoutMs: 9_000 }),
+      ])
+      const running = bank
+        .run(({ signal }) => sleep(node.runtime.timers, 5_000, { signal }))
+        .catch((error) => error.cause)
+      await node.stop({ drainMs: 0 })
+      expect(await running).toMatchObject({ code: 'closed' })
+      expect(ended.aborted).toBe(false)
+    }),
+  )
+
+  it(
+    'a policy of another library stands among the rules, and passes signal and deadline on',
+    withNode(async ({ node }) => {
+      const twice: ForeignPolicy = {
+        execute: (work, signal = AbortSignal.abort()) =>
+          work({ signal }).catch(() => work({ signal })),
+      }
+      const bank = policy(node, 'bank', [timeout({ timeoutMs: 100 }), twice])
+      const seen: unknown[] = []
+      const late = bank.run(({ attempt, signal, remainingMs }) => {
+        seen.push([attempt, signal.aborted, Math.round(remainingMs() ?? -1)])
+        return sleep(node.runtime.timers, 5_000, { signal })
+      })
+      await expect(late).rejects.toMatchObject({ code: 'deadline-exceeded' })
+      await sleep(node.runtime.timers, 1)
+      expect(seen).toEqual([
+        [1, false, 100],
+        [2, true, 0],
+      ])
+    }),
+  )
+
   it(
     'the first rule is the outermost: a timeout outside bounds all attempts, one inside each',
     withNode(async ({ node }) => {

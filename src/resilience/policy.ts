@@ -13,8 +13,9 @@ import {
   shownValue,
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
-import { EitherSignal, isAborted } from './attempt-scope.ts'
+import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
+import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
 import { joinGates } from './gate.ts'
 import { inFlight } from './in-flight.ts'
 
@@ -37,8 +38,12 @@ export interface RunOptions<Result> extends Waiting {
   readonly fallback?: (error: unknown) => Result | Promise<Result>
 }
 
-/** @param rules the first is the outermost. 1 to 20. */
-export function policy(node: HoldfastNode, name: string, rules: readonly Rule[]): Policy {
+/** @param rules the first is the outermost. 1 to 20. Policies of cockatiel can stand among them. */
+export function policy(
+  node: HoldfastNode,
+  name: string,
+  rules: readonly (Rule | ForeignPolicy)[],
+): Policy {
   requireNode(node)
   requireText('name of the policy', name, 200)
   if (!Array.isArray(rules)) {
@@ -48,7 +53,7 @@ export function policy(node: HoldfastNode, name: string, rules: readonly Rule[])
   }
   requireInteger(`number of rules of the policy "${name}"`, rules.length, 1, 20)
   for (const [index, rule] of rules.entries()) {
-    if (typeof rule?.executor === 'function') continue
+    if (typeof rule?.execute === 'function' || typeof rule?.executor === 'function') continue
     throw new InvalidArgumentError(
       `rule ${index + 1} of the policy "${name}" is ${shownValue(rule)}; expected one like timeout({ … })`,
     )
@@ -58,14 +63,20 @@ export function policy(node: HoldfastNode, name: string, rules: readonly Rule[])
 
 const noOptions = {}
 
-function policyPart(node: HoldfastNode, name: string, rules: readonly Rule[]): Policy & Part {
+function policyPart(
+  node: HoldfastNode,
+  name: string,
+  rules: readonly (Rule | ForeignPolicy)[],
+): Policy & Part {
   const { runtime } = node
   const observer = named(node.observer, name)
-  const over = new AbortController()
+  const over = new AttemptScope({}, 1)
   const running = inFlight(runtime.timers)
-  const executors = rules.map((rule) => rule.executor({ runtime, observer }, rule.options))
+  const executors = rules.map((rule) =>
+    'execute' in rule ? foreignExecutor(rule) : rule.executor({ runtime, observer }, rule.options),
+  )
   const executor = compose(...joinGates(executors))
-  const alone: ExecuteOptions = { signal: over.signal }
+  const alone = new PolicyCaller(undefined, over)
   const spanName = `policy ${name}`
   let stopping: Promise<void> | undefined
 
@@ -98,7 +109,7 @@ function policyPart(node: HoldfastNode, name: string, rules: readonly Rule[]): P
       if (options.fallback !== undefined) requireFunction('fallback', options.fallback)
       if (stopping !== undefined) throw new ClosedError(`the policy "${name}" was stopped`)
       const { signal, fallback } = options
-      const caller = signal === undefined ? alone : new EitherSignal(signal, over.signal)
+      const caller = signal === undefined ? alone : new PolicyCaller(signal, over)
       running.begin()
       try {
         return await observer.span(spanName, noOptions, () => executor.execute(work, caller))

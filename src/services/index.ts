@@ -26,14 +26,14 @@ export { hashRing } from './hashing/hash-ring.ts'
 export { jumpHash } from './hashing/jump-hash.ts'
 export { maglev } from './hashing/maglev.ts'
 export { rendezvous } from './hashing/rendezvous.ts'
+export type { Health } from './rollout/canary-analysis.ts'
+export type { Rollout, RolloutOptions } from './rollout/rollout.ts'
+export { rollout } from './rollout/rollout.ts'
 export type { Codec } from './rpc/codec.ts'
 export type { Compression, GzipOptions } from './rpc/compression.ts'
 export { gzip } from './rpc/compression.ts'
 export type { Intercepted, Interceptor } from './rpc/interceptors.ts'
 export { msgpack } from './rpc/msgpack.ts'
-export type { Health } from './rollout/canary-analysis.ts'
-export type { Rollout, RolloutOptions } from './rollout/rollout.ts'
-export { rollout } from './rollout/rollout.ts'
 export type {
   InputOf,
   OutputOf,

@@ -33,16 +33,12 @@ it('BG-4, BG-1: an operator drives a good release, and a slow one goes back by i
   await act('Roll out 1.0', 'Roll out', 'payment 1.0 has 25 % of the users')
   await page.getByRole('button', { name: 'Stay at 25 %' }).click()
   await page.getByText('An operator holds it here').waitFor()
-  await page.waitForTimeout(7000)
-  await page.screenshot({ path: '/tmp/bal-a.png' }) // TMP
   await act('Go to 50 %', 'Go to', 'has 50 %')
   await act('Go to 100 %', 'Go to', 'has 100 %')
   await act('Commit now', 'Commit', 'payment 1.0 is committed')
 
   await act('Roll out 1.1', 'Roll out', 'payment 1.1 was rolled back')
   await page.getByText(/at 25 % of the users 1\.1 had .* a p99 of \d{4}/).waitFor()
-  await page.setViewportSize({ width: 390, height: 700 })
-  await page.screenshot({ path: '/tmp/bal-b.png' }) // TMP
 
   await act('Roll out 1.2', 'Roll out', 'payment 1.2 has 25 %')
   await act('Roll back to 1.0', 'Roll back', 'payment 1.2 was rolled back')

@@ -114,9 +114,15 @@ export function ofServices(node: HoldfastNode): {
         healthy: only(healthy),
       }),
     ]),
-    'rollout().run': row(canary.run, () => [options({ release: notYet(text()) }), notYet(options({ signal: notYet(signal) }))]),
+    'rollout().run': row(canary.run, () => [
+      options({ release: notYet(text()) }),
+      notYet(options({ signal: notYet(signal) })),
+    ]),
     'rollout().begin': row(canary.begin, () => [release, options({ id: optional(text()) })]),
-    'rollout().wait': row(canary.wait, () => [notYet(text()), notYet(options({ signal: notYet(signal) }))]),
+    'rollout().wait': row(canary.wait, () => [
+      notYet(text()),
+      notYet(options({ signal: notYet(signal) })),
+    ]),
     'rollout().find': row(canary.find, () => [text()]),
     'rollout().cancel': row(canary.cancel, () => [text(), text('why')]),
     dns: row(services.dns, () => [text('stock.internal')]),

@@ -49,6 +49,19 @@ function pending(): { run(): Promise<string>; end(error?: Error): void; readonly
 
 describe('circuit breaker', () => {
   it(
+    'CB-2: it closes though calls come less often than `openMs`',
+    withNode(async ({ node }) => {
+      const bank = bankOf(node)
+      await open(bank)
+      for (let call = 0; call < options.probes; call += 1) {
+        await sleep(node.runtime.timers, 60_000)
+        expect(await codeOf(bank.run(works))).toBe('ok')
+      }
+      await open(bank)
+    }),
+  )
+
+  it(
     'CB-1, CB-2: opens, lets in exactly as many probes as it says, and closes when all succeed',
     withNode(async ({ node }) => {
       const bank = bankOf(node)

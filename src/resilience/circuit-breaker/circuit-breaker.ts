@@ -53,7 +53,7 @@ type State =
   | { readonly kind: 'closed'; readonly window: CallWindow }
   | { readonly kind: 'open'; readonly untilMs: number }
   /** `admitted` are out or have succeeded: never more than `probes`. */
-  | { readonly kind: 'half-open'; readonly untilMs: number; admitted: number; succeeded: number }
+  | { readonly kind: 'half-open'; untilMs: number; admitted: number; succeeded: number }
 
 /** `state`: what was decided since is not changed by a result from before. */
 interface Pass {
@@ -115,6 +115,10 @@ class Breaker implements Gate<Pass> {
   /** Lets a probe in. @throws the circuit is open. */
   #probe(state: Exclude<State, { kind: 'closed' }>): void {
     const nowMs = this.#nowMs()
+    // With no probe out, time that has passed only says that calls are rare.
+    if (state.kind === 'half-open' && state.admitted === state.succeeded) {
+      state.untilMs = nowMs + this.#options.openMs
+    }
     if (nowMs >= state.untilMs) {
       // Probes that never ended say that nothing has changed.
       if (state.kind === 'half-open') {

@@ -69,16 +69,26 @@ export function ringOf(nodes: readonly WeightedNode[], hash: TextHash): Ring {
   const points = Float64Array.from(nodes.flatMap((node, index) => pointsOf(node, index, hash)))
   points.sort()
 
-  function placeOf(position: number): number {
-    let low = 0
-    for (let high = points.length; low < high; ) {
-      const middle = (low + high) >>> 1
-      if ((points[middle] ?? 0) < position * indexSpan) low = middle + 1
-      else high = middle
-    }
-    return low % Math.max(1, points.length)
+  const owners = new Uint16Array(points.map((point) => point % indexSpan))
+  // The first point of each arc, with about one point to an arc: a binary search would guess wrong at every other step.
+  const shift = Math.clz32(points.length | 1)
+  const firstOfArc = new Uint32Array(2 ** (32 - shift))
+  const arcLength = 2 ** shift
+  for (let arc = 1; arc < firstOfArc.length; arc++) {
+    firstOfArc[arc] = nextPlace(firstOfArc[arc - 1] ?? 0, arc * arcLength)
   }
-  const ownerOf = (place: number): number => (points[place] ?? 0) % indexSpan
+
+  function nextPlace(from: number, position: number): number {
+    let place = from
+    while (place < points.length && (points[place] ?? 0) < position * indexSpan) place++
+    return place
+  }
+
+  function placeOf(position: number): number {
+    const place = nextPlace(firstOfArc[position >>> shift] ?? 0, position)
+    return place === points.length ? 0 : place
+  }
+  const ownerOf = (place: number): number => owners[place] ?? 0
 
   return {
     at: (position) => ownerOf(placeOf(position)),

@@ -9,7 +9,7 @@ import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 
 export interface Health {
   readonly calls: number
-  /** Failed attempts as callers see them. A refusal by the application is no failure. */
+  /** Attempts that failed, or that their callers abandoned. A refusal by the application is no failure. */
   readonly errorShare: number
   /** Up to 9 % too high. */
   readonly p99Ms: number

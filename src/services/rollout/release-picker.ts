@@ -133,7 +133,8 @@ function measured(choice: Choice, sample: Sample): Choice {
       if (isFinished) return
       isFinished = true
       choice.finish(result, tookMs)
-      if (result !== 'cancelled') countCall(sample, result === 'failed', tookMs)
+      // Abandoned calls count too: a release that hangs until its callers give up must not look healthy.
+      if (result !== 'cancelled' || tookMs > 0) countCall(sample, result !== 'succeeded', tookMs)
     },
   }
 }

@@ -1,0 +1,10 @@
+/** Types of `drill.mjs`, for its test. */
+import type { HoldfastNode } from '../../src/ports/node.ts'
+
+export function drill(
+  node: HoldfastNode,
+  plan: { readonly protection: 'policies' | 'deadline' | 'none' } & Record<
+    'size' | 'stormFrom' | 'stormTo' | 'seconds',
+    number
+  >,
+): Promise<Record<'browse' | 'checkout' | 'browseMs', readonly number[]>>
