@@ -20,7 +20,7 @@ const config: UserConfig[] = defineConfig([
     // `scripts/declarations.mjs` writes them.
     dts: false,
     fixedExtension: false,
-    deps: { neverBundle: [/^node:/, '@photostructure/sqlite'] },
+    deps: { neverBundle: [/^node:/, '@photostructure/sqlite', /^@(connectrpc|bufbuild)\//] },
     logLevel: 'warn',
   },
   {

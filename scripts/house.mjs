@@ -118,6 +118,8 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 export const packagesOf = {
   'src/runtime/dns/': /^dns-packet$/,
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md
+  'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
+  'src/services/gateway/': /^@noble\/hashes\//,
   'src/compute/schedule/': /^croner$/,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
   'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/decisions/0023-tls-in-the-network.md

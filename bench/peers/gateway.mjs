@@ -1,6 +1,7 @@
 // A gateway in front of two Node backends, 200-byte answers, keep-alive on both sides, round robin.
 // Load: wrk, 1 thread. Contestant: serve(port, backends) runs in a process of its own, or spawn(…)
-// starts a program. The floor is wrk straight at one backend. Every gateway gets one worker/thread.
+// starts a program. The floor is a bare node:http proxy. Every gateway gets one thread.
+// Needs Linux, wrk and nginx; --all adds haproxy, two more libraries, no gateway, and one connection.
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import http from 'node:http'
@@ -56,6 +57,41 @@ const httpProxy = async (port, backends) => {
   server.listen(port, host)
 }
 
+const httpxy = async (port, backends) => {
+  const { createProxyServer } = await import('httpxy')
+  const agent = new http.Agent({ keepAlive: true, maxSockets: 128 })
+  const proxy = createProxyServer({ agent, xfwd: true, proxyTimeout: 30_000 })
+  const targets = backends.map((backend) => new URL(`http://${host}:${backend}`))
+  let next = 0
+  const server = http.createServer({ keepAliveTimeout: 60_000 }, (request, response) =>
+    proxy.web(request, response, { target: targets[next++ % 2] }).catch(() => response.destroy()),
+  )
+  server.listen(port, host)
+}
+
+// With all that it does by default: discovery, ejection, timeouts, limits, forwarding headers.
+const holdfastGateway = async (port, backends) => {
+  const { holdfast } = await import('holdfast')
+  const { discovery, gateway, registration, roundRobin } = await import('holdfast/services')
+  for (const backend of backends) {
+    const node = holdfast({ namespace: 'bench', process: `web-${backend}` })
+    registration(node, 'web', { address: `${host}:${backend}` })
+    await node.start()
+  }
+  const node = holdfast({ namespace: 'bench' })
+  for await (const found of discovery(node, 'web').watch()) if (found.length === 2) break
+  const routes = [{ path: '/*', to: 'web', balancer: roundRobin() }]
+  gateway(node, 'front', { listen: `${host}:${port}`, routes })
+  await node.start()
+}
+
+/** Of all threads of a process, from Linux's scheduler. */
+const processorUs = (pid) => {
+  const read = (task, file) => fs.readFileSync(`/proc/${pid}/task/${task}/${file}`, 'utf8')
+  const own = fs.readdirSync(`/proc/${pid}/task`).map((task) => parseFloat(read(task, 'schedstat')))
+  return own.reduce((sum, ns) => sum + ns / 1000, 0)
+}
+
 const fastifyProxy = async (port, backends) => {
   const { default: fastify } = await import('fastify')
   const { default: proxy } = await import('@fastify/http-proxy')
@@ -79,7 +115,7 @@ const nginx = (port, backends) => {
   const file = path.join(dir, 'nginx.conf')
   fs.writeFileSync(
     file,
-    `worker_processes 1; daemon off; user root; pid ${dir}/pid; error_log stderr warn;
+    `worker_processes 1; daemon off; master_process off; user root; pid ${dir}/pid; error_log stderr warn;
     events { worker_connections 1024; }
     http { access_log off; ${temp} keepalive_requests 100000000;
       upstream u { ${servers} keepalive 128; keepalive_requests 100000000; }
@@ -115,6 +151,8 @@ ${servers}
 
 const inNode = {
   'raw node:http': rawNode,
+  holdfast: holdfastGateway,
+  httpxy,
   'http-proxy': httpProxy,
   '@fastify/http-proxy': fastifyProxy,
 }
@@ -136,18 +174,20 @@ else {
       seen.add(answer.headers.get('x-backend'))
     }
     check(seen.size === 2, 'both backends are used')
-    return { port, close: () => server.stop() }
+    return { port, pid: server.child.pid, close: () => server.stop() }
   }
   const wrk =
     (connections) =>
-    async ({ port }, ms) => {
+    async ({ port, pid }, ms) => {
       const argv = [
         '-t1',
         `-c${connections}`,
         `-d${Math.max(1, Math.round(ms / 1000))}s`,
         '--latency',
+        '--timeout=30s',
         `http://${host}:${port}/hello`,
       ]
+      const beforeUs = processorUs(pid)
       const { stdout } = await promisify(execFile)('wrk', argv)
       check(!/Non-2xx|Socket errors/.test(stdout), `no errors: ${stdout}`)
       const unit = { us: 0.001, ms: 1, s: 1000 }
@@ -157,6 +197,7 @@ else {
       }
       return {
         value: Number(stdout.match(/Requests\/sec:\s+([\d.]+)/)[1]),
+        processorUs: (processorUs(pid) - beforeUs) / Number(stdout.match(/(\d+) requests in/)[1]),
         p50: at(50),
         p99: at(99),
       }
@@ -166,38 +207,40 @@ else {
     return (stdout + stderr).match(/\d+\.\d+\.\d+/)[0]
   }
   const inProcess = (name) => open((port) => node('serve', name, port, ...backends))
-  const rate = { unit: 'req/s', better: 'higher', warmMs: 1000 }
+  const rate = { unit: 'req/s', better: 'higher', warmMs: 3000 }
+  const all = process.argv.includes('--all')
+  const library = (name) => ({ name, version: version(name), open: inProcess(name) })
+  const program = async (name, spawn) => ({
+    name,
+    version: await programVersion(name),
+    open: open((port) => spawn(port, backends)),
+  })
+  const direct = async () => ({ port: backends[0], pid: servers[0].child.pid })
   await bench({
     subject: 'gateway',
-    seconds: 3,
-    rounds: 3,
+    seconds: 2,
+    rounds: 5,
     contestants: [
       {
-        name: 'no gateway (one backend)',
+        name: 'raw node:http',
         version: process.version,
         floor: true,
-        open: async () => ({ port: backends[0] }),
+        open: inProcess('raw node:http'),
       },
-      {
-        name: 'nginx',
-        version: await programVersion('nginx'),
-        open: open((port) => nginx(port, backends)),
-      },
-      {
-        name: 'haproxy',
-        version: await programVersion('haproxy'),
-        open: open((port) => haproxy(port, backends)),
-      },
-      { name: 'raw node:http', version: process.version, open: inProcess('raw node:http') },
-      { name: 'http-proxy', version: version('http-proxy'), open: inProcess('http-proxy') },
-      {
-        name: '@fastify/http-proxy',
-        version: version('@fastify/http-proxy'),
-        open: inProcess('@fastify/http-proxy'),
-      },
+      library('holdfast'),
+      { name: 'httpxy', open: inProcess('httpxy') },
+      await program('nginx', nginx),
+      ...(all
+        ? [
+            { name: 'no gateway (one backend)', version: process.version, open: direct },
+            await program('haproxy', haproxy),
+            library('http-proxy'),
+            library('@fastify/http-proxy'),
+          ]
+        : []),
     ],
     measures: [
-      { metric: 'proxy-1', ...rate, run: wrk(1) },
+      ...(all ? [{ metric: 'proxy-1', ...rate, run: wrk(1) }] : []),
       { metric: 'proxy-64', ...rate, run: wrk(64) },
     ],
   })

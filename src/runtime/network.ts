@@ -4,6 +4,7 @@
  *
  * An address is `host:port`. A listener may ask for port 0 and reads the real one from `address`.
  */
+import type { HttpServer, HttpServerOptions } from './http-server.ts'
 import type { NetworkTls } from './tls/credentials.ts'
 
 export interface Network {
@@ -36,13 +37,15 @@ export interface Network {
    * @throws {OutcomeUnknownError} it was sent, and no answer came in time, or before `signal` aborted.
    */
   request(request: HttpRequest): Promise<HttpAnswer>
+  /** Absent in the simulator. @throws {ConfigurationError} the address is taken, or the certificate is of no use. */
+  readonly serveHttp?: (options: HttpServerOptions) => Promise<HttpServer>
 }
 
 export interface HttpRequest extends ConnectOptions {
   readonly method: 'GET' | 'POST'
   /** With `https:` the certificate must be valid for its host. */
   readonly url: string
-  /** Where to connect, whatever name servers say by now: an IP address, IPv6 without brackets. */
+  /** Where to connect, whatever name servers say by now: an IP address, IPv6 without brackets. Or the host of `url`. */
   readonly address: string
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>

@@ -56,6 +56,13 @@ known without waiting: []`,
 web.shop.internal is at [ '10.0.0.5' ]
 its service record names port 8080 with priority 0
 example.com: EREFUSED`,
+  'doors.mjs': `
+HTTP: 200 { sku: 'soap', left: 7 }
+Connect: 200 { sku: 'soap', left: '7' }
+refused: 409 sold out
+not named: 404
+[ '/inventory/v1/reserve' ]
+rpc Reserve(ReserveRequest) returns (ReserveResponse);`,
   'election.mjs': `
 leading: true
 others see the same token: true`,
@@ -67,6 +74,10 @@ invoice 1n
 invoice 2n
 the late holder: lease-lost
 invoice 3n`,
+  'gateway.mjs': `
+the browser stays: true
+after a crash it moves: true
+no route: 404`,
   'idempotency.mjs': `
 the bank gets an id of its own: true
 in-progress
@@ -186,6 +197,8 @@ beforeAll(() => {
     cpSync(join(source, name), join(installed.folder, name))
   }
   for (const name of [
+    '@bufbuild',
+    '@connectrpc',
     '@nats-io',
     '@platformatic',
     'amqplib',
@@ -193,6 +206,7 @@ beforeAll(() => {
     'kysely',
     'mysql2',
     'pg',
+    'zod',
   ]) {
     // The reader's own.
     symlinkSync(join(root, 'node_modules', name), join(installed.folder, 'node_modules', name))
@@ -237,6 +251,7 @@ engineSuiteWith(describe)(['etcd', 'zookeeper'], 'on etcd and ZooKeeper', () => 
     'dns',
     'election',
     'fence',
+    'gateway',
     'ids',
     'lock',
     'membership',

@@ -14,6 +14,7 @@ import { commits } from './commits.mjs'
 import { drivers } from './drivers.mjs'
 import { features } from './features.mjs'
 import { least } from './fewest-faults.mjs'
+import { proxying } from './gateway.mjs'
 import { once } from './idempotency.mjs'
 import { concurrencyControl } from './isolation.mjs'
 import { logs } from './logs.mjs'
@@ -45,6 +46,7 @@ export const mutants = [
   ...features,
   ...rollouts,
   ...logs,
+  ...proxying,
   ...once,
   ...commits,
   ...concurrencyControl,

@@ -70,6 +70,7 @@ export const trials = {
   ),
   schedule: scenario('src/testing/scenarios/schedule/schedule.sim.test.ts', 'no due time is run'),
   breaker: test('src/resilience/circuit-breaker/circuit-breaker.test.ts', ''),
+  proxy: test('src/services/gateway/reverse-proxy.test.ts', ''),
   catalog: test('src/services/discovery/catalog.test.ts', ''),
   membershipList: test('src/primitives/registration/membership-list.test.ts', ''),
   keys: test('src/transactions/idempotency/idempotent-keys.test.ts', ''),

@@ -134,6 +134,22 @@ export function ofServices(node: HoldfastNode): {
         options({ listen: only('127.0.0.1:0'), ttlMs: optional(only(5_000)) }),
       ],
     ),
+    gateway: row(
+      (...values: Parameters<typeof services.gateway>) => services.gateway(...values).stop(),
+      () => [
+        only(node),
+        name(),
+        options({
+          listen: only('127.0.0.1:0'),
+          routes: only([{ path: '/*', to: 'web' }]),
+          health: optional(only({ path: '/health', everyMs: 1_000 })),
+          tls: optional(only(undefined)),
+          hosts: optional(only(['shop.example'])),
+          requestsMax: optional(only(5)),
+          connectionsMax: optional(only(5)),
+        }),
+      ],
+    ),
     consistentHash: row(services.consistentHash, () => [
       options({ loadMax: optional(only(1.25)) }),
     ]),

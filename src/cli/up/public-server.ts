@@ -7,7 +7,7 @@ import { type Access, consoleOf } from '../../console/server/index.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { Plan } from './plan.ts'
 import { processApi } from './process-api.ts'
-import { reverseProxy } from './reverse-proxy.ts'
+import { frontProxy } from './reverse-proxy.ts'
 import type { Supervisor } from './supervisor.ts'
 
 export interface PublicServer {
@@ -22,12 +22,7 @@ export async function openPublicServer(
   plan: Plan,
   { host, port, access }: { readonly host: string; readonly port: number; readonly access: Access },
 ): Promise<PublicServer> {
-  const proxy = reverseProxy(() =>
-    supervisor
-      .statuses()
-      .filter(({ service, state }) => service === plan.front && state === 'ready')
-      .flatMap(({ httpAddress }) => httpAddress ?? []),
-  )
+  const proxy = frontProxy(supervisor, plan.front)
   const console = consoleOf({
     name: plan.name,
     access,
@@ -44,7 +39,7 @@ export async function openPublicServer(
     // The front service is behind the same port: a page of another site must not reach it either.
     if (!access.admits(request, response)) return
     if (processes.answer(request, response) || console.answer(request, response)) return
-    return proxy.pass(request, response)
+    return proxy.take(request, response)
   })
   await listening(server, host, port)
   const bound = server.address()

@@ -1,98 +1,48 @@
 /**
- * A reverse proxy: passes requests to the instances of the plan's front service, in turn, so that
- * the public port outlives every one of them. A request is never sent twice: after a broken
- * connection only the client knows whether repeating is safe, so it is told that the outcome is
- * unknown.
+ * The reverse proxy of `holdfast up`: that of the gateway, over the ready instances of the plan's front service, so that
+ * the public port outlives every one of them. A request goes to another instance only if the first one has not got it.
  */
-import { Agent, request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http'
-import { respondError } from './http-responses.ts'
+import { silentObserver as observer } from '../../observability/observer.ts'
+import type { HttpExchange } from '../../runtime/http-server.ts'
+import { type HttpExchanges, httpExchanges } from '../../runtime/nodejs/http/http-exchange.ts'
+import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
+import { roundRobin } from '../../services/balancing/balancer.ts'
+import { endpointAt } from '../../services/endpoint.ts'
+import { endpointPool } from '../../services/gateway/endpoint-pool.ts'
+import { originOf } from '../../services/gateway/forwarding.ts'
+import { reverseProxy } from '../../services/gateway/reverse-proxy.ts'
+import { type Problem, problem } from '../../services/http/problem.ts'
+import type { Supervisor } from './supervisor.ts'
 
-/** Headers that belong to one connection (RFC 9110, section 7.6.1). */
-const hopByHop = new Set([
-  'connection',
-  'keep-alive',
-  'proxy-authenticate',
-  'proxy-authorization',
-  'te',
-  'trailer',
-  'transfer-encoding',
-  'upgrade',
-])
+/** An instance that is paused must not hold clients for ever. */
+const rules = { timeoutMs: 15_000, attemptsMax: 1, idempotent: false, isSticky: false }
+/** The front service limits its bodies itself. */
+const limits = { bodyBytesMax: Number.POSITIVE_INFINITY, idleMs: 60_000 }
+/** Beyond that, clients are asked to come back. */
+const inFlightMax = 512
 
-/** Longest wait for an answer: an instance that is paused must not hold clients for ever. */
-const answerMaxMs = 15_000
-/** Requests under way at most; beyond that clients are asked to come back. */
-const underWayMax = 512
-
-export interface ReverseProxy {
-  pass(request: IncomingMessage, response: ServerResponse): void
-  close(): void
+export function frontProxy(supervisor: Supervisor, front: string): HttpExchanges {
+  const runtime = nodeRuntime()
+  const pool = endpointPool(roundRobin(), { runtime, observer, service: front })
+  supervisor.subscribe(() => {
+    const ready = supervisor
+      .statuses()
+      .filter((one) => one.service === front && one.state === 'ready')
+    pool.update(ready.flatMap(({ httpAddress }) => httpAddress ?? []).map(endpointAt))
+  })
+  const pass = reverseProxy({ runtime, observer, route: '/*', pool, fail, ...rules })
+  let inFlight = 0
+  const ended = (): void => void inFlight--
+  return httpExchanges(limits, (exchange) => {
+    if (inFlight >= inFlightMax) return fail(exchange, problem(503, 'overloaded', 'not-applied'))
+    inFlight += 1
+    exchange.onOver(ended)
+    pass(exchange, originOf(exchange, 0))
+  })
 }
 
-export function reverseProxy(addresses: () => readonly string[]): ReverseProxy {
-  const agent = new Agent({ keepAlive: true, maxSockets: underWayMax })
-  let turn = 0
-  let underWay = 0
-  return {
-    close: () => agent.destroy(),
-    pass(request, response) {
-      const ready = addresses()
-      const address = ready[turn++ % Math.max(1, ready.length)]
-      if (address === undefined) {
-        const message = 'no instance of the front service is ready; try again'
-        respondError(response, 503, { code: 'unavailable', message, outcome: 'not-applied' })
-        return
-      }
-      if (underWay >= underWayMax) {
-        const message = `${underWayMax} requests are under way; try again`
-        respondError(response, 503, { code: 'overloaded', message, outcome: 'not-applied' })
-        return
-      }
-      underWay += 1
-      response.once('close', () => {
-        underWay -= 1
-      })
-      forward(agent, address, request, response)
-    },
-  }
-}
-
-function forward(
-  agent: Agent,
-  address: string,
-  request: IncomingMessage,
-  response: ServerResponse,
-): void {
-  const [host, port] = address.split(':')
-  const { method, url: path, headers } = request
-  const passed = httpRequest({ agent, host, port, method, path, headers: endToEnd(headers) })
-  passed.setTimeout(answerMaxMs, () => passed.destroy(new Error('no answer in time')))
-  passed.on('response', (answer) => {
-    response.writeHead(answer.statusCode ?? 502, endToEnd(answer.headers))
-    answer.pipe(response)
-    answer.on('error', () => response.destroy())
-  })
-  passed.on('error', (error: NodeJS.ErrnoException) => {
-    if (response.headersSent) return response.destroy()
-    const refused = error.code === 'ECONNREFUSED'
-    const message = `the instance that had the request is gone: ${error.message}`
-    const outcome = refused ? 'not-applied' : 'unknown'
-    return respondError(response, 503, { code: 'unavailable', message, outcome })
-  })
-  response.on('close', () => {
-    if (!response.writableEnded) passed.destroy()
-  })
-  request.pipe(passed)
-}
-
-type Headers = Record<string, string | string[] | undefined>
-
-function endToEnd(headers: Headers): Record<string, string | string[]> {
-  const named = String(headers.connection ?? '').toLowerCase()
-  const extra = new Set(named.split(',').map((name) => name.trim()))
-  const kept: Record<string, string | string[]> = {}
-  for (const [name, value] of Object.entries(headers)) {
-    if (value !== undefined && !hopByHop.has(name) && !extra.has(name)) kept[name] = value
-  }
-  return kept
+/** In the shape of all other errors on this port. */
+function fail(exchange: HttpExchange, { body: { code, detail, outcome } }: Problem): void {
+  const headers = { 'content-type': 'application/json; charset=utf-8', 'retry-after': '1' }
+  exchange.respond(503, headers, JSON.stringify({ error: { code, message: detail, outcome } }))
 }

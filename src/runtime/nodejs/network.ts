@@ -24,7 +24,7 @@ import { byteStream } from './network-stream.ts'
 const datagramBytesMax = 65_507
 
 /** Names are resolved by `runtime/dns`, over these. */
-export interface NodeNetwork extends Omit<Network, 'resolve'> {
+export interface NodeNetwork extends Required<Omit<Network, 'resolve'>> {
   /** Closes every listener, stream and socket that is still open. */
   close(): Promise<void>
 }
@@ -94,6 +94,11 @@ export function nodeNetwork(): NodeNetwork {
         sockets.add(socket)
         socket.once('close', () => sockets.delete(socket))
       })
+    },
+    async serveHttp(options) {
+      const { httpServer } = await import('./http/http-server.ts')
+      requireOpen()
+      return opened(await httpServer(options))
     },
     async close() {
       closed = true

@@ -82,6 +82,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
         })
       },
       request: async (request) => (await network.load()).request(request),
+      serveHttp: async (how) => (await network.load()).serveHttp(how),
     },
     disk: nodeDisk(),
     sql: { open: async (request) => (await sql.load()).open(request) },

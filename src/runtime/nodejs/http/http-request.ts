@@ -63,7 +63,7 @@ function begin({ url, address, method, headers, body = '' }: HttpRequest): Clien
   const { request } = url.startsWith('https:') ? https : http
   return request(url, {
     method,
-    lookup,
+    ...(address !== new URL(url).hostname && { lookup }),
     // No connection of before: it may lead to another address.
     agent: false,
     headers: { ...headers, 'content-length': String(Buffer.byteLength(body)) },

@@ -1,0 +1,235 @@
+/**
+ * HTTP exchanges over the requests and responses of `node:http`, and over those of `node:http2`, which imitate them.
+ */
+import {
+  Agent,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  METHODS,
+  type ServerResponse,
+} from 'node:http'
+import type { Http2ServerRequest } from 'node:http2'
+import type { Socket } from 'node:net'
+import { CancelledError } from '../../../errors.ts'
+import type {
+  ExchangeLimits,
+  Forwarded,
+  ForwardRequest,
+  HttpExchange,
+  HttpHeaders,
+} from '../../http-server.ts'
+import { type Downstream, ForwardedRequest } from './forwarded-request.ts'
+import { hasForeignCoding } from './proxy-headers.ts'
+import { ReplayableBody } from './replayable-body.ts'
+
+export interface HttpExchanges {
+  /** A listener for the event `request`. */
+  take(request: IncomingMessage, response: ServerResponse): void
+  /** From now on each response closes its connection. */
+  drain(): void
+  /** Breaks the connections to endpoints. */
+  close(): void
+}
+
+interface Shared extends ExchangeLimits {
+  readonly agent: Agent
+  isDraining: boolean
+}
+
+/** Below the five seconds of Node and Apache: a request that meets a closing connection has an unknown outcome. */
+const pooledMs = 4_000
+/** Requests that wait behind another one on a connection; with more, it is broken off. */
+const pipelinedMax = 32
+const lingerMs = 5_000
+const methods: ReadonlySet<string> = new Set(METHODS)
+
+export function httpExchanges(
+  { bodyBytesMax, idleMs }: ExchangeLimits,
+  accept: (exchange: HttpExchange) => void,
+): HttpExchanges {
+  const agent = new Agent({ keepAlive: true, timeout: pooledMs })
+  const shared: Shared = { bodyBytesMax, idleMs, agent, isDraining: false }
+  const pipelined = new WeakMap<Socket, number>()
+
+  /** Node never tells a waiting response that its client has left, so its work begins only with its turn. */
+  function defer(request: IncomingMessage, response: ServerResponse): void {
+    const { socket } = request
+    const count = (pipelined.get(socket) ?? 0) + 1
+    pipelined.set(socket, count)
+    if (count > pipelinedMax) socket.destroy()
+    response.once('socket', () => {
+      pipelined.set(socket, (pipelined.get(socket) ?? 1) - 1)
+      process.nextTick(take, request, response)
+    })
+  }
+
+  function take(request: IncomingMessage, response: ServerResponse): void {
+    if (response.socket === null) defer(request, response)
+    else if (!request.socket.destroyed) {
+      const exchange = new NodeExchange(request, response, shared)
+      // A connection that was reset has no address any more, and would pass the limit of its client.
+      if (exchange.remote !== '' && isWellFormed(exchange)) accept(exchange)
+      else exchange.refuse()
+    }
+  }
+
+  return {
+    take,
+    drain() {
+      shared.isDraining = true
+    },
+    close: () => agent.destroy(),
+  }
+}
+
+/** What the parsers let pass, but an endpoint might read differently or break off at. */
+function isWellFormed({ request, method, target, host, version }: NodeExchange): boolean {
+  const { headers } = request
+  if (version !== '1.1' && headers['transfer-encoding'] !== undefined) return false
+  if (hasForeignCoding(headers) || (headers.host ?? host) !== host) return false
+  return methods.has(method) && /^\/[!"$-~]*$/.test(target) && /^[\w.:[\]-]*$/.test(host)
+}
+
+/** The request line of HTTP/1 may claim any version, so the version does not tell. */
+function streamOf(request: IncomingMessage): Http2ServerRequest['stream'] | undefined {
+  return (request as Partial<Pick<Http2ServerRequest, 'stream'>>).stream
+}
+
+/** A stream lasts until its request has ended too. A client that goes on sending would keep its place for ever. */
+function dropRest(request: IncomingMessage, stream: Http2ServerRequest['stream']): void {
+  request.resume()
+  if (stream.endAfterHeaders || request.readableEnded) return
+  const timer = setTimeout(() => stream.close(), lingerMs).unref()
+  stream.on('close', () => clearTimeout(timer))
+}
+
+export function hasBody(request: IncomingMessage): boolean {
+  const { 'content-length': length, 'transfer-encoding': coding } = request.headers
+  if (length !== undefined) return Number(length) > 0
+  return coding !== undefined || streamOf(request)?.endAfterHeaders === false
+}
+
+class NodeExchange implements HttpExchange, Downstream {
+  readonly #shared: Shared
+  readonly #listeners: (() => void)[] = []
+  #isLast = false
+  readonly request: IncomingMessage
+  readonly response: ServerResponse
+  readonly method: string
+  readonly target: string
+  readonly version: string
+  readonly host: string
+  readonly remote: string
+  readonly isSecure: boolean
+  readonly isWebSocket: boolean
+  readonly content: ReplayableBody | undefined
+  isOver = false
+
+  constructor(request: IncomingMessage, response: ServerResponse, shared: Shared) {
+    const { headers, socket } = request
+    const { remoteAddress = '' } = socket
+    this.#shared = shared
+    this.request = request
+    this.response = response
+    this.method = request.method ?? ''
+    this.target = request.url ?? ''
+    this.version = request.httpVersion
+    this.host = String(headers[':authority'] ?? headers.host ?? '')
+    this.remote = remoteAddress.startsWith('::ffff:') ? remoteAddress.slice(7) : remoteAddress
+    this.isSecure = (socket as { encrypted?: boolean }).encrypted === true
+    this.isWebSocket = (request as { upgrade?: boolean }).upgrade === true
+    this.content = hasBody(request) ? new ReplayableBody(request, shared.bodyBytesMax) : undefined
+    const stream = streamOf(request)
+    if (stream === undefined) {
+      socket.setTimeout(shared.idleMs)
+      response.on('close', () => this.#close())
+    } else {
+      // After a broken frame Node reads no more and tells nobody: then only this ends the stream.
+      stream.setTimeout(shared.idleMs, () => stream.destroy(new Error('the stream is idle')))
+      // The response to a HEAD does not tell of a reset.
+      stream.on('close', () => this.#close())
+      stream.on('finish', () => dropRest(request, stream))
+    }
+  }
+
+  #close(): void {
+    this.isOver = true
+    for (const listener of this.#listeners.splice(0)) listener()
+    // The rest of the body is dropped: many clients read no response before they have sent it.
+    if (this.content !== undefined) this.request.resume()
+  }
+
+  get isComplete(): boolean {
+    return this.content?.isComplete ?? true
+  }
+
+  get isReplayable(): boolean {
+    return this.content?.isReplayable ?? true
+  }
+
+  header(name: string): string | undefined {
+    return this.request.headers[name]?.toString()
+  }
+
+  onOver(listener: () => void): void {
+    this.#listeners.push(listener)
+  }
+
+  async *body(): AsyncIterable<Uint8Array> {
+    yield* this.request.iterator({ destroyOnReturn: false })
+    if (this.request.aborted) throw new CancelledError('the client has left')
+  }
+
+  /** As Node's parser does: without a word, and without trust in what follows on the connection. */
+  refuse(): void {
+    this.#isLast = true
+    this.respond(400, {}, '')
+  }
+
+  writeHead(status: number, headers: IncomingHttpHeaders): boolean {
+    const { response } = this
+    if (this.isOver || response.headersSent) return false
+    if (this.#isLast || this.#shared.isDraining) response.shouldKeepAlive = false
+    try {
+      response.writeHead(status, headers)
+      return true
+    } catch {
+      if (response.headersSent) return false
+      for (const name of response.getHeaderNames()) response.removeHeader(name)
+      return false
+    }
+  }
+
+  respond(status: number, headers: HttpHeaders, body: string): void {
+    const length = String(Buffer.byteLength(body))
+    if (this.writeHead(status, { ...headers, 'content-length': length })) this.response.end(body)
+  }
+
+  async respondStream(
+    ...[status, headers, body, trailers]: Parameters<HttpExchange['respondStream']>
+  ): Promise<void> {
+    const { response } = this
+    if (!this.writeHead(status, headers)) return
+    let wake = (): void => {}
+    response.on('drain', () => wake())
+    this.onOver(() => wake())
+    try {
+      for await (const chunk of body) {
+        if (!this.isOver && !response.write(chunk)) {
+          await new Promise<void>((resolve) => {
+            wake = resolve
+          })
+        }
+        if (this.isOver) return
+      }
+      if (trailers !== undefined) response.addTrailers(trailers())
+      response.end()
+    } catch (cause) {
+      response.destroy(new Error('the response is incomplete', { cause }))
+    }
+  }
+
+  forward(request: ForwardRequest): Forwarded {
+    return new ForwardedRequest(this, request, this.#shared.agent)
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * An HTTP server for HTTP/1.1, WebSocket and HTTP/2 on one port. With TLS the handshake names the protocol; without it,
+ * the first bytes do (RFC 9113, section 3.3).
+ */
+import { once } from 'node:events'
+import { createServer, IncomingMessage, type Server, ServerResponse } from 'node:http'
+import { createServer as createHttp2Server, type Http2Session } from 'node:http2'
+import type { AddressInfo, Socket } from 'node:net'
+import { createServer as createTlsServer } from 'node:tls'
+import { ConfigurationError } from '../../../errors.ts'
+import type { HttpServer, HttpServerOptions } from '../../http-server.ts'
+import { formatAddress, parseAddress } from '../network-address.ts'
+import { type HttpExchanges, hasBody, httpExchanges } from './http-exchange.ts'
+
+/** For the TLS handshake, for the first bytes, and for the head of each request. */
+const headMs = 20_000
+const headBytesMax = 16_384
+/** Longer than the minute for which the load balancers of the large clouds keep a connection. */
+const keepAliveMs = 75_000
+const streamsMax = 128
+
+type Dispatch = (socket: Socket, isHttp2: boolean) => void
+
+export async function httpServer(options: HttpServerOptions): Promise<HttpServer> {
+  const { listen, tls, idleMs } = options
+  const exchanges = httpExchanges(options, options.accept)
+  const sockets = new Set<Socket>()
+  const sessions = new Set<Http2Session>()
+  const http1 = http1Server(exchanges)
+  const http2 = createHttp2Server({
+    settings: { maxConcurrentStreams: streamsMax, maxHeaderListSize: headBytesMax },
+  })
+  http2.on('request', exchanges.take as () => void).on('session', (session) => {
+    sessions.add(session)
+    session.on('close', () => sessions.delete(session))
+  })
+  http2.setTimeout(Math.max(idleMs, keepAliveMs))
+
+  // The server of HTTP/1 keeps the port, because it enforces its timeouts only while it listens.
+  const [parseHttp1] = http1.listeners('connection')
+  const dispatch: Dispatch = (socket, isHttp2) => {
+    if (!http1.listening) socket.destroy()
+    else if (isHttp2) {
+      // A session learns only from `close` that its peer has left.
+      socket.allowHalfOpen = false
+      http2.emit('connection', socket)
+    } else {
+      parseHttp1?.call(http1, socket)
+      socket.resume()
+    }
+  }
+  const begin = tls === undefined ? byPreface(dispatch) : byHandshake(tls, dispatch)
+  http1.removeAllListeners('connection').on('connection', (socket: Socket) => {
+    sockets.add(socket)
+    socket.on('error', () => {}).on('close', () => sockets.delete(socket))
+    begin(socket)
+  })
+  http1.maxConnections = options.connectionsMax
+  http1.listen(listen.startsWith(':') ? { port: Number(listen.slice(1)) } : parseAddress(listen))
+  await once(http1, 'listening').catch((cause: Error) => {
+    throw new ConfigurationError(`cannot listen on ${listen}: ${cause.message}`, { cause })
+  })
+  // An error while accepting costs that connection, not the process.
+  http1.on('error', () => {})
+  const { address, port } = http1.address() as AddressInfo
+
+  function drain(): void {
+    exchanges.drain()
+    http1.close()
+    for (const session of sessions) session.close()
+  }
+
+  return {
+    address: formatAddress(address, port),
+    drain,
+    async close() {
+      drain()
+      // The last frames of HTTP/2 leave in the next turn.
+      await new Promise(setImmediate)
+      for (const socket of sockets) socket.destroy()
+      exchanges.close()
+    },
+  }
+}
+
+/**
+ * Node hands over the raw connection for every upgrade. Only WebSocket may have it: a tunnel for `h2c` would lead past
+ * all routes. Other offers are ignored, as RFC 9110 allows, and their requests are served as they are.
+ */
+class Request extends IncomingMessage {
+  declare offersUpgrade: boolean
+
+  get upgrade(): boolean {
+    if (!this.offersUpgrade) return false
+    if (this.method === 'CONNECT') return true // nobody listens for it, so Node closes the connection
+    return (
+      this.method === 'GET' && /^websocket$/i.test(this.headers.upgrade ?? '') && !hasBody(this)
+    )
+  }
+
+  set upgrade(isOffered: boolean) {
+    this.offersUpgrade = isOffered
+  }
+}
+
+function http1Server(exchanges: HttpExchanges): Server {
+  const options = {
+    IncomingMessage: Request as typeof IncomingMessage,
+    insecureHTTPParser: false,
+    // A second Host or Authorization is then malformed, instead of dropped in silence.
+    joinDuplicateHeaders: true,
+    maxHeaderSize: headBytesMax,
+    headersTimeout: headMs,
+    keepAliveTimeout: keepAliveMs,
+    connectionsCheckingInterval: 5_000,
+  }
+  const server = createServer(options, exchanges.take)
+  // With a limit Node would obey a late Content-Length and hide it from us. The size of the head is limit enough.
+  server.maxHeadersCount = 0
+  return server.on('upgrade', (request, socket: Socket, early) => {
+    const response = new ServerResponse(request)
+    const breakOff = (): void => void socket.destroy()
+    // A client must wait for the response before it sends more (RFC 6455, section 4.1).
+    socket
+      .on('error', () => {})
+      .on('timeout', breakOff)
+      .on('data', breakOff)
+    socket.on('end', () => socket.destroySoon()).on('drain', () => response.emit('drain'))
+    if (early.length > 0) return breakOff()
+    try {
+      response.assignSocket(socket)
+    } catch {
+      return breakOff() // an earlier request is still being answered
+    }
+    response.shouldKeepAlive = false
+    response.on('finish', () => socket.destroySoon())
+    exchanges.take(request, response)
+  })
+}
+
+function byPreface(dispatch: Dispatch): (socket: Socket) => void {
+  return (socket) => {
+    let first = Buffer.alloc(0)
+    const breakOff = (): void => void socket.destroy()
+    const look = (chunk: Buffer): void => {
+      first = Buffer.concat([first, chunk])
+      if (first.length < 4) return
+      socket.pause().setTimeout(0).off('timeout', breakOff).off('end', breakOff).off('data', look)
+      socket.unshift(first)
+      dispatch(socket, first.toString('latin1', 0, 4) === 'PRI ')
+    }
+    socket.setTimeout(headMs).on('timeout', breakOff).on('end', breakOff).on('data', look)
+  }
+}
+
+function byHandshake(
+  { cert, key }: NonNullable<HttpServerOptions['tls']>,
+  dispatch: Dispatch,
+): (socket: Socket) => void {
+  try {
+    const options = { cert, key, ALPNProtocols: ['h2', 'http/1.1'], handshakeTimeout: headMs }
+    const server = createTlsServer(options, (socket) =>
+      dispatch(socket, socket.alpnProtocol === 'h2'),
+    )
+    server.on('tlsClientError', (_, socket) => socket.destroy())
+    return (socket) => server.emit('connection', socket)
+  } catch (cause) {
+    throw new ConfigurationError(`cert and key of tls are of no use: ${String(cause)}`, { cause })
+  }
+}

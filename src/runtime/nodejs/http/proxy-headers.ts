@@ -1,0 +1,47 @@
+/**
+ * Proxy headers: which fields go on to the next hop (RFC 9110, section 7.6.1). The framing of a request is never copied
+ * but stated anew, so that an endpoint cannot see its end elsewhere than we did.
+ */
+import type { IncomingHttpHeaders } from 'node:http'
+
+const hopByHop: ReadonlySet<string> = new Set([
+  ...['connection', 'keep-alive', 'te', 'trailer', 'transfer-encoding', 'upgrade'],
+  ...['http2-settings', 'proxy-authenticate', 'proxy-authorization', 'proxy-connection'],
+])
+
+/** Also with underscores, which CGI and its heirs read as hyphens. They read `proxy` as their own proxy's address. */
+const statedAnew =
+  /^(?::|x[-_]forwarded[-_]|(?:host|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip)$)/
+
+function namedByConnection({ connection }: IncomingHttpHeaders): ReadonlySet<string> | undefined {
+  if (connection === undefined || connection === 'keep-alive') return undefined
+  return new Set(connection.split(',').map((name) => name.trim().toLowerCase()))
+}
+
+/** Appends names and values in turn, which Node writes without building a table. */
+export function appendRequestHeaders(target: string[], source: IncomingHttpHeaders): void {
+  const named = namedByConnection(source)
+  for (const name in source) {
+    if (hopByHop.has(name) || statedAnew.test(name) || named?.has(name)) continue
+    target.push(name, String(source[name]))
+  }
+}
+
+export function responseHeaders(
+  source: IncomingHttpHeaders,
+  cookie: string | undefined,
+): IncomingHttpHeaders {
+  const named = namedByConnection(source)
+  const target: IncomingHttpHeaders = {}
+  for (const name in source) {
+    if (!hopByHop.has(name) && !named?.has(name)) target[name] = source[name]
+  }
+  if (cookie !== undefined) target['set-cookie'] = [...(target['set-cookie'] ?? []), cookie]
+  return target
+}
+
+/** Node removes only the chunks of `gzip, chunked`, and the next hop would take the rest for plain bytes. */
+export function hasForeignCoding(headers: IncomingHttpHeaders): boolean {
+  const coding = headers['transfer-encoding']
+  return coding !== undefined && coding.toLowerCase() !== 'chunked'
+}

@@ -1,0 +1,67 @@
+/**
+ * A replayable request body: it streams to one endpoint with backpressure, and a short one is kept for the next attempt.
+ */
+import type { ClientRequest, IncomingMessage } from 'node:http'
+
+/** Of each request and each response, so much is held in memory for the sake of another attempt. */
+export const keptBytesMax: number = 65_536
+
+export class ReplayableBody {
+  readonly #source: IncomingMessage
+  readonly #bytesMax: number
+  readonly #kept: Buffer[] = []
+  #sizeBytes = 0
+  #target: ClientRequest | undefined
+  #tooLarge: (() => void) | undefined
+  isComplete = false
+
+  constructor(source: IncomingMessage, bytesMax: number) {
+    this.#source = source
+    this.#bytesMax = bytesMax
+  }
+
+  get isReplayable(): boolean {
+    return this.#sizeBytes <= keptBytesMax
+  }
+
+  /** Nothing is read before the first call, so a body of any size survives a connection that is refused. */
+  sendTo(target: ClientRequest, tooLarge: () => void): void {
+    for (const chunk of this.#kept) target.write(chunk)
+    if (this.isComplete) {
+      target.end()
+      return
+    }
+    if (this.#tooLarge === undefined) {
+      this.#source.on('data', (chunk: Buffer) => this.#pass(chunk)).on('end', () => this.#end())
+    }
+    this.#target = target
+    this.#tooLarge = tooLarge
+    this.#source.resume()
+  }
+
+  /** Stops reading until there is another target. */
+  detach(target: ClientRequest): void {
+    if (this.#target !== target) return
+    this.#target = undefined
+    this.#source.pause()
+  }
+
+  #pass(chunk: Buffer): void {
+    this.#sizeBytes += chunk.length
+    if (this.isReplayable) this.#kept.push(chunk)
+    else this.#kept.length = 0
+    if (this.#sizeBytes > this.#bytesMax) this.#tooLarge?.()
+    const target = this.#target
+    if (target === undefined || target.write(chunk)) return
+    this.#source.pause()
+    target.once('drain', () => this.#target === target && this.#source.resume())
+  }
+
+  #end(): void {
+    // HTTP/2 ends the body of a stream that was reset, too. Half a body must not pass as a whole one.
+    if (this.#source.aborted) return
+    this.isComplete = true
+    this.#target?.end()
+    this.#target = undefined
+  }
+}

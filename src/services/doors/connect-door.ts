@@ -1,0 +1,139 @@
+/**
+ * The doors for gRPC and Connect. The protocols are those of `@connectrpc/connect`, which the user installs; this file is
+ * loaded only if a route asks for one of them.
+ */
+import {
+  createFileRegistry,
+  type DescMethod,
+  fromJsonString,
+  type Message,
+  toJson,
+} from '@bufbuild/protobuf'
+import { FileDescriptorProtoSchema, file_google_protobuf_struct } from '@bufbuild/protobuf/wkt'
+import {
+  Code,
+  ConnectError,
+  createConnectRouter,
+  createContextKey,
+  createContextValues,
+  type HandlerContext,
+} from '@connectrpc/connect'
+import type { UniversalHandler } from '@connectrpc/connect/protocol'
+import type { HttpExchange } from '../../runtime/http-server.ts'
+import { doorProblem, type ExposedProcedure } from './exposed-procedure.ts'
+import { jsonText } from './json-schema.ts'
+import { type ProtoFile, type ProtoMethod, protoDescriptor } from './proto-file.ts'
+import { plainValue } from './proto-messages.ts'
+
+export interface ConnectMethod {
+  readonly path: string
+  readonly procedure: ExposedProcedure
+  answer(exchange: HttpExchange, signal: AbortSignal): Promise<void>
+}
+
+/** Clients repeat `Unavailable` by themselves, so only what was not applied may have it. */
+const codes: Readonly<Record<number, Code>> = {
+  400: Code.InvalidArgument,
+  401: Code.Unauthenticated,
+  403: Code.PermissionDenied,
+  409: Code.FailedPrecondition,
+  422: Code.AlreadyExists,
+  429: Code.ResourceExhausted,
+  500: Code.Internal,
+  503: Code.Unavailable,
+}
+const protocolHeaders = [
+  ...['content-type', 'content-length', 'content-encoding', 'grpc-encoding', 'grpc-timeout'],
+  ...['connect-content-encoding', 'connect-protocol-version', 'connect-timeout-ms'],
+]
+const exchangeKey = createContextKey<HttpExchange | undefined>(undefined)
+
+export function connectMethods(file: ProtoFile, readMaxBytes: number): readonly ConnectMethod[] {
+  const descriptor = fromJsonString(FileDescriptorProtoSchema, protoDescriptor(file))
+  const registry = createFileRegistry(descriptor, () => file_google_protobuf_struct)
+  const service = registry.getService(`${file.package}.${file.service}`)
+  return file.methods.flatMap((method, index) => {
+    const { procedure } = method
+    const described = service?.methods[index] as DescMethod
+    const grpc = procedure.doors.includes('grpc')
+    const connect = procedure.doors.includes('connect')
+    const router = createConnectRouter({ grpc, connect, grpcWeb: false, readMaxBytes })
+    // The kind of the method is known only now, which the compiler cannot follow.
+    router.rpc(described, implementation(method, described) as never)
+    return router.handlers.map(
+      (handler): ConnectMethod => ({
+        path: handler.requestPath,
+        procedure,
+        answer: (exchange, signal) => answer(handler, exchange, signal),
+      }),
+    )
+  })
+}
+
+function implementation(
+  { procedure, request, response }: ProtoMethod,
+  { input, output }: DescMethod,
+) {
+  function call(message: Message, { values, signal, timeoutMs }: HandlerContext): Promise<unknown> {
+    const read = (): unknown => plainValue(request, toJson(input, message))
+    const exchange = values.get(exchangeKey) as HttpExchange
+    return procedure.call(exchange, read, { signal, timeoutMs: timeoutMs() })
+  }
+  function encoded(value: unknown): Message {
+    const text = jsonText(response.isWrapper ? { value } : value)
+    return fromJsonString(output, text, { ignoreUnknownFields: true })
+  }
+  if (!procedure.isStream) {
+    return (message: Message, context: HandlerContext) =>
+      call(message, context)
+        .then(encoded)
+        .catch((error: unknown) => fail(error, context))
+  }
+  return async function* (message: Message, context: HandlerContext) {
+    try {
+      const items = (await call(message, context)) as AsyncIterable<unknown>
+      for await (const item of items) yield encoded(item)
+    } catch (error) {
+      fail(error, context)
+    }
+  }
+}
+
+function fail(error: unknown, { signal }: HandlerContext): never {
+  const { status, detail, code, outcome } = doorProblem(error).body
+  const isLate = code === 'deadline-exceeded' || signal.reason?.code === Code.DeadlineExceeded
+  const metadata = { 'holdfast-code': code, 'holdfast-outcome': outcome }
+  const known = isLate ? Code.DeadlineExceeded : codes[status]
+  throw new ConnectError(detail.toWellFormed(), known ?? Code.Unknown, metadata)
+}
+
+async function answer(
+  handler: UniversalHandler,
+  exchange: HttpExchange,
+  signal: AbortSignal,
+): Promise<void> {
+  const header = new Headers()
+  for (const name of protocolHeaders) {
+    const value = exchange.header(name)
+    if (value !== undefined) header.set(name, value)
+  }
+  const response = await handler({
+    httpVersion: exchange.version,
+    method: exchange.method,
+    url: `http://gateway${handler.requestPath}`,
+    header,
+    body: exchange.body(),
+    signal,
+    contextValues: createContextValues().set(exchangeKey, exchange),
+  })
+  const { status, body = [] } = response
+  await exchange.respondStream(status, plain(response.header), body, () => plain(response.trailer))
+}
+
+function plain(headers: Headers | undefined): Record<string, string> {
+  const fields: Record<string, string> = {}
+  headers?.forEach((value, name) => {
+    fields[name] = value
+  })
+  return fields
+}

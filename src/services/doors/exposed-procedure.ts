@@ -1,0 +1,101 @@
+/**
+ * An exposed procedure: what all doors do alike. It checks the caller and the input, then calls the service.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { ConfigurationError, isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
+import { requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { parseWith } from '../../ports/schema.ts'
+import type { HttpExchange } from '../../runtime/http-server.ts'
+import { type Problem, problem, problemOf } from '../http/problem.ts'
+import { type Procedures, registeredName } from '../rpc/service.ts'
+import { isStream, messageSchema } from '../rpc/streaming/stream-schema.ts'
+import { type Client, client } from '../service/client.ts'
+import { type JsonSchema, jsonSchemaOf } from './json-schema.ts'
+import type { Door, ServiceRoute } from './service-route.ts'
+
+export interface ExposedProcedure {
+  readonly route: ServiceRoute
+  readonly name: string
+  readonly doors: readonly Door[]
+  readonly timeoutMs: number
+  /** `undefined`: it takes nothing. */
+  readonly input: JsonSchema | undefined
+  /** Of a stream: of each item. */
+  readonly output: JsonSchema
+  readonly isStream: boolean
+  /** @param read gives the input, once the caller is admitted. */
+  call(exchange: HttpExchange, read: () => unknown, within: Within): Promise<unknown>
+}
+
+export interface Within {
+  readonly signal: AbortSignal
+  /** What the caller has asked for. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** A request that the door itself turns away. */
+export class Rejected extends Error {
+  readonly problem: Problem
+
+  constructor(reason: Problem) {
+    super(reason.body.detail)
+    this.problem = reason
+  }
+}
+
+export function doorProblem(error: unknown): Problem {
+  if (error instanceof Rejected) return error.problem
+  // The input has passed its schema here, so this may be about the output of a call that was applied.
+  const isMismatch = isHoldfastError(error) && error.code === 'schema-mismatch'
+  return problemOf(isMismatch ? new OutcomeUnknownError(error.message) : error)
+}
+
+const strangePage = problem(403, 'forbidden', 'not-applied', 'Pages of this origin may not call.')
+
+export function exposedProcedure(
+  node: HoldfastNode,
+  route: ServiceRoute & { readonly timeoutMs: number },
+  name: string,
+): ExposedProcedure {
+  const { service, doors = ['http'], timeoutMs } = route
+  const { input, output } = service.procedures[name] ?? {}
+  const origins = new Set(route.origins)
+  // A process has one client of a service. If the program has defined it, its balancer and endpoints count.
+  const defined = node.findPart('client', registeredName(service)) as
+    | { readonly methods?: Client<Procedures> }
+    | undefined
+  const method = (defined?.methods ?? client(node, service, { timeoutMs }))[name]
+  if (method === undefined) {
+    throw new ConfigurationError(`the client of "${service.name}" in this process lacks "${name}"`)
+  }
+  return {
+    ...{ route, name, doors, timeoutMs },
+    input: input && jsonSchemaOf(input, 'input'),
+    output: jsonSchemaOf(messageSchema(output), 'output'),
+    isStream: isStream(output),
+    async call(exchange, read, { signal, timeoutMs: askedMs = timeoutMs }) {
+      // Browsers name the page in every POST, also one whose host was made to point here.
+      const origin = exchange.header('origin')
+      if (origin !== undefined && !origins.has(origin)) throw new Rejected(strangePage)
+      const key = exchange.header('idempotency-key')
+      if (key !== undefined) requireText('Idempotency-Key', key, 200)
+      const sent = await read()
+      const value = input === undefined ? undefined : sent
+      await parseWith(input, value, `input of ${name}`).catch((error: unknown) => {
+        throw new Rejected(problemOf(error))
+      })
+      return method(value, {
+        signal,
+        timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(askedMs))),
+        ...(key !== undefined && { id: idOf([key]) }),
+      })
+    },
+  }
+}
+
+/** A hash, so that a stranger cannot name the request of another caller or of a service. */
+function idOf(parts: readonly unknown[]): string {
+  return `door-${bytesToHex(sha256(utf8ToBytes(JSON.stringify(parts))))}`
+}

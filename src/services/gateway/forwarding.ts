@@ -1,0 +1,28 @@
+/**
+ * Forwarding headers: who the client is. Anybody can write `X-Forwarded-For`, so only what our own proxies have appended
+ * counts, and endpoints get one address that they can believe.
+ */
+import type { HttpExchange } from '../../runtime/http-server.ts'
+
+export interface Origin {
+  /** The IP address of the client. */
+  readonly address: string
+  readonly isSecure: boolean
+}
+
+/** @param proxyHops how many proxies of ours each request has passed. */
+export function originOf(exchange: HttpExchange, proxyHops: number): Origin {
+  const { remote, isSecure } = exchange
+  if (proxyHops === 0) return { address: remote, isSecure }
+  const claimed = exchange.header('x-forwarded-for')?.split(',').at(-proxyHops)?.trim() ?? ''
+  const scheme = exchange.header('x-forwarded-proto')?.split(',').at(-1)?.trim()
+  return {
+    address: /^[\da-f.:]{2,45}$/i.test(claimed) ? claimed : remote,
+    isSecure: scheme === undefined ? isSecure : scheme === 'https',
+  }
+}
+
+export function forwardingHeaders(host: string, { address, isSecure }: Origin): readonly string[] {
+  const scheme = isSecure ? 'https' : 'http'
+  return ['x-forwarded-for', address, 'x-forwarded-proto', scheme, 'x-forwarded-host', host]
+}

@@ -1,0 +1,128 @@
+/**
+ * The options of a gateway and of its routes, and their checks.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import {
+  requireBoolean,
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireList,
+  requireOneOf,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { Limiter } from '../../resilience/limiter/limiter.ts'
+import type { Balancer } from '../balancing/balancer.ts'
+import { requireSegment } from '../discovery/service-entry.ts'
+import { requireServiceRoute, type ServiceRoute } from '../doors/service-route.ts'
+import { pathOf, routeTable } from './route-table.ts'
+
+export interface Route {
+  /** `/login`, or `/images/*` for `/images` and all below it. The most specific route wins. The path goes on unchanged. */
+  readonly path: string
+  /** The name of a `registration` or `discovery` whose endpoints speak plain HTTP/1.1. */
+  readonly to: string
+  /** Default `powerOfTwo()`. Its key is the address of the client. */
+  readonly balancer?: Balancer
+  /** Keeps a browser on one endpoint while that is well. */
+  readonly sticky?: 'cookie'
+  /** Until the response begins, for all attempts and the upload together. 1 to 3_600_000, default 30_000. */
+  readonly timeoutMs?: number
+  /** How many endpoints may get a request that is safe to repeat. 1 to 20, default 3. */
+  readonly attemptsMax?: number
+  /** Every request is safe to repeat, even at the same time. Default: only GET, HEAD and OPTIONS are. */
+  readonly idempotent?: boolean
+  /** Each request takes one under the address of its client (of IPv6, the network), or gets 429. */
+  readonly limiter?: Limiter
+}
+
+export interface GatewayOptions {
+  /** `host:port`, or `:port` for all interfaces. */
+  readonly listen: string
+  /** 1 to 1_000. Nothing else can be reached. */
+  readonly routes: readonly (Route | ServiceRoute)[]
+  /** Asks each HTTP endpoint for this path every `everyMs` (10 to 3_600_000), and expects 2xx. */
+  readonly health?: { readonly path: string; readonly everyMs: number }
+  /** The share of a new or recovered HTTP endpoint grows from a tenth to all in this time. 0 (default) to 3_600_000. */
+  readonly slowStartMs?: number
+  /** For clients, in PEM. It is read once. */
+  readonly tls?: { readonly cert: string; readonly key: string }
+  /** The names that clients may use, without a port; others get 403. It stops DNS rebinding. Default: any. */
+  readonly hosts?: readonly string[]
+  /** How many proxies of yours every request has passed: so much of `X-Forwarded-For` counts. 0 (default) to 10. */
+  readonly proxyHops?: number
+  /** Requests and WebSockets in flight; more get 503. 1 to 1_000_000, default 4_096. */
+  readonly requestsMax?: number
+  /** More are closed at once. 1 to 1_000_000, default 10_000. */
+  readonly connectionsMax?: number
+  /**
+   * A request or WebSocket on which no byte moves for so long is broken off. 100 to 86_400_000. Default: a minute, or a
+   * little more than the longest `timeoutMs`.
+   */
+  readonly idleMs?: number
+  /** A larger request gets 413. 1 to 2^40, default 16 MiB. Calls of services have at most 1 MiB. */
+  readonly bodyBytesMax?: number
+}
+
+export const defaultTimeoutMs: number = 30_000
+
+/** @throws {InvalidArgumentError} */
+export function requireGateway(name: string, options: GatewayOptions): void {
+  const subject = `of the gateway "${name}"`
+  requireGiven(`options ${subject}`, options)
+  const { listen, routes, health, tls, hosts, slowStartMs = 0, proxyHops = 0 } = options
+  const { requestsMax = 1, connectionsMax = 1, bodyBytesMax = 1, idleMs = 100 } = options
+  requireText(`listen ${subject}`, listen, 255)
+  if (!(Number(/^(?:\[[^\]]+\]|[^:]*):(\d+)$/.exec(listen)?.[1]) <= 65_535)) {
+    throw unexpected(`listen ${subject}`, listen, 'host:port or :port')
+  }
+  requireList(`routes ${subject}`, routes, 1_000)
+  for (const [index, route] of routes.entries()) requireRoute(`route ${index} ${subject}`, route)
+  routeTable(routes.flatMap((route) => ('service' in route ? [] : [[route.path, route] as const])))
+  if (health !== undefined) {
+    requireGiven(`health ${subject}`, health)
+    if (typeof health.path !== 'string' || !/^\/[!-~]{0,999}$/.test(health.path)) {
+      throw unexpected(`health.path ${subject}`, health.path, '/health')
+    }
+    requireInteger(`health.everyMs ${subject}`, health.everyMs, 10, 3_600_000)
+  }
+  if (tls !== undefined && ![tls?.cert, tls?.key].every((pem) => typeof pem === 'string' && pem)) {
+    throw new InvalidArgumentError(`tls ${subject} lacks a text; expected { cert, key } in PEM`)
+  }
+  if (hosts !== undefined) requireList(`hosts ${subject}`, hosts, 1_000)
+  for (const host of hosts ?? []) requireText(`one of the hosts ${subject}`, host, 255)
+  requireInteger(`slowStartMs ${subject}`, slowStartMs, 0, 3_600_000)
+  requireInteger(`proxyHops ${subject}`, proxyHops, 0, 10)
+  requireInteger(`requestsMax ${subject}`, requestsMax, 1, 1_000_000)
+  requireInteger(`connectionsMax ${subject}`, connectionsMax, 1, 1_000_000)
+  requireInteger(`idleMs ${subject}`, idleMs, 100, 86_400_000)
+  requireInteger(`bodyBytesMax ${subject}`, bodyBytesMax, 1, 2 ** 40)
+}
+
+function requireRoute(subject: string, route: Route | ServiceRoute): void {
+  requireGiven(subject, route)
+  const { timeoutMs = 1, limiter } = route
+  requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, 3_600_000)
+  if (limiter !== undefined) requireFunction(`limiter.take of ${subject}`, limiter?.take)
+  if ('service' in route) {
+    requireServiceRoute(subject, route)
+    return
+  }
+  const { path, to, balancer, sticky = 'cookie', attemptsMax = 1, idempotent = false } = route
+  requireText(`path of ${subject}`, path, 1_000)
+  if (!/^\/[\w/.~:@+=,-]*(?:(?<=\/)\*)?$/.test(path) || pathOf(path) !== path) {
+    throw unexpected(`path of ${subject}`, path, '/login or /images/*')
+  }
+  requireSegment(`to of ${subject}`, to)
+  if (balancer !== undefined && typeof balancer?.picker !== 'function') {
+    throw unexpected(`balancer of ${subject}`, balancer, 'powerOfTwo()')
+  }
+  requireOneOf(`sticky of ${subject}`, sticky, ['cookie'])
+  requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 20)
+  requireBoolean(`idempotent of ${subject}`, idempotent)
+}
+
+function unexpected(subject: string, value: unknown, expected: string): InvalidArgumentError {
+  return new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
+}

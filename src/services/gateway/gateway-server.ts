@@ -1,0 +1,140 @@
+/**
+ * The server of a gateway: it admits each request, hands it to its route, and drains when it stops.
+ */
+import { CapabilityMissingError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { inFlight } from '../../resilience/in-flight.ts'
+import type { Limiter } from '../../resilience/limiter/limiter.ts'
+import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
+import type { HttpExchange } from '../../runtime/http-server.ts'
+import { networkOf } from '../balancing/keyed.ts'
+import { type Problem, problem, problemOf } from '../http/problem.ts'
+import { discoveredPools } from './discovered-pools.ts'
+import { type Origin, originOf } from './forwarding.ts'
+import { defaultTimeoutMs, type GatewayOptions, type Route } from './gateway-options.ts'
+import { reverseProxy } from './reverse-proxy.ts'
+import { pathOf, routeTable } from './route-table.ts'
+
+export interface GatewayServer {
+  readonly address: string
+  stop(drainMs: number): Promise<void>
+}
+
+interface Handler {
+  readonly path: string
+  readonly limiter?: Limiter | undefined
+  handle(exchange: HttpExchange, origin: Origin): void | Promise<void>
+}
+
+const strangeHost = problem(403, 'forbidden', 'not-applied', 'This host is not served here.')
+const ambiguous = problem(400, 'invalid-argument', 'invalid', 'The path is ambiguous.')
+const notFound = problem(404, 'not-found', 'invalid', 'No route has this path.')
+const overloaded = problem(503, 'limit-exceeded', 'not-applied')
+const limited = problem(429, 'limit-exceeded', 'not-applied')
+
+export async function gatewayServer(
+  node: HoldfastNode,
+  name: string,
+  options: GatewayOptions,
+): Promise<GatewayServer> {
+  const { runtime, observer } = node
+  const { listen, tls, routes, proxyHops = 0, requestsMax = 4_096 } = options
+  const { connectionsMax = 10_000, bodyBytesMax = 16_777_216 } = options
+  const { serveHttp } = runtime.network
+  if (serveHttp === undefined) {
+    throw new CapabilityMissingError(`the gateway "${name}" needs a runtime with an HTTP server`)
+  }
+  const over = new AbortController()
+  const poolOf = discoveredPools(node, options, over.signal)
+  const requests = inFlight(runtime.timers)
+  const hosts = options.hosts && new Set(options.hosts.map((host) => host.toLowerCase()))
+  const tooLarge = problem(413, 'too-large', 'invalid', `The body is over ${bodyBytesMax} bytes.`)
+  let find = routeTable<Handler>([])
+
+  function fail(exchange: HttpExchange, { status, headers, body }: Problem): void {
+    observer.count('gatewayProblems', { gateway: name, status: String(status) })
+    exchange.respond(status, headers, JSON.stringify(body))
+  }
+
+  async function proxied(route: Route) {
+    const {
+      path,
+      limiter,
+      timeoutMs = defaultTimeoutMs,
+      attemptsMax = 3,
+      idempotent = false,
+    } = route
+    const pool = await poolOf(route)
+    const rules = { timeoutMs, attemptsMax, idempotent, isSticky: route.sticky !== undefined }
+    const handle = reverseProxy({ runtime, observer, route: path, pool, fail, ...rules })
+    return { path, limiter, handle, pool }
+  }
+
+  async function doors(): Promise<readonly Handler[]> {
+    const exposed = routes.filter((route) => 'service' in route)
+    if (exposed.length === 0) return []
+    const { serviceDoors } = await import('../doors/service-doors.ts')
+    return serviceDoors(node, exposed, { name, bodyBytesMax, timeoutMs: defaultTimeoutMs, fail })
+  }
+
+  function admit(exchange: HttpExchange): Handler | Problem {
+    if (hosts?.has(exchange.host.replace(/:\d*$/, '').toLowerCase()) === false) return strangeHost
+    if (requests.count > requestsMax) return overloaded
+    if (Number(exchange.header('content-length')) > bodyBytesMax) return tooLarge
+    const path = pathOf(exchange.target)
+    return path === undefined ? ambiguous : (find(path) ?? notFound)
+  }
+
+  async function accept(exchange: HttpExchange): Promise<void> {
+    requests.begin()
+    exchange.onOver(requests.end)
+    try {
+      const admitted = admit(exchange)
+      if ('status' in admitted) return fail(exchange, admitted)
+      const { limiter, handle } = admitted
+      const origin = originOf(exchange, proxyHops)
+      const refusal = limiter && (await refusalOf(limiter, origin))
+      if (refusal !== undefined) return fail(exchange, refusal)
+      const handling = exchange.isOver ? undefined : handle(exchange, origin)
+      if (handling !== undefined) await handling
+    } catch (error) {
+      fail(exchange, problemOf(error))
+    }
+  }
+
+  try {
+    const proxies = await Promise.all(
+      routes.flatMap((one) => ('service' in one ? [] : proxied(one))),
+    )
+    find = routeTable([...proxies, ...(await doors())].map((handler) => [handler.path, handler]))
+    const idleMs = options.idleMs ?? Math.max(60_000, ...routes.map(({ timeoutMs = 0 }) => timeoutMs + 5_000))
+    const server = await serveHttp({ listen, tls, connectionsMax, bodyBytesMax, idleMs, accept })
+    const withdraw = observer.snapshot(`gateway/${name}`, () => ({
+      inFlight: requests.count,
+      routes: proxies.slice(0, 100).map(({ path, pool }) => ({ path, endpoints: pool.states() })),
+    }))
+    return {
+      address: server.address,
+      async stop(drainMs) {
+        server.drain()
+        await requests.drained(drainMs)
+        await server.close()
+        withdraw()
+        over.abort()
+      },
+    }
+  } catch (error) {
+    over.abort()
+    throw error
+  }
+}
+
+async function refusalOf(limiter: Limiter, { address }: Origin): Promise<Problem | undefined> {
+  const allowance = await limiter.take(networkOf(address))
+  if (allowance.allowed) return undefined
+  const headers = { ...limited.headers }
+  for (const [name, value] of Object.entries(rateLimitHeaders(limiter, allowance))) {
+    headers[name.toLowerCase()] = value
+  }
+  return { ...limited, headers }
+}
