@@ -4,7 +4,7 @@
  *
  * An address is `host:port`. A listener may ask for port 0 and reads the real one from `address`.
  */
-import type { HttpServer, HttpServerOptions } from './http-server.ts'
+import type { HttpServer, HttpServerOptions } from './http/exchange.ts'
 import type { NetworkTls } from './tls/credentials.ts'
 
 export interface Network {

@@ -13,7 +13,15 @@ import { loadSync } from '@grpc/proto-loader'
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { refuse } from '../../src/errors.ts'
-import { type Call, discovery, procedure, type ServiceRoute, serve, service, streamOf } from '../../src/services/index.ts'
+import {
+  type Call,
+  discovery,
+  procedure,
+  type ServiceRoute,
+  serve,
+  service,
+  streamOf,
+} from '../../src/services/index.ts'
 import { ask, front, mutations, until } from './fixture.ts'
 
 const Order = z.object({
@@ -40,23 +48,28 @@ async function doors(route: Partial<ServiceRoute> = {}) {
   const orders: unknown[] = []
   const calls: Call[] = []
   const made = await front([], {}, (node) => {
-    serve(node, shop, {
-      place(given) {
-        orders.push(given)
-        return given
+    serve(
+      node,
+      shop,
+      {
+        place(given) {
+          orders.push(given)
+          return given
+        },
+        async act(what, call) {
+          calls.push(call)
+          if (what === 'throw') throw new Error('db-7.internal')
+          if (what === 'hang') await once(call.signal, 'abort')
+          return what === 'refuse' ? refuse('sold out') : what
+        },
+        async *count(to) {
+          for (let number = 1; number <= Math.abs(to); number++) yield number
+          if (to < 0) throw refuse('no more')
+        },
+        wipe: () => void orders.push('wiped'),
       },
-      async act(what, call) {
-        calls.push(call)
-        if (what === 'throw') throw new Error('db-7.internal')
-        if (what === 'hang') await once(call.signal, 'abort')
-        return what === 'refuse' ? refuse('sold out') : what
-      },
-      async *count(to) {
-        for (let number = 1; number <= Math.abs(to); number++) yield number
-        if (to < 0) throw refuse('no more')
-      },
-      wipe: () => void orders.push('wiped'),
-    }, { ttlMs: 600_000 })
+      { ttlMs: 600_000 },
+    )
     const all = { service: shop, doors: ['http', 'connect', 'grpc'], timeoutMs: 600_000 } as const
     return { routes: [{ ...all, procedures: ['place', 'act', 'count'], ...route }] }
   })
@@ -65,7 +78,9 @@ async function doors(route: Partial<ServiceRoute> = {}) {
   writeFileSync(file, (await ask(`${made.url}/shop.v1.proto`)).body)
   const definition = loadSync(file, { longs: Number })
   const { Shop } = Object(loadPackageDefinition(definition)).shop.v1
-  const grpc = new Shop(made.gateway.address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 })
+  const grpc = new Shop(made.gateway.address, credentials.createInsecure(), {
+    'grpc.enable_http_proxy': 0,
+  })
   onTestFinished(() => grpc.close())
   const post = (path: string, body: unknown, headers = {}) =>
     ask(made.url + path, JSON.stringify(body), { headers: { ...json, ...headers } })
@@ -78,7 +93,10 @@ it('RP-10: @grpc/grpc-js calls, reads a stream, and cancels', async () => {
   const full = { ...order, gift: true, note: '', tip: 0, extra: { numberValue: 7 } }
   expect(await unary('Place', full)).toEqual(full)
   await unary('Place', { user: 'bo' })
-  expect(orders).toEqual([{ ...full, extra: 7 }, { user: 'bo', items: [], weights: [], gift: false, note: null }])
+  expect(orders).toEqual([
+    { ...full, extra: 7 },
+    { user: 'bo', items: [], weights: [], gift: false, note: null },
+  ])
   const rounded = unary('Place', { user: 'bo', tip: '9007199254740993' })
   await expect(rounded).rejects.toMatchObject({ code: status.INVALID_ARGUMENT })
   expect(await grpc.Count({ value: 2 }).toArray()).toEqual([{ value: 1 }, { value: 2 }])
@@ -95,20 +113,25 @@ it('RP-10: Connect calls in both formats and both versions of HTTP', async () =>
   // The descriptor that protobuf.js makes of the served text, with the full names that protoc would write.
   const [bytes] = Object(definition['shop.v1.ActRequest']).fileDescriptorProtos
   const file = fromBinary(FileDescriptorProtoSchema, bytes)
-  const full = (name: string) => `.${name.includes('.') ? name.replace(/^\./, '') : `shop.v1.${name}`}`
+  const full = (name: string) =>
+    `.${name.includes('.') ? name.replace(/^\./, '') : `shop.v1.${name}`}`
   file.dependency = ['google/protobuf/struct.proto']
   for (const field of file.messageType.flatMap((message) => message.field)) {
     field.jsonName = field.name
     if (field.typeName) field.typeName = full(field.typeName)
   }
-  const described = createFileRegistry(file, () => file_google_protobuf_struct).getService('shop.v1.Shop')
+  const described = createFileRegistry(file, () => file_google_protobuf_struct).getService(
+    'shop.v1.Shop',
+  )
   for (const httpVersion of ['1.1', '2'] as const) {
     for (const useBinaryFormat of [true, false]) {
       const transport = createConnectTransport({ baseUrl: url, httpVersion, useBinaryFormat })
       const client = Object(createClient(described as DescService, transport))
       const sent = { ...order, items: [{ sku: 'soap', count: 3n }] }
       expect(await client.place(sent)).toMatchObject(sent)
-      await expect(client.act({ value: 'refuse' })).rejects.toMatchObject({ code: Code.FailedPrecondition })
+      await expect(client.act({ value: 'refuse' })).rejects.toMatchObject({
+        code: Code.FailedPrecondition,
+      })
       const counted = []
       for await (const { value } of client.count({ value: 2n })) counted.push(value)
       expect(counted).toEqual([1n, 2n])
@@ -149,7 +172,10 @@ it('each failure says whether it happened, and nothing of the inside', async () 
 })
 
 it('SC-3: what the route does not name is closed: procedures, doors and web pages', async () => {
-  const { url, post, orders, calls } = await doors({ doors: ['http', 'grpc'], origins: ['https://shop.example'] })
+  const { url, post, orders, calls } = await doors({
+    doors: ['http', 'grpc'],
+    origins: ['https://shop.example'],
+  })
   for (const path of ['/shop/v1/wipe', '/shop/v1/constructor', '/shop.v1.Shop/Wipe']) {
     expect((await post(path, {})).status).toBe(404)
   }
@@ -181,7 +207,9 @@ it('mutated inputs are answered, and none that fails its schema reaches the hand
     ['/shop.v1.Shop/Place', 'grpc', `\0\0\0\0${String.fromCharCode(binary.length)}${binary}`],
   ]) {
     for (const bytes of mutations([original], 80)) {
-      const answer = await ask(url + path, bytes, { headers: { 'content-type': `application/${type}` } })
+      const answer = await ask(url + path, bytes, {
+        headers: { 'content-type': `application/${type}` },
+      })
       if (type === 'json') statuses.add(answer.status)
     }
   }

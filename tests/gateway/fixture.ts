@@ -1,5 +1,6 @@
 /** A fixture: a gateway on a real port, real servers behind it, and clients that send what they are told. */
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import {
   createServer,
   type IncomingMessage,
@@ -10,13 +11,12 @@ import {
 } from 'node:http'
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import { type AddressInfo, connect, type Socket } from 'node:net'
-import { text } from 'node:stream/consumers'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { onTestFinished, vi } from 'vitest'
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../src/node/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { subscribers } from '../../src/runtime/notifier.ts'
@@ -77,7 +77,7 @@ export async function front(
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-gateway-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   const node = holdfast({
-otherwise: sqlite(join(folder, 'gateway.db')),
+    otherwise: sqlite(join(folder, 'gateway.db')),
     namespace: 'gateway',
     observe: [{ snapshot, event: (name) => void events.push(name) }],
   })
@@ -92,7 +92,11 @@ otherwise: sqlite(join(folder, 'gateway.db')),
   }
   discovery(node, 'web', { from: { from: 'a list', follow: () => followed } })
   const routes = [{ path: '/*', to: 'web', balancer: roundRobin(), timeoutMs: 600_000, ...route }]
-  const made = gateway(node, 'front', { listen: '127.0.0.1:0', routes, ...(typeof options === 'function' ? options(node) : options) })
+  const made = gateway(node, 'front', {
+    listen: '127.0.0.1:0',
+    routes,
+    ...(typeof options === 'function' ? options(node) : options),
+  })
   await node.start()
   return {
     ...{ node, events, folder, gateway: made, url: `http://${made.address}` },

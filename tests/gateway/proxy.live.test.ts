@@ -70,7 +70,10 @@ describe('DS-2: forwarding', () => {
     const body = 'x'.repeat(200_000)
     for (const url of [(await front([address])).url, secure]) {
       const stream = http2To(url, trust).request({ ':method': 'POST' }).end(body)
-      const headers = { 'x-forwarded-proto': url.split(':')[0], host: `shop.example:${new URL(url).port}` }
+      const headers = {
+        'x-forwarded-proto': url.split(':')[0],
+        host: `shop.example:${new URL(url).port}`,
+      }
       expect(JSON.parse(await text(stream))).toMatchObject({ body, headers })
     }
     expect((await once(get(secure, trust), 'response'))[0].resume().statusCode).toBe(200)
@@ -260,7 +263,8 @@ it('a limiter counts each client, however the path is spelled', async () => {
     const logins = limiter(node, 'logins', { rate, outage: 'allow' })
     return { proxyHops: 1, routes: [{ path: '/login', to: 'web', limiter: logins }] }
   })
-  const from = (address: string) => ask(`${url}//l%6fgin`, '', { headers: { 'x-forwarded-for': address } })
+  const from = (address: string) =>
+    ask(`${url}//l%6fgin`, '', { headers: { 'x-forwarded-for': address } })
   expect((await from('1.1.1.1')).status).toBe(200)
   await until(async () => {
     const { status, headers } = await from('1.1.1.1')

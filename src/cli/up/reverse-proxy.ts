@@ -3,7 +3,7 @@
  * the public port outlives every one of them. A request goes to another instance only if the first one has not got it.
  */
 import { silentObserver as observer } from '../../observability/observer.ts'
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { type HttpExchanges, httpExchanges } from '../../runtime/nodejs/http/http-exchange.ts'
 import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import { roundRobin } from '../../services/balancing/balancer.ts'

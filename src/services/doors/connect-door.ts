@@ -19,7 +19,7 @@ import {
   type HandlerContext,
 } from '@connectrpc/connect'
 import type { UniversalHandler } from '@connectrpc/connect/protocol'
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { doorProblem, type ExposedProcedure } from './exposed-procedure.ts'
 import { jsonText } from './json-schema.ts'
 import { type ProtoFile, type ProtoMethod, protoDescriptor } from './proto-file.ts'

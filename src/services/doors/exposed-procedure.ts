@@ -7,7 +7,7 @@ import { ConfigurationError, isHoldfastError, OutcomeUnknownError } from '../../
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { type Problem, problem, problemOf } from '../http/problem.ts'
 import { type Procedures, registeredName } from '../rpc/service.ts'
 import { isStream, messageSchema } from '../rpc/streaming/stream-schema.ts'

@@ -1,7 +1,7 @@
 /**
  * The HTTP door: `POST /inventory/v1/reserve` with JSON in and out. A stream is one line of JSON for each item.
  */
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { problem } from '../http/problem.ts'
 import { doorProblem, type ExposedProcedure, Rejected } from './exposed-procedure.ts'
 import { jsonText } from './json-schema.ts'

@@ -3,7 +3,7 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { type Problem, problem } from '../http/problem.ts'
 import { registeredName } from '../rpc/service.ts'
 import { doorProblem, type ExposedProcedure, exposedProcedure } from './exposed-procedure.ts'

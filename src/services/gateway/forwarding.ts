@@ -2,7 +2,7 @@
  * Forwarding headers: who the client is. Anybody can write `X-Forwarded-For`, so only what our own proxies have appended
  * counts, and endpoints get one address that they can believe.
  */
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 
 export interface Origin {
   /** The IP address of the client. */

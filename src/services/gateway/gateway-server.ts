@@ -6,7 +6,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
-import type { HttpExchange } from '../../runtime/http-server.ts'
+import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { networkOf } from '../balancing/keyed.ts'
 import { type Problem, problem, problemOf } from '../http/problem.ts'
 import { discoveredPools } from './discovered-pools.ts'
@@ -107,7 +107,8 @@ export async function gatewayServer(
       routes.flatMap((one) => ('service' in one ? [] : proxied(one))),
     )
     find = routeTable([...proxies, ...(await doors())].map((handler) => [handler.path, handler]))
-    const idleMs = options.idleMs ?? Math.max(60_000, ...routes.map(({ timeoutMs = 0 }) => timeoutMs + 5_000))
+    const idleMs =
+      options.idleMs ?? Math.max(60_000, ...routes.map(({ timeoutMs = 0 }) => timeoutMs + 5_000))
     const server = await serveHttp({ listen, tls, connectionsMax, bodyBytesMax, idleMs, accept })
     const withdraw = observer.snapshot(`gateway/${name}`, () => ({
       inFlight: requests.count,

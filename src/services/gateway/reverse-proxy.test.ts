@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { silentObserver as observer } from '../../observability/observer.ts'
 import type { Timer } from '../../runtime/clock.ts'
-import type { Forwarded, ForwardRequest, HttpExchange } from '../../runtime/http-server.ts'
+import type { Forwarded, ForwardRequest, HttpExchange } from '../../runtime/http/exchange.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { inVirtualTime } from '../../testing/world.ts'

@@ -7,7 +7,7 @@
 import type { Observer } from '../../observability/observer.ts'
 import { DeadlineLine, type Waiting } from '../../resilience/deadline-line.ts'
 import { type RetryBudget, retryBudget } from '../../resilience/retry-budget.ts'
-import type { ForwardEnd, Forwarded, HttpExchange } from '../../runtime/http-server.ts'
+import type { ForwardEnd, Forwarded, HttpExchange } from '../../runtime/http/exchange.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CallResult, Choice } from '../balancing/picker.ts'
 import { type Problem, problem } from '../http/problem.ts'

@@ -10,7 +10,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import type { Socket } from 'node:net'
-import type { ForwardEnd, Forwarded, ForwardRequest } from '../../http-server.ts'
+import type { ForwardEnd, Forwarded, ForwardRequest } from '../../http/exchange.ts'
 import { parseAddress } from '../network-address.ts'
 import { appendRequestHeaders, hasForeignCoding, responseHeaders } from './proxy-headers.ts'
 import { keptBytesMax, type ReplayableBody } from './replayable-body.ts'

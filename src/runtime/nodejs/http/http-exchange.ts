@@ -17,7 +17,7 @@ import type {
   ForwardRequest,
   HttpExchange,
   HttpHeaders,
-} from '../../http-server.ts'
+} from '../../http/exchange.ts'
 import { type Downstream, ForwardedRequest } from './forwarded-request.ts'
 import { hasForeignCoding } from './proxy-headers.ts'
 import { ReplayableBody } from './replayable-body.ts'

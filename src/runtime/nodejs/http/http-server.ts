@@ -8,7 +8,7 @@ import { createServer as createHttp2Server, type Http2Session } from 'node:http2
 import type { AddressInfo, Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import { ConfigurationError } from '../../../errors.ts'
-import type { HttpServer, HttpServerOptions } from '../../http-server.ts'
+import type { HttpServer, HttpServerOptions } from '../../http/exchange.ts'
 import { formatAddress, parseAddress } from '../network-address.ts'
 import { type HttpExchanges, hasBody, httpExchanges } from './http-exchange.ts'
 
