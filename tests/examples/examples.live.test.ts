@@ -58,7 +58,7 @@ its service record names port 8080 with priority 0
 example.com: EREFUSED`,
   'doors.mjs': `
 HTTP: 200 { sku: 'soap', left: 7 }
-Connect: 200 { sku: 'soap', left: '7' }
+Connect: 200 { left: '7', sku: 'soap' }
 refused: 409 sold out
 not named: 404
 [ '/inventory/v1/reserve' ]
