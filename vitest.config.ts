@@ -29,6 +29,10 @@ const config: ViteUserConfig = defineConfig({
     alias: [
       { find: /^holdfast$/, replacement: source('index.ts') },
       { find: /^holdfast\/errors$/, replacement: source('errors.ts') },
+      {
+        find: /^holdfast\/(express|fastify|hono|nestjs)$/,
+        replacement: source('adapters/$1/index.ts'),
+      },
       { find: /^holdfast\/(.+)$/, replacement: source('$1/index.ts') },
     ],
   },

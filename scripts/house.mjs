@@ -121,6 +121,7 @@ export const packagesOf = {
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/compute/schedule/': /^croner$/,
+  'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
   'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/decisions/0023-tls-in-the-network.md
   'src/testing/scenarios/': /^(zod|fast-check|vitest|@photostructure\/sqlite)$/,
@@ -148,9 +149,14 @@ export const longFunctions = {
 /** The folder is the import path: `holdfast/coordination` is `src/coordination/index.ts`. */
 export const entryPoints = [
   '',
+  'adapters/express',
+  'adapters/fastify',
+  'adapters/hono',
+  'adapters/nestjs',
   'cli',
   'compute',
   'coordination',
+  'data',
   'drivers/cluster',
   'drivers/etcd',
   'drivers/kafka',

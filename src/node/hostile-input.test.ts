@@ -33,9 +33,9 @@ const inner = /^\.\/(cli|ports|primitives|protocol|runtime|testing|verification|
 async function exported(): Promise<readonly string[]> {
   const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as { exports: object }
   const names: string[] = []
-  for (const entry of Object.keys(manifest.exports)) {
+  for (const [entry, built] of Object.entries(manifest.exports)) {
     if (inner.test(entry)) continue
-    const path = new URL(`../${entry}/index.ts`, import.meta.url).pathname
+    const path = new URL(built.default.replace(/dist(.*)js$/, '..$1ts'), import.meta.url).pathname
     const module: Record<string, unknown> = await import(/* @vite-ignore */ path)
     names.push(...functionsOf(module))
   }

@@ -279,6 +279,13 @@ const engines: Section = {
   ),
 }
 
+const sessions: Section = {
+  sessionRefused: {
+    ...debug('{name}: a session was refused as {reason}; its request has no session'),
+    except: { field: 'reason', value: 'replayed', level: 'warn' },
+  },
+}
+
 const raft: Section = {
   raftRoleChanged: info('member {id} is {role}[ in term {term}][; leader: {leader}]'),
   raftStopped: info('member {id} stopped[: {error}]'),
@@ -306,6 +313,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'TCC, two-phase and three-phase commit': commits,
   'Services and discovery': services,
   Engines: engines,
+  Sessions: sessions,
   'Raft groups': raft,
 }
 

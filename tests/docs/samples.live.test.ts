@@ -15,6 +15,7 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-samples-'))
 mkdirSync(join(folder, 'node_modules'))
 for (const [name, target] of [
   ['holdfast', root],
+  ['hono', join(root, 'node_modules/hono')],
   ['@opentelemetry', join(root, 'node_modules/@opentelemetry')],
   ['@photostructure', join(root, 'node_modules/@photostructure')],
 ] as const) {

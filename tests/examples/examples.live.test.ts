@@ -164,6 +164,10 @@ each once: true`,
 a third: undefined
 no writer beside a reader
 held after the inner release: true`,
+  'sessions.mjs': `
+central: 3 in the cart, then undefined
+sealedCookie: 3 in the cart, then undefined
+jwt: 3 in the cart, then undefined`,
   'simulation.mjs': `
 without a lock, sales are lost: true
 with a lock, failures of 20 seeds: 0`,
@@ -261,7 +265,7 @@ engineSuiteWith(describe)(['etcd', 'zookeeper'], 'on etcd and ZooKeeper', () => 
     servers.push(await etcdServer(), await zookeeperServer())
   })
   afterAll(() => Promise.all(servers.map((server) => server.stop())))
-  it.each([...agreeing, 'semaphore'])('%s.mjs', (name) => {
+  it.each([...agreeing, 'semaphore', 'sessions'])('%s.mjs', (name) => {
     const [etcd, zookeeper] = servers.map(({ url }) => new URL(url))
     expectPrinted(`${name}.mjs`, `etcd:${etcd}`)
     expectPrinted(`${name}.mjs`, `zookeeper:${zookeeper?.host}`)
@@ -353,7 +357,7 @@ engineSuite(['mariadb', 'redis'], 'on MariaDB and Redis', () => {
 const sending = ['queue', 'delayed-message', 'outbox', 'transactional-message', 'webhook']
 
 engineSuite('mariadb', 'on MariaDB', () => {
-  it.each([...sending, 'ordered-requests', 'topic', 'limiter', 'lock', 'saga'])(
+  it.each([...sending, 'ordered-requests', 'topic', 'limiter', 'lock', 'saga', 'sessions'])(
     '%s.mjs',
     async (name) => {
       await using server = await mariadbServer()

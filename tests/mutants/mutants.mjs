@@ -21,6 +21,7 @@ import { logs } from './logs.mjs'
 import { kernels } from './primitives.mjs'
 import { rights } from './rights.mjs'
 import { rollouts } from './rollouts.mjs'
+import { logins } from './sessions.mjs'
 import { simulated } from './simulation.mjs'
 import { judges } from './verification.mjs'
 
@@ -48,6 +49,7 @@ export const mutants = [
   ...logs,
   ...proxying,
   ...once,
+  ...logins,
   ...commits,
   ...concurrencyControl,
   ...simulated,

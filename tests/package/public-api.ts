@@ -23,6 +23,7 @@ import { ofLimits } from './public-limits.ts'
 import { ofNotifications } from './public-notifications.ts'
 import { ofQueues } from './public-queues.ts'
 import { ofServices } from './public-services.ts'
+import { ofSessions } from './public-sessions.ts'
 import { ofTopics } from './public-topics.ts'
 
 const absent = { good: undefined, legal: [], either: ['undefined'] }
@@ -316,6 +317,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofIsolation(node, db as Connection),
     ofLimits(node),
     ofCommits(node),
+    ofSessions(node),
     ofJoined(node, db as Connection),
   ]
   return {

@@ -22,6 +22,7 @@ import { sharedLimitTrial } from './resilience/shared-limit.sim.ts'
 import { badDay } from './rpc/rpc.sim.ts'
 import { sagaTrial } from './saga/saga.sim.ts'
 import { scheduleTrial } from './schedule/schedule.sim.ts'
+import { sessionsTrial } from './sessions/sessions.sim.ts'
 import { sqliteFaults, sqliteTrial } from './sqlite/sqlite.sim.ts'
 import { topicTrial } from './topic/topic.sim.ts'
 import { transactionalMessageTrial } from './transactional-message/transactional-message.sim.ts'
@@ -139,6 +140,11 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
     about: 'each due time runs once, none is lost, nothing is early',
     options: { faults: betweenMachines, durationMs: 12_000, livenessMs: 300_000 },
     scenario: scheduleTrial(),
+  },
+  sessions: {
+    about: 'no change of a session is lost, and none comes back after a logout',
+    options: { faults: betweenMachines, durationMs: 3_000, livenessMs: 300_000 },
+    scenario: sessionsTrial(),
   },
   sqlite: {
     about: 'queues and records of one file: money moves once, jobs are done once',

@@ -1,0 +1,32 @@
+/**
+ * Request deadline: aborts the handler's signal when the client has gone or the time is over, and answers 504.
+ * A response that has begun in time, such as a download, may take as long as it needs.
+ */
+import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
+import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { problemOf } from '../../services/http/problem.ts'
+import { addSignal, jsonReply, type Step, within } from './exchange.ts'
+
+export interface DeadlineOptions {
+  /** How long may the work take? 1 to 86_400_000. */
+  readonly timeoutMs: number
+}
+
+export function deadlineStep(options: DeadlineOptions): Step {
+  requireGiven('options of deadline', options)
+  const { timeoutMs } = options
+  requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
+  return async (exchange) => {
+    const over = new AbortController()
+    addSignal(exchange.state, over.signal)
+    exchange.onGone(() => over.abort(new OutcomeUnknownError('the client has gone')))
+    const handled = exchange.proceed()
+    if ((await within(timeoutMs, handled)) !== 'timeout' || exchange.hasBegun()) return handled
+    const late = new DeadlineExceededError('unknown', `no response within ${timeoutMs} ms`)
+    // Without the handler's own response, a repeat of an idempotent request would do the work again.
+    const { isCaptured } = exchange.state
+    if (!isCaptured) exchange.answer(jsonReply(problemOf(late)))
+    over.abort(late)
+    if (isCaptured) await handled
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * The HTTP exchange as middleware sees it, in any framework. Each rule is written once, as a step over this
+ * contract, and each adapter translates its framework into it.
+ */
+import type { Problem } from '../../services/http/problem.ts'
+import type { RequestSession } from './session.ts'
+
+/** Calls `proceed` or `answer`, or both. It throws only before either. */
+export type Step<Request = unknown> = (exchange: Exchange<Request>) => Promise<void>
+
+export interface Exchange<Request = unknown> {
+  /** The framework's own, for the functions of the user. */
+  readonly request: Request
+  readonly method: string
+  /** Path and query. */
+  readonly target: string
+  /** Shared by all steps of a request. */
+  readonly state: ExchangeState
+  /** @param name in lower case. */
+  header(name: string): string | undefined
+  /** Equal for equal bodies. The handler can still read the body. */
+  body(): Promise<Uint8Array | 'too-large' | 'not-parsed'>
+  /** Adds to the response, also to that of an error. A cookie replaces an earlier one of its name. */
+  setHeader(name: string, value: string): void
+  /** The client has gone before the response was complete. */
+  onGone(listener: () => void): void
+  /** Runs the handler. Resolves when it has answered or the client has gone. */
+  proceed(): Promise<void>
+  /** Runs the handler and holds its response back, even if the client goes. `answer` must follow. */
+  capture(): Promise<Reply | 'too-large'>
+  /** Answers in place of the handler, whose later response is dropped. */
+  answer(reply: Reply): void
+  /** The handler has begun to send its response. */
+  hasBegun(): boolean
+}
+
+/** What handlers get. Each is there behind the middleware that it names. */
+export interface RequestValues<Data = unknown> {
+  /** `deadline`, `idempotent`: aborts when the work should stop. */
+  signal: AbortSignal
+  /** `idempotent`: stands for the owner and the key, and is the same at every repeat. 32 hex digits. */
+  requestId: string
+  /** `withSession`. */
+  session: RequestSession<Data>
+}
+
+export interface ExchangeState extends Partial<RequestValues> {
+  /** The response of the handler will be stored, so no other may take its place. */
+  isCaptured?: boolean
+  /** A step has answered, so no handler may begin. */
+  isAnswered?: boolean
+}
+
+export interface Reply {
+  readonly status: number
+  /** Names in lower case. Of a captured response, only those that the handler has set. */
+  readonly headers: Readonly<Record<string, string | string[]>>
+  readonly body: Uint8Array
+}
+
+/** Of a request that is compared, and of a response that is held back. */
+export const bodyBytesMax: number = 8 * 1_048_576
+
+export function jsonReply(reply: Omit<Problem, 'body'> & { readonly body: object }): Reply {
+  return { ...reply, body: Buffer.from(JSON.stringify(reply.body)) }
+}
+
+/** The handler's signal also aborts with this one. */
+export function addSignal(state: ExchangeState, signal: AbortSignal): void {
+  state.signal = state.signal === undefined ? signal : AbortSignal.any([state.signal, signal])
+}
+
+/** The work goes on after the time is over. */
+export async function within<Value>(
+  timeoutMs: number,
+  work: Promise<Value>,
+): Promise<Value | 'timeout'> {
+  let timer: NodeJS.Timeout | undefined
+  const timeout = new Promise<'timeout'>((resolve) => {
+    timer = setTimeout(resolve, timeoutMs, 'timeout')
+  })
+  return Promise.race([work, timeout]).finally(() => clearTimeout(timer))
+}
+
+/** They describe one body, so they go when another takes its place. */
+export const representationHeaders: readonly string[] = [
+  'content-disposition',
+  'content-encoding',
+  'content-length',
+  'etag',
+  'location',
+]

@@ -1,0 +1,51 @@
+/**
+ * Liveness and readiness probes. `/healthz` answers 200 until the node has stopped. `/readyz` answers 200 from the
+ * end of `node.start()` to the beginning of `node.stop()`. Neither asks an engine: its outage would take all
+ * replicas out of service at once.
+ */
+import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { jsonReply, type Step, within } from './exchange.ts'
+
+export interface HealthOptions {
+  /** A further condition of readiness. If it throws or takes more than a second, the answer is no. */
+  readonly ready?: () => boolean | Promise<boolean>
+}
+
+const probeTimeoutMs = 1_000
+const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' }
+
+export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
+  requireNode(node)
+  requireOptions('options of health', options)
+  const { ready = () => true } = options ?? {}
+  requireFunction('ready', ready)
+  const part = node.part('health', 'probes', {}, () => ({
+    hasBegun: false,
+    signal: node.signal,
+    async start() {
+      this.hasBegun = true
+    },
+    async stop() {},
+    async [Symbol.asyncDispose]() {},
+  }))
+
+  async function isReady(): Promise<boolean> {
+    if (!part.hasBegun) return false
+    // A repeated start waits for all parts, and throws once the node is stopping.
+    await node.start()
+    return ready()
+  }
+
+  return async (exchange) => {
+    const [path] = exchange.target.split('?', 1)
+    const isRead = exchange.method === 'GET' || exchange.method === 'HEAD'
+    if (!isRead || (path !== '/healthz' && path !== '/readyz')) return exchange.proceed()
+    const passes =
+      path === '/healthz'
+        ? !node.signal.aborted
+        : (await within(probeTimeoutMs, isReady()).catch(() => false)) === true
+    const body = { status: passes ? 'pass' : 'fail' }
+    exchange.answer(jsonReply({ status: passes ? 200 : 503, headers, body }))
+  }
+}

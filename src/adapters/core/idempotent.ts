@@ -1,0 +1,159 @@
+/**
+ * The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): the response is stored before it is
+ * sent, and a repeat gets its status, headers and body without the handler.
+ *
+ * Not promised: that the handler runs once. After a server error or the death of its process it runs again, with
+ * the same `requestId`.
+ */
+import { createHash } from 'node:crypto'
+import { isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
+import {
+  requireFunction,
+  requireInteger,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import { problem } from '../../services/http/problem.ts'
+import type { Idempotency, IdempotentAttempt } from '../../transactions/idempotency/idempotency.ts'
+import {
+  addSignal,
+  bodyBytesMax,
+  type Exchange,
+  jsonReply,
+  type Reply,
+  type Step,
+  within,
+} from './exchange.ts'
+
+export interface IdempotentOptions<Request> {
+  /**
+   * Whose request it is: the keys of two owners never meet. Default: the owner of the session. Without an owner all
+   * callers share the keys, and a repeat must have the same `Authorization` header.
+   */
+  readonly owner?: (request: Request) => string
+  /** A handler without a response loses the key after this time. 1 to 86_400_000. Default 300_000. */
+  readonly holdMaxMs?: number
+}
+
+/** A format: the body is in base64. */
+type StoredReply = Omit<Reply, 'body'> & { readonly body: string }
+
+const safeMethods = new Set(['GET', 'HEAD', 'OPTIONS'])
+/** Like server errors, these say nothing final about the request. */
+const transientStatuses = new Set([401, 403, 408, 425, 429])
+const unstoredHeaders = /^(set-cookie|date|connection|keep-alive|ratelimit.*)$/
+/** What an idempotency keeps of a response. */
+const storedLengthMax = 65_536
+
+const invalid = (status: number, code: string, detail: string): Reply =>
+  jsonReply(problem(status, code, 'invalid', detail))
+
+export function idempotentStep<Request>(
+  idempotency: Idempotency,
+  options?: IdempotentOptions<Request>,
+): Step<Request> {
+  requireFunction('run of the idempotency', idempotency?.run)
+  requireOptions('options of idempotent', options)
+  const { owner: ownerOf, holdMaxMs = 300_000 } = options ?? {}
+  if (ownerOf !== undefined) requireFunction('owner', ownerOf)
+  requireInteger('holdMaxMs', holdMaxMs, 1, 86_400_000)
+
+  async function replyTo(exchange: Exchange<Request>): Promise<Reply> {
+    const { method, target, state } = exchange
+    const key = exchange.header('idempotency-key')?.replace(/^"(.*)"$/, '$1') ?? ''
+    if (!/^[ -~]{1,255}$/.test(key)) {
+      return invalid(
+        400,
+        'invalid-argument',
+        'Expected an Idempotency-Key of 1 to 255 ASCII characters.',
+      )
+    }
+    // The boundary of a multipart body changes with each repeat, and parsers keep its files elsewhere.
+    const isMultipart = /^multipart\//i.test(exchange.header('content-type') ?? '')
+    const body = isMultipart ? 'not-parsed' : await exchange.body()
+    if (body === 'too-large') {
+      return invalid(413, 'invalid-argument', `Expected a body of at most ${bodyBytesMax} bytes.`)
+    }
+    if (body === 'not-parsed') {
+      return invalid(
+        415,
+        'invalid-argument',
+        'Expected a body that this route parses, and not multipart.',
+      )
+    }
+    // A repeat whose session cannot be read must not run again as that of a guest.
+    if (ownerOf === undefined && state.session?.error !== undefined) state.session.require()
+    const owner = ownerOf === undefined ? state.session?.owner : ownerOf(exchange.request)
+    if (ownerOf !== undefined) requireText('owner of the request', owner as string, 1_000)
+    const caller = owner ?? exchange.header('authorization') ?? ''
+    const id = digest(JSON.stringify([owner, key])).slice(0, 32)
+    state.requestId = id
+    return runOnce(exchange, id, [method, target, caller, digest(body)])
+  }
+
+  async function runOnce(exchange: Exchange, id: string, request: unknown): Promise<Reply> {
+    let own: Reply | undefined
+    async function work({ signal }: IdempotentAttempt): Promise<StoredReply> {
+      if (exchange.state.isAnswered) throw new OutcomeUnknownError('the deadline has passed')
+      // An attempt that lost its key may get it back. The handler does not run again for that.
+      own ??= await captured(exchange, signal, holdMaxMs)
+      const isFinal = own === tooLarge || (own.status < 500 && !transientStatuses.has(own.status))
+      if (isFinal) return stored(own)
+      throw new OutcomeUnknownError(`the handler answered ${own.status}`)
+    }
+    try {
+      const answer = await idempotency.run(id, request, work)
+      if (answer.status === 'in-progress') return inProgress
+      if (answer.status === 'executed' && own !== undefined) return own
+      const { status, headers, body } = answer.response
+      const marked = { ...headers, 'idempotent-replayed': 'true' }
+      return { status, headers: marked, body: Buffer.from(body, 'base64') }
+    } catch (error) {
+      // Once the handler has run, the store's `not-applied` would be a lie about the request.
+      if (own !== undefined) return own
+      if (!isHoldfastError(error) || error.code !== 'id-reused') throw error
+      return invalid(422, error.code, 'This Idempotency-Key came before with another request.')
+    }
+  }
+
+  return async (exchange) => {
+    if (safeMethods.has(exchange.method) || exchange.state.isCaptured) return exchange.proceed()
+    exchange.answer(await replyTo(exchange))
+  }
+}
+
+const busy = problem(409, 'in-progress', 'unknown', 'A request with this key is still at work.')
+const inProgress = jsonReply({ ...busy, headers: { ...busy.headers, 'retry-after': '1' } })
+const tooLarge = jsonReply(
+  problem(
+    500,
+    'response-not-kept',
+    'unknown',
+    'The request was handled, but its response was too large to keep.',
+  ),
+)
+
+async function captured(exchange: Exchange, lost: AbortSignal, holdMaxMs: number): Promise<Reply> {
+  const over = new AbortController()
+  addSignal(exchange.state, AbortSignal.any([lost, over.signal]))
+  exchange.state.isCaptured = true
+  const reply = await within(holdMaxMs, exchange.capture())
+  if (reply !== 'timeout') return reply === 'too-large' ? tooLarge : reply
+  over.abort(new OutcomeUnknownError(`no response within ${holdMaxMs} ms`))
+  return jsonReply(problem(504, 'deadline-exceeded', 'unknown'))
+}
+
+function stored({ status, headers, body }: Reply): StoredReply {
+  if (body.length > storedLengthMax) return stored(tooLarge)
+  const kept = Object.entries(headers).filter(([name]) => !unstoredHeaders.test(name))
+  const reply = {
+    status,
+    headers: Object.fromEntries(kept),
+    body: Buffer.from(body).toString('base64'),
+  }
+  return JSON.stringify(reply).length <= storedLengthMax ? reply : stored(tooLarge)
+}
+
+function digest(content: string | Uint8Array): string {
+  return createHash('sha256').update(content).digest('hex')
+}

@@ -1,0 +1,133 @@
+/**
+ * The exchange over `node:http`, for Express, Fastify and NestJS. Handlers find its values in `request.holdfast`.
+ */
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import {
+  type Exchange,
+  type ExchangeState,
+  type Reply,
+  representationHeaders,
+  type Step,
+} from './exchange.ts'
+import { type HeldResponse, holdBack, sendInstead } from './server-response.ts'
+
+/** The part of a framework's request that is used here. */
+export interface NodeRequest extends Pick<IncomingMessage, 'method' | 'url' | 'headers'> {
+  readonly originalUrl?: string
+  readonly body?: unknown
+  holdfast?: ExchangeState
+}
+
+/** Fastify keeps headers in its reply until it sends them. */
+export interface WrappedResponse {
+  readonly raw: ServerResponse
+  header(name: string, value: unknown): unknown
+  removeHeader(name: string): unknown
+  getHeaders(): object
+  code(status: number): { send(body: Uint8Array): unknown }
+}
+
+export type NodeResponse = ServerResponse | WrappedResponse
+
+/** @returns whether the handler is to run. If not, the step has answered. */
+export function passes<Request extends NodeRequest>(
+  step: Step<Request>,
+  request: Request,
+  response: NodeResponse,
+): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const exchange = nodeExchange(request, response, () => resolve(!exchange.state.isAnswered))
+    step(exchange).then(() => resolve(false), reject)
+  })
+}
+
+/** A step in the shape that Express calls middleware and Fastify calls a hook. */
+export function callbackMiddleware<Request extends NodeRequest>(
+  step: Step<Request>,
+): (request: Request, response: NodeResponse, next: (error?: Error) => void) => void {
+  return (request, response, next) => {
+    // An error must never look like "go on", as `next(undefined)` does.
+    const fail = (cause: unknown): void =>
+      next(cause instanceof Error ? cause : new Error('a middleware failed', { cause }))
+    passes(step, request, response).then((goesOn) => goesOn && next(), fail)
+  }
+}
+
+/** Sends as a handler would, so `idempotent` sees it. */
+export function sendReply(response: NodeResponse, { status, headers, body }: Reply): void {
+  for (const name of representationHeaders) response.removeHeader(name)
+  if ('raw' in response) {
+    for (const [name, value] of Object.entries(headers)) response.header(name, value)
+    response.code(status).send(body)
+  } else {
+    response.writeHead(status, headers)
+    response.end(body)
+  }
+}
+
+function nodeExchange<Request extends NodeRequest>(
+  request: Request,
+  response: NodeResponse,
+  next: () => void,
+): Exchange<Request> {
+  const raw = 'raw' in response ? response.raw : response
+  request.holdfast ??= {}
+  const state = request.holdfast
+  const headers = (): OutgoingHttpHeaders => ({ ...response.getHeaders() })
+  let held: HeldResponse | undefined
+  return {
+    request,
+    state,
+    method: request.method ?? 'GET',
+    target: request.originalUrl ?? request.url ?? '/',
+    header: (name) => request.headers[name]?.toString(),
+    body: async () => bodyOf(request),
+    hasBegun: () => raw.headersSent,
+    setHeader(name, value) {
+      const all = name === 'set-cookie' ? withCookie(headers()[name], value) : value
+      if (!('raw' in response)) return void response.setHeader(name, all)
+      response.removeHeader(name)
+      response.header(name, all)
+    },
+    onGone: (listener) => void closed(raw).then(() => raw.writableEnded || listener()),
+    proceed() {
+      next()
+      return closed(raw)
+    },
+    capture() {
+      held = holdBack(raw, structuredClone(headers()))
+      next()
+      return held.reply
+    },
+    answer(reply) {
+      if (raw.headersSent) return
+      state.isAnswered = true
+      held?.release()
+      sendInstead(raw, reply, headers())
+    },
+  }
+}
+
+/** One listener for all steps: Node warns at ten. */
+const closings = new WeakMap<ServerResponse, Promise<void>>()
+
+function closed(response: ServerResponse): Promise<void> {
+  if (response.destroyed) return Promise.resolve()
+  const closing =
+    closings.get(response) ?? new Promise((resolve) => response.once('close', resolve))
+  closings.set(response, closing)
+  return closing
+}
+
+/** The framework's parser has read the body, within its own limit. */
+function bodyOf({ body, headers }: NodeRequest): Uint8Array | 'not-parsed' {
+  if (body instanceof Uint8Array) return body
+  if (body !== undefined) return Buffer.from(JSON.stringify(body))
+  const hasBody = 'transfer-encoding' in headers || Number(headers['content-length']) > 0
+  return hasBody ? 'not-parsed' : new Uint8Array()
+}
+
+function withCookie(earlier: string | string[] | undefined, cookie: string): string[] {
+  const name = cookie.slice(0, cookie.indexOf('=') + 1)
+  return [...[earlier ?? []].flat().filter((line) => !line.startsWith(name)), cookie]
+}

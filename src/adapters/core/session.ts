@@ -1,0 +1,142 @@
+/**
+ * Session cookies: reads the session of a request, and sends a cookie when its id changes. Each change is stored
+ * when the handler asks for it. Nothing is saved at the end of a request, so a slow one overwrites nothing.
+ */
+import type { Session, Sessions } from '../../data/sessions/sessions.ts'
+import { HoldfastError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import {
+  requireBoolean,
+  requireFunction,
+  requireOneOf,
+  requireOptions,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { Step } from './exchange.ts'
+
+export interface SessionCookieOptions {
+  /** 1 to 100 letters, digits, dots, dashes and underscores. Default: `__Host-` and the name of the sessions. */
+  readonly cookie?: string
+  /** `false` lets the cookie travel over plain HTTP, and drops `__Host-` from the default name. Default `true`. */
+  readonly secure?: boolean
+  /** Default `Lax`. */
+  readonly sameSite?: 'Strict' | 'Lax' | 'None'
+}
+
+/** Change it before the response begins: the cookie is a header. `problems` answers 401 to the codes `session-…`. */
+export interface RequestSession<Data> {
+  /** `undefined`: there is no session, or it could not be read. */
+  readonly data: Data | undefined
+  readonly owner: string | undefined
+  /** Why it could not be read: an outage, or data that does not match the schema. Cookie and session stay. */
+  readonly error: HoldfastError | undefined
+  /** The data. @throws `session-missing`, `session-refused`, `session-unreadable`, or the error of an outage. */
+  require(): Data
+  /** Ends the present session, if there is one, and begins a new one. */
+  create(data: Data): Promise<Data>
+  /** @throws as `require`, and `session-ended` if it has ended or got a new id during this request. */
+  update(change: (data: Data) => Data): Promise<Data>
+  /** The same with a new id: for a login that keeps the guest's data, and for new privileges. */
+  renew(change?: (data: Data) => Data): Promise<Data>
+  delete(): Promise<void>
+}
+
+export function sessionStep<Data>(sessions: Sessions<Data>, options?: SessionCookieOptions): Step {
+  requireFunction('renew of the sessions', sessions?.renew)
+  const { name, attributes } = cookieOf(sessions.name, options)
+  const pattern = new RegExp(`(?:^|;) *${name.replaceAll('.', '\\.')}=([^; ]+)`)
+  return async (exchange) => {
+    const id = pattern.exec(exchange.header('cookie') ?? '')?.[1]
+    const session = await requestSession(sessions, id, (next) => {
+      const seconds = next === undefined ? 0 : Math.ceil(sessions.ageMaxMs / 1_000)
+      exchange.setHeader('set-cookie', `${name}=${next ?? ''}; Max-Age=${seconds}; ${attributes}`)
+      exchange.setHeader('cache-control', 'no-store')
+    })
+    exchange.state.session = session as RequestSession<unknown>
+    return exchange.proceed()
+  }
+}
+
+function cookieOf(
+  sessions: string,
+  options?: SessionCookieOptions,
+): { name: string; attributes: string } {
+  requireOptions('options of withSession', options)
+  const { secure = true, sameSite = 'Lax' } = options ?? {}
+  requireBoolean('secure', secure)
+  requireOneOf('sameSite', sameSite, secure ? ['Strict', 'Lax', 'None'] : ['Strict', 'Lax'])
+  const { cookie: name = secure ? `__Host-${sessions}` : sessions } = options ?? {}
+  if (typeof name !== 'string' || !/^[\w.-]{1,100}$/.test(name)) {
+    throw new InvalidArgumentError(
+      `cookie is ${shownValue(name)}; expected 1 to 100 letters, digits, dots, dashes and underscores`,
+    )
+  }
+  return { name, attributes: `Path=/; HttpOnly; SameSite=${sameSite}${secure ? '; Secure' : ''}` }
+}
+
+const unauthorized = (code: string, message: string, cause?: unknown): HoldfastError =>
+  new HoldfastError(code, 'not-applied', message, { cause })
+
+/** A refused cookie is not cleared: a parallel login may have replaced it in the browser. */
+async function requestSession<Data>(
+  sessions: Sessions<Data>,
+  sent: string | undefined,
+  setCookie: (id: string | undefined) => void,
+): Promise<RequestSession<Data>> {
+  let id = sent
+  let current: Session<Data> | undefined
+  let error: HoldfastError | undefined
+
+  function adopt(next: Session<Data> | undefined): Data {
+    current = next
+    if (next === undefined)
+      throw unauthorized('session-ended', 'The session ended during the request.')
+    if (next.id !== id) setCookie(next.id)
+    id = next.id
+    error = undefined
+    return next.data
+  }
+
+  function required(): Session<Data> {
+    if (current !== undefined) return current
+    if (id === undefined) throw unauthorized('session-missing', 'The request has no session.')
+    if (error === undefined)
+      throw unauthorized('session-refused', 'The session has ended, or its cookie was changed.')
+    if (error.code !== 'schema-mismatch') throw error
+    throw unauthorized('session-unreadable', 'The session no longer matches its schema.', error)
+  }
+
+  try {
+    const found = id === undefined ? undefined : await sessions.get(id)
+    if (found !== undefined) adopt(found)
+  } catch (failure) {
+    if (!isHoldfastError(failure)) throw failure
+    error = failure
+  }
+
+  return {
+    get data() {
+      return current?.data
+    },
+    get owner() {
+      return current?.owner
+    },
+    get error() {
+      return error
+    },
+    require: () => required().data,
+    async create(data) {
+      const next = await sessions.create(data)
+      if (id !== undefined && error?.code !== 'corrupt-data') await sessions.delete(id)
+      return adopt(next)
+    },
+    update: async (change) => adopt(await sessions.update(required().id, change)),
+    renew: async (change) => adopt(await sessions.renew(required().id, change)),
+    async delete() {
+      if (id === undefined) return
+      await sessions.delete(id)
+      setCookie(undefined)
+      id = undefined
+      current = undefined
+    },
+  }
+}

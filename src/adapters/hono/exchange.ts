@@ -1,0 +1,118 @@
+/**
+ * The exchange over Hono's context. Handlers find its values with `c.get(…)`.
+ */
+import type { Context, MiddlewareHandler, Next } from 'hono'
+import {
+  bodyBytesMax,
+  type Exchange,
+  type ExchangeState,
+  type Reply,
+  representationHeaders,
+  type Step,
+} from '../core/exchange.ts'
+import { errorReply } from '../core/problems.ts'
+
+const states = new WeakMap<Context, ExchangeState>()
+
+export function middleware(step: Step<Context>): MiddlewareHandler {
+  return async (context, next) => {
+    // They are set last, because a handler that returns a `Response` of its own drops earlier headers.
+    const headers = new Map<string, string>()
+    await step(honoExchange(context, next, headers))
+    for (const [name, value] of headers)
+      context.header(name, value, { append: name === 'set-cookie' })
+  }
+}
+
+/** Hono has turned an error into a response by now. Any other status than 500 is the choice of the application. */
+export function replaceError(context: Context): void {
+  if (context.error === undefined || context.res.status !== 500) return
+  replace(context, errorReply(context.error, states.get(context) ?? {}))
+}
+
+function honoExchange(
+  context: Context,
+  next: Next,
+  headers: Map<string, string>,
+): Exchange<Context> {
+  const { req } = context
+  const state = states.get(context) ?? {}
+  states.set(context, state)
+
+  async function proceed(): Promise<void> {
+    if (state.isAnswered) return
+    for (const name of ['signal', 'requestId', 'session'] as const) {
+      if (state[name] !== undefined) context.set(name, state[name])
+    }
+    await next()
+  }
+
+  return {
+    request: context,
+    state,
+    method: req.method,
+    target: req.url.slice(req.url.indexOf('/', 'https://'.length)),
+    header: (name) => req.header(name),
+    setHeader: (name, value) => void headers.set(name, value),
+    hasBegun: () => false,
+    proceed,
+    async body() {
+      const length = req.header('content-length')
+      if (Number(length) > bodyBytesMax) return 'too-large'
+      if (length === undefined && !req.raw.bodyUsed) return bytesOf(req.raw.clone().body)
+      return new Uint8Array(await req.arrayBuffer())
+    },
+    onGone(listener) {
+      const { signal } = req.raw
+      if (signal.aborted) listener()
+      else signal.addEventListener('abort', listener, { once: true })
+    },
+    async capture() {
+      const before = new Headers(context.res.headers)
+      await proceed()
+      replaceError(context)
+      const { status, headers: after, body: stream } = context.res
+      const own: Record<string, string> = {}
+      after.forEach((value, name) => {
+        if (name !== 'set-cookie' && before.get(name) !== value) own[name] = value
+      })
+      const body = await bytesOf(stream)
+      return body === 'too-large' ? body : { status, headers: own, body }
+    },
+    answer(reply) {
+      if (state.isAnswered) return
+      state.isAnswered = true
+      replace(context, reply)
+    },
+  }
+}
+
+/** Keeps the headers of other middleware, such as those of CORS. */
+function replace(context: Context, { status, headers, body }: Reply): void {
+  const all = new Headers(context.res.headers)
+  for (const name of representationHeaders) all.delete(name)
+  for (const [name, value] of Object.entries(headers)) all.set(name, String(value))
+  // Otherwise Hono would copy the old headers over the new ones.
+  context.res = undefined
+  context.res = new Response(body.length === 0 ? null : new Uint8Array(body), {
+    status,
+    headers: all,
+  })
+}
+
+async function bytesOf(
+  stream: ReadableStream<Uint8Array> | null,
+): Promise<Uint8Array | 'too-large'> {
+  if (stream === null) return new Uint8Array()
+  const reader = stream.getReader()
+  const chunks: Uint8Array[] = []
+  for (let sizeBytes = 0; sizeBytes <= bodyBytesMax; ) {
+    const { done, value } = await reader.read()
+    if (done) return Buffer.concat(chunks)
+    chunks.push(value)
+    sizeBytes += value.length
+  }
+  // Not awaited: the copy of a body is cancelled only when the original is.
+  reader.cancel().catch(() => {})
+  return 'too-large'
+}

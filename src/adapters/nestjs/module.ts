@@ -1,0 +1,136 @@
+/**
+ * The NestJS module: provides the node, starts it with the application, and stops it in the shutdown hooks.
+ * Consumers and cron jobs drain first. The node stops after the HTTP server, so the last requests can still use it.
+ */
+import type { ArgumentsHost, DynamicModule, ExceptionFilter } from '@nestjs/common'
+import type { DiscoveryService, HttpAdapterHost } from '@nestjs/core'
+import type { Sessions } from '../../data/sessions/sessions.ts'
+import { ConfigurationError, HoldfastError } from '../../errors.ts'
+import { drainMsOf, requireBoolean, requireGiven, requireNode } from '../../ports/arguments.ts'
+import type { HoldfastNode, Running, StopOptions } from '../../ports/node.ts'
+import type { Step } from '../core/exchange.ts'
+import { type HealthOptions, healthStep } from '../core/health.ts'
+import { callbackMiddleware, type NodeRequest, sendReply } from '../core/node-exchange.ts'
+import { errorReply } from '../core/problems.ts'
+import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
+import { load } from './packages.ts'
+import { type Worker, workerMark } from './worker-decorators.ts'
+
+export interface HoldfastModuleOptions<Data>
+  extends StopOptions,
+    HealthOptions,
+    SessionCookieOptions {
+  readonly node: HoldfastNode
+  /** Every request gets `request.holdfast.session`, before the guards run. */
+  readonly sessions?: Sessions<Data>
+  /** `false` leaves the errors of Holdfast to your own exception filters. Default `true`. */
+  readonly problems?: boolean
+}
+
+/** The injection token of the node: `@Inject(HOLDFAST_NODE)`. */
+export const HOLDFAST_NODE: symbol = Symbol.for('holdfast.node')
+
+// biome-ignore lint/complexity/noStaticOnlyClass: NestJS knows a module by its class.
+export class HoldfastModule {
+  /** A global module. It also answers `/healthz` and `/readyz`. For SIGTERM, call `app.enableShutdownHooks()`. */
+  static forRoot<Data>(options: HoldfastModuleOptions<Data>): DynamicModule {
+    requireGiven('options of HoldfastModule', options)
+    const { node, sessions, problems = true } = options
+    requireNode(node)
+    requireBoolean('problems', problems)
+    const drainMs = drainMsOf(options)
+    const steps = [healthStep(node, options)]
+    if (sessions !== undefined) steps.push(sessionStep(sessions, options))
+    const { APP_FILTER, DiscoveryModule, DiscoveryService, HttpAdapterHost } = load('@nestjs/core')
+    const filter = { provide: APP_FILTER, inject: [HttpAdapterHost], useFactory: problemFilter }
+    return {
+      module: HoldfastModule,
+      global: true,
+      imports: [DiscoveryModule, middlewareModule(steps)],
+      exports: [HOLDFAST_NODE],
+      providers: [
+        { provide: HOLDFAST_NODE, useFactory: () => node },
+        {
+          provide: 'holdfast:lifecycle',
+          inject: [DiscoveryService],
+          useFactory: (discovery: DiscoveryService) => lifecycle(node, discovery, drainMs),
+        },
+        ...(problems ? [filter] : []),
+      ],
+    }
+  }
+}
+
+/** On the server itself, so that a global prefix does not move the probes. */
+function middlewareModule(steps: readonly Step[]): DynamicModule {
+  class HoldfastMiddleware {
+    readonly #host: HttpAdapterHost
+    constructor(host: HttpAdapterHost) {
+      this.#host = host
+    }
+    configure(): void {
+      const server = this.#host.httpAdapter
+      for (const step of steps.map((one) => callbackMiddleware<NodeRequest>(one))) {
+        if (server.getType() === 'fastify') server.getInstance().addHook('onRequest', step)
+        else server.use(step)
+      }
+    }
+  }
+  load('@nestjs/common').Dependencies(load('@nestjs/core').HttpAdapterHost)(HoldfastMiddleware)
+  return { module: HoldfastMiddleware }
+}
+
+function lifecycle(node: HoldfastNode, discovery: DiscoveryService, drainMs: number): object {
+  let workers: readonly Running[] = []
+  return {
+    async onApplicationBootstrap() {
+      workers = defineWorkers(node, discovery)
+      await node.start()
+    },
+    onModuleDestroy: () => Promise.all(workers.map((worker) => worker.stop({ drainMs }))),
+    onApplicationShutdown: () => node.stop({ drainMs }),
+  }
+}
+
+function defineWorkers(node: HoldfastNode, discovery: DiscoveryService): readonly Running[] {
+  const scanner = new (load('@nestjs/core').MetadataScanner)()
+  const all = [...discovery.getProviders(), ...discovery.getControllers()]
+  const scheduling = all.find(({ token }) => token === 'SCHEDULE_MODULE_OPTIONS')
+  const application = { node, runsCronJobs: scheduling?.instance?.cronJobs !== false }
+  return all.flatMap((provider) => {
+    const { instance, isAlias } = provider
+    if (typeof instance !== 'object' || instance === null || isAlias) return []
+    const prototype = Object.getPrototypeOf(instance)
+    return scanner.getAllMethodNames(prototype).flatMap((name) => {
+      const workers: readonly Worker[] = Reflect.getMetadata(workerMark, prototype[name]) ?? []
+      if (workers.length > 0 && (provider.isTransient || !provider.isDependencyTreeStatic())) {
+        throw new ConfigurationError(
+          `${provider.name}.${name} runs by itself; expected a singleton provider`,
+        )
+      }
+      return workers.flatMap((worker) => worker(instance[name].bind(instance), application) ?? [])
+    })
+  })
+}
+
+/** It catches only the errors of Holdfast, so it hides none from the application's own filters. */
+function problemFilter(server: HttpAdapterHost): ExceptionFilter {
+  const { Catch, Logger } = load('@nestjs/common')
+  const logger = new Logger('Holdfast')
+  class ProblemFilter {
+    catch(error: HoldfastError, host: ArgumentsHost): void {
+      if (host.getType() !== 'http') throw error
+      const http = host.switchToHttp()
+      const state = http.getRequest<NodeRequest>().holdfast ?? {}
+      const response = http.getResponse()
+      const reply = errorReply(error, state)
+      if (reply.status >= 500) logger.error(error)
+      if (state.isAnswered) return
+      // Half a response must not look like a whole one.
+      if (server.httpAdapter.isHeadersSent(response)) (response.raw ?? response).destroy()
+      else sendReply(response, reply)
+    }
+  }
+  Catch(HoldfastError)(ProblemFilter)
+  return new ProblemFilter()
+}

@@ -1,0 +1,36 @@
+/**
+ * A run coordinator for node-cron: of all replicas that ask for one due time, at most one may run it.
+ *
+ * Not promised: that one does. node-cron asks once, so a due time is lost if its replica dies or the store is out of
+ * reach. `schedule` runs such a one again.
+ */
+import { requireInteger, requireNode, requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { putOrFind } from '../../transactions/idempotency/key-attempt.ts'
+
+export interface CronCoordinator {
+  /** @param key names the task and its due time. */
+  shouldRun(key: string, ttlMs: number): Promise<boolean>
+}
+
+/** A claim outlasts its run, so a replica whose clock is behind by less than this does not run it again. */
+const retainMsMin = 3_600_000
+
+/** For node-cron's `setRunCoordinator`, or the option `runCoordinator` of a task with `distributed: true`. */
+export function cronCoordinator(node: HoldfastNode): CronCoordinator {
+  requireNode(node)
+  return {
+    async shouldRun(key, ttlMs) {
+      requireText('key of the run', key, 512)
+      requireInteger('ttlMs', ttlMs, 1, 365 * 86_400_000)
+      const claim = await putOrFind(await node.port('records'), {
+        space: 'cron-run',
+        key,
+        value: JSON.stringify(node.runtime.random.id('cron-run')),
+        expected: 'absent',
+        expiresInMs: Math.max(ttlMs, retainMsMin),
+      })
+      return 'version' in claim
+    },
+  }
+}

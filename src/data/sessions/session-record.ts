@@ -1,0 +1,103 @@
+/**
+ * The stored form of a session, and its pure transitions. It holds only digests of the id, so a copy of the store
+ * logs nobody in.
+ *
+ * Where tokens carry the data, a change waits in the record until the client has shown a token that has it. So a
+ * parallel request with an older token builds on the change, and a lost response loses nothing. A minute after the
+ * client has shown a token, the ones before it are refused.
+ */
+import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
+import type { StoredValue } from '../../ports/versioned.ts'
+
+export interface Ownership {
+  readonly owner?: string | undefined
+  /** How often the owner had been logged out everywhere at the login. */
+  readonly epoch?: string | undefined
+}
+
+export interface SessionRecord extends Ownership {
+  /** The digest of the secret. */
+  readonly proof: string
+  readonly loginMs: number
+  readonly usedMs: number
+  /** Absent: every token that is accepted carries the present data. */
+  readonly data?: StoredValue | undefined
+  readonly tokens?: Revisions | undefined
+  /** The session as it was before the last `renew`. */
+  readonly previous?: Previous | undefined
+}
+
+export interface Previous extends Ownership {
+  readonly proof: string
+  readonly data: StoredValue
+  readonly untilMs: number
+}
+
+interface Revisions {
+  readonly newest: number
+  /** The first that carries the present data. */
+  readonly changed: number
+  /** The first that is accepted. */
+  readonly oldest: number
+  /** Will be `oldest`. */
+  readonly shown?: { readonly revision: number; readonly atMs: number }
+}
+
+const formatVersion = 1
+/** For requests that were under way when the client got a newer token. */
+const overlapMs = 60_000
+
+/** Where the data is after `create` and `renew`, when there is only one id. */
+export function firstRevision(
+  data: StoredValue,
+  carriesData: boolean,
+): Pick<SessionRecord, 'data' | 'tokens'> {
+  return carriesData ? { tokens: { newest: 0, changed: 0, oldest: 0 } } : { data }
+}
+
+/** After a request with this revision. Drops what no request can need any more. */
+export function used(record: SessionRecord, revision: number, nowMs: number): SessionRecord {
+  const previous = nowMs < (record.previous?.untilMs ?? 0) ? record.previous : undefined
+  const next = { ...record, usedMs: nowMs, previous }
+  if (record.tokens === undefined) return next
+  const { newest, changed, shown } = record.tokens
+  if (shown !== undefined && nowMs - shown.atMs < overlapMs) return next
+  const oldest = shown?.revision ?? record.tokens.oldest
+  return {
+    ...next,
+    data: oldest < changed ? record.data : undefined,
+    tokens: {
+      newest,
+      changed,
+      oldest,
+      ...(revision > oldest && { shown: { revision, atMs: nowMs } }),
+    },
+  }
+}
+
+/** With one more token, and with other data if that is given. */
+export function revised(record: SessionRecord, data?: StoredValue): SessionRecord {
+  const next = data === undefined ? record : { ...record, data }
+  if (record.tokens === undefined) return next
+  const newest = record.tokens.newest + 1
+  return { ...next, tokens: { ...record.tokens, newest, ...(data && { changed: newest }) } }
+}
+
+export function encodeRecord(record: SessionRecord): string {
+  return JSON.stringify({ v: formatVersion, ...record })
+}
+
+/** Its errors never quote the text: that is personal data. */
+export function decodeRecord(subject: string, text: string): SessionRecord {
+  let record: (SessionRecord & { readonly v: number }) | null
+  try {
+    record = JSON.parse(text)
+  } catch {
+    record = null
+  }
+  if (record !== null && record.v > formatVersion) {
+    throw new FormatTooNewError(`${subject} has format ${record.v}; expected ${formatVersion}`)
+  }
+  if (typeof record?.proof === 'string' && typeof record.loginMs === 'number') return record
+  throw new CorruptDataError(`the record of ${subject} cannot be read`)
+}

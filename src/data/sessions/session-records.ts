@@ -1,0 +1,106 @@
+/**
+ * Session lookup and conditional writes: finds the record of an id and decides whether the id still counts. Every
+ * write names the version that it has read, so none can bring back a record that was deleted or has expired.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { StoredValue } from '../../ports/versioned.ts'
+import { decodeRecord, encodeRecord, type Ownership, type SessionRecord } from './session-record.ts'
+import type { Claims } from './session-store.ts'
+
+export type RefusalReason =
+  | 'not-authentic'
+  | 'unknown'
+  | 'expired'
+  | 'logged-out'
+  | 'renewed'
+  | 'replayed'
+
+export interface Found {
+  /** `renewed`: the id before the last `renew`, in its grace period. `replayed`: a token that was replaced long ago. */
+  readonly status: 'current' | 'renewed' | 'replayed'
+  readonly record: SessionRecord
+  readonly version: bigint
+  /** Data and owner as this id may see them. */
+  readonly data: StoredValue
+  readonly owner: string | undefined
+}
+
+export interface SessionRecords {
+  find(claims: Claims): Promise<Found | RefusalReason>
+  /** @returns `false`: another write was first. */
+  put(handle: string, record: SessionRecord, expected: bigint | 'absent'): Promise<boolean>
+  delete(handle: string, expected: bigint): Promise<boolean>
+  ownership(owner: string | undefined): Promise<Ownership>
+  raiseEpoch(owner: string): Promise<void>
+  /** How long the session lives after its last use. */
+  lifeMs(record: SessionRecord): number
+}
+
+/** 128 bits, as many as the secrets have. The time that comparing digests takes says nothing about a secret. */
+export function digest(secret: string): string {
+  return bytesToHex(sha256(utf8ToBytes(secret)).subarray(0, 16))
+}
+
+export function sessionRecords(
+  node: HoldfastNode,
+  name: string,
+  { unusedMsMax, ageMaxMs }: { readonly unusedMsMax: number; readonly ageMaxMs: number },
+): SessionRecords {
+  const space = `session:${name}`
+  const epochs = `session-epoch:${name}`
+
+  async function ownership(owner: string | undefined): Promise<Ownership> {
+    if (owner === undefined) return {}
+    const records = await node.port('records')
+    return { owner, epoch: (await records.get(epochs, owner))?.value }
+  }
+
+  async function isLoggedOut({ owner, epoch }: Ownership): Promise<boolean> {
+    return (await ownership(owner)).epoch !== epoch
+  }
+
+  function lifeMs({ loginMs, usedMs }: SessionRecord): number {
+    return Math.max(1, Math.ceil(Math.min(unusedMsMax, loginMs + ageMaxMs - usedMs)))
+  }
+
+  return {
+    ownership,
+    lifeMs,
+    async find(claims) {
+      const stored = await (await node.port('records')).get(space, digest(claims.handle))
+      if (stored === undefined) return 'unknown'
+      const { version } = stored
+      const record = decodeRecord(`a session of "${name}"`, stored.value)
+      const nowMs = node.runtime.clock.wallMs()
+      if (nowMs >= record.loginMs + ageMaxMs) return 'expired'
+      if (await isLoggedOut(record)) return 'logged-out'
+      const proof = digest(claims.secret)
+      const { previous, owner, tokens, data = claims.data } = record
+      if (proof === previous?.proof) {
+        if (nowMs >= previous.untilMs) return 'renewed'
+        if (await isLoggedOut(previous)) return 'logged-out'
+        return { status: 'renewed', record, version, data: previous.data, owner: previous.owner }
+      }
+      if (proof !== record.proof || data === undefined) return 'not-authentic'
+      const status = claims.revision < (tokens?.oldest ?? 0) ? 'replayed' : 'current'
+      return { status, record, version, data, owner }
+    },
+    async put(handle, record, expected) {
+      const records = await node.port('records')
+      const write = { space, key: digest(handle), value: encodeRecord(record), expected }
+      return (await records.put({ ...write, expiresInMs: lifeMs(record) })) !== undefined
+    },
+    async delete(handle, expected) {
+      const records = await node.port('records')
+      return (
+        (await records.put({ space, key: digest(handle), expected, expiresInMs: 0 })) !== undefined
+      )
+    },
+    async raiseEpoch(owner) {
+      // It never expires: a number that began again would let old sessions back in.
+      await (await node.port('records')).add(epochs, owner, { by: 1 })
+    },
+  }
+}

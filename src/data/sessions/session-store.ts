@@ -1,0 +1,51 @@
+/**
+ * Session stores: what the id of a session carries. Every store keeps one record for each session, because only the
+ * server can refuse a session that has ended. They differ in where the data lives.
+ */
+import type { StoredValue } from '../../ports/versioned.ts'
+
+export interface SessionStore {
+  readonly store: string
+  /** Does the data travel in the id? */
+  readonly carriesData: boolean
+  encode(claims: Claims, context: IdContext): Promise<string>
+  /** Takes any text from a client. */
+  decode(id: string, context: IdContext): Promise<Claims | 'not-authentic' | 'expired'>
+}
+
+/** What an id says. */
+export interface Claims {
+  /** Finds the record, and stays for the life of the session. 128 random bits. */
+  readonly handle: string
+  /** Proves the right to the session, and changes at `renew`. 128 random bits. */
+  readonly secret: string
+  /** Counts the tokens of this secret. Always 0 if the id carries no data. */
+  readonly revision: number
+  readonly data?: StoredValue | undefined
+  readonly owner?: string | undefined
+  /** The token should be replaced, because it will expire or its key is an older one. */
+  readonly isAgeing?: boolean
+}
+
+export interface IdContext {
+  /** Namespace and name: a token of other sessions is refused, even under the same secrets. */
+  readonly audience: string
+  readonly nowMs: number
+  /** How long a token that is made now may count. */
+  readonly lifeMs: number
+}
+
+const centralStore: SessionStore = {
+  store: 'central',
+  carriesData: false,
+  encode: async ({ handle, secret }) => handle + secret,
+  async decode(id) {
+    if (!/^[0-9a-f]{64}$/.test(id)) return 'not-authentic'
+    return { handle: id.slice(0, 32), secret: id.slice(32), revision: 0 }
+  },
+}
+
+/** The data stays in the node's records, and the id is a random number. */
+export function central(): SessionStore {
+  return centralStore
+}

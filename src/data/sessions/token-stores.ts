@@ -1,0 +1,161 @@
+/**
+ * Session tokens: the data travels with the client, encrypted (JWE, RFC 7516) or signed (JWT, RFC 7519), by jose.
+ * Each store accepts one algorithm and only its own keys, whatever the header of a token asks for.
+ */
+import { hkdf } from '@noble/hashes/hkdf.js'
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import type { CryptoKey, JWTPayload } from 'jose'
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireGiven, requireList, requireText } from '../../ports/arguments.ts'
+import type { StoredValue } from '../../ports/versioned.ts'
+import type { Claims, SessionStore } from './session-store.ts'
+
+export interface SealedCookieOptions {
+  /** 1 to 10 random texts of 32 to 1_024 characters: the newest first, older ones are still accepted. */
+  readonly secrets: readonly string[]
+}
+
+export interface JwtOptions extends SealedCookieOptions {
+  /** 1 to 200 characters. */
+  readonly issuer: string
+}
+
+/** Browsers drop a cookie whose name and value have more than 4_096 bytes. */
+const tokenLengthMax = 3_900
+const clockToleranceSeconds = 30
+const typ = 'session+jwt'
+
+let loaded: Promise<typeof import('jose')> | undefined
+function jose(): Promise<typeof import('jose')> {
+  loaded ??= import('jose')
+  return loaded
+}
+
+/** The client holds the data and can neither read nor change it: AES-256-GCM. */
+export function sealedCookie(options: SealedCookieOptions): SessionStore {
+  requireGiven('options of sealedCookie', options)
+  const keys = keyRing(options.secrets, (secret) => {
+    const key = derived(secret, 'sealed cookie', 32)
+    return crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt'])
+  })
+  const header = { alg: 'dir', enc: 'A256GCM', kid: keys.newest } as const
+  const accepted = {
+    keyManagementAlgorithms: [header.alg],
+    contentEncryptionAlgorithms: [header.enc],
+  }
+  return {
+    store: 'sealedCookie',
+    carriesData: true,
+    async encode(claims, { audience }) {
+      const { EncryptJWT } = await jose()
+      const token = new EncryptJWT(payloadOf(claims, audience)).setProtectedHeader(header)
+      return fitting(await token.encrypt(await keys.find(header)))
+    },
+    async decode(id, { audience }) {
+      if (id.length > tokenLengthMax) return 'not-authentic'
+      const { jwtDecrypt } = await jose()
+      return jwtDecrypt(id, keys.find, { ...accepted, audience }).then(
+        ({ payload, protectedHeader }) => claimsOf(payload, protectedHeader.kid !== keys.newest),
+        refusalOf,
+      )
+    },
+  }
+}
+
+/**
+ * The client holds the data and can read it: HS256. Another service with the secret can check the token without the
+ * records, but then accepts it after a logout until it expires, about `idleMs` after it was made.
+ */
+export function jwt(options: JwtOptions): SessionStore {
+  requireGiven('options of jwt', options)
+  const { issuer } = options
+  requireText('issuer', issuer, 200)
+  const keys = keyRing(options.secrets, (secret) => {
+    const algorithm = { name: 'HMAC', hash: 'SHA-256' }
+    return crypto.subtle.importKey('raw', secret, algorithm, false, ['sign', 'verify'])
+  })
+  const header = { alg: 'HS256', typ, kid: keys.newest } as const
+  const accepted = { algorithms: [header.alg], issuer, typ, requiredClaims: ['exp', 'nbf'] }
+  return {
+    store: 'jwt',
+    carriesData: true,
+    async encode(claims, { audience, nowMs, lifeMs }) {
+      const { SignJWT } = await jose()
+      const times = { nbf: Math.floor(nowMs / 1_000), exp: Math.ceil((nowMs + lifeMs) / 1_000) }
+      const token = new SignJWT({ ...payloadOf(claims, audience), iss: issuer, ...times })
+      return fitting(await token.setProtectedHeader(header).sign(await keys.find(header)))
+    },
+    async decode(id, { audience, nowMs }) {
+      if (id.length > tokenLengthMax) return 'not-authentic'
+      const { jwtVerify } = await jose()
+      const time = { currentDate: new Date(nowMs), clockTolerance: clockToleranceSeconds }
+      return jwtVerify(id, keys.find, { ...accepted, ...time, audience }).then(
+        ({ payload }) => claimsOf(payload, true),
+        refusalOf,
+      )
+    },
+  }
+}
+
+type Bytes = Uint8Array<ArrayBuffer>
+
+interface KeyRing {
+  readonly newest: string
+  find(header: { readonly kid?: string | undefined }): Promise<CryptoKey>
+}
+
+function keyRing(secrets: readonly string[], load: (secret: Bytes) => Promise<CryptoKey>): KeyRing {
+  // The usual messages show the value, which must not happen to a secret.
+  if (typeof secrets === 'string')
+    throw new InvalidArgumentError('secrets is a text; expected a list')
+  requireList('secrets', secrets, 10)
+  const keys = secrets.map(
+    (secret, index): { id: string; bytes: Bytes; key?: Promise<CryptoKey> } => {
+      if (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_024) {
+        const is = typeof secret === 'string' ? `${secret.length} characters long` : 'no text'
+        throw new InvalidArgumentError(`secrets[${index}] is ${is}; expected 32 to 1024 characters`)
+      }
+      const bytes = Uint8Array.from(utf8ToBytes(secret))
+      return { id: bytesToHex(derived(bytes, 'key id', 6)), bytes }
+    },
+  )
+  return {
+    newest: keys[0]?.id ?? '',
+    async find({ kid }) {
+      const found = keys.find(({ id }) => id === kid)
+      if (found === undefined) throw new InvalidArgumentError('the token names an unknown key')
+      found.key ??= load(found.bytes)
+      return found.key
+    },
+  }
+}
+
+function derived(secret: Bytes, purpose: string, sizeBytes: number): Bytes {
+  const info = utf8ToBytes(`holdfast sessions: ${purpose}`)
+  return Uint8Array.from(hkdf(sha256, secret, undefined, info, sizeBytes))
+}
+
+function payloadOf({ handle, secret, revision, data, owner }: Claims, aud: string): JWTPayload {
+  const own = { sid: handle, sec: secret, rev: revision, ver: data?.version, data: data?.value }
+  return { aud, ...(owner !== undefined && { sub: owner }), ...own }
+}
+
+function claimsOf(payload: JWTPayload, isAgeing: boolean): Claims | 'not-authentic' {
+  const { sid: handle, sec: secret, rev: revision, ver: version } = payload
+  if (typeof handle !== 'string' || typeof secret !== 'string') return 'not-authentic'
+  if (typeof revision !== 'number' || typeof version !== 'number') return 'not-authentic'
+  const data: StoredValue = { version, value: payload.data }
+  return { handle, secret, revision, data, isAgeing }
+}
+
+function refusalOf(error: { readonly code?: string }): 'not-authentic' | 'expired' {
+  return error.code === 'ERR_JWT_EXPIRED' ? 'expired' : 'not-authentic'
+}
+
+function fitting(token: string): string {
+  if (token.length <= tokenLengthMax) return token
+  throw new InvalidArgumentError(
+    `the session's token is ${token.length} characters long; expected at most ${tokenLengthMax}: keep less, or use central()`,
+  )
+}

@@ -1,0 +1,108 @@
+/**
+ * The table of sessions and of the adapters for web frameworks, for `public-api.ts`.
+ */
+import * as express from '../../src/adapters/express/index.ts'
+import * as fastify from '../../src/adapters/fastify/index.ts'
+import * as hono from '../../src/adapters/hono/index.ts'
+import * as nestjs from '../../src/adapters/nestjs/index.ts'
+import { cronCoordinator } from '../../src/compute/index.ts'
+import { central, jwt, sealedCookie, sessions } from '../../src/data/index.ts'
+import { queue } from '../../src/messaging/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import { limiter, tokenBucket } from '../../src/resilience/index.ts'
+import { idempotency } from '../../src/transactions/index.ts'
+import {
+  any,
+  type Made,
+  name,
+  notYet,
+  only,
+  optional,
+  options,
+  type Place,
+  row,
+  text,
+  work,
+} from './public-api.ts'
+
+/** A legal call loads NestJS, which reads the real clock. The live tests make those calls. */
+function wrongOnly(place: Place): Place {
+  const fields = Object.entries(place.fields ?? {}).map(([key, field]) => [key, notYet(field)])
+  return { ...notYet(place), fields: Object.fromEntries(fields) }
+}
+
+export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
+  const logins = sessions(node, 'logins', { idleMs: 1_000, owner: () => 'ann' })
+  const rate = tokenBucket({ count: 1, everyMs: 1_000 })
+  const coordinator = cronCoordinator(node)
+  const secrets = only(['s'.repeat(32)])
+  const callback = optional(only(work))
+  // It comes from a client, so any text is an id that is refused.
+  const id = {
+    good: 'a',
+    legal: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
+  }
+  const cookie = {
+    cookie: optional(text()),
+    secure: optional(only(true)),
+    sameSite: optional(only('Lax')),
+  }
+  const deadline = [options({ timeoutMs: only(50) })]
+  const limited = [only(limiter(node, 'requests', { rate, outage: 'allow' })), only(work)]
+  const idempotent = [
+    only(idempotency(node, 'requests', { ttlMs: 1_000 })),
+    options({ owner: callback, holdMaxMs: optional(only(50)) }),
+  ]
+  const middleware = Object.entries({ '': hono, 'express.': express, 'fastify.': fastify }).map(
+    ([prefix, adapter]) => ({
+      [`${prefix}deadline`]: row(adapter.deadline, () => deadline),
+      [`${prefix}limited`]: row(adapter.limited, () => limited),
+      [`${prefix}idempotent`]: row(adapter.idempotent, () => idempotent),
+      [`${prefix}withSession`]: row(adapter.withSession, () => [only(logins), options(cookie)]),
+      [`${prefix}health`]: row(adapter.health, () => [only(node), options({ ready: callback })]),
+      [`${prefix}problems`]: row(adapter.problems, () => []),
+    }),
+  )
+  const calls = {
+    ...Object.assign({}, ...middleware),
+    Deadline: row(nestjs.Deadline, () => deadline),
+    Limited: row(nestjs.Limited, () => limited),
+    Idempotent: row(nestjs.Idempotent, () => idempotent.map(wrongOnly)),
+    RequestValue: row(nestjs.RequestValue, () => [only('signal')]),
+    RunOnce: row(nestjs.RunOnce, () => [text(), options({})]),
+    Consume: row(nestjs.Consume, () => [
+      only(queue(node, 'consumed', {})),
+      { good: {}, legal: ['an object'] },
+    ]),
+    HoldfastModule: row(nestjs.HoldfastModule.forRoot, () =>
+      [
+        options({
+          ...{ node: only(node), sessions: optional(only(logins)), ready: callback, ...cookie },
+          ...{ drainMs: optional(only(50)), problems: optional(only(true)) },
+        }),
+      ].map(wrongOnly),
+    ),
+    cronCoordinator: row(cronCoordinator, () => [only(node)]),
+    'cronCoordinator().shouldRun': row(coordinator.shouldRun, () => [text(), only(1_000)]),
+    central: row(central, () => []),
+    sealedCookie: row(sealedCookie, () => [options({ secrets })]),
+    jwt: row(jwt, () => [options({ secrets, issuer: text() })]),
+    sessions: row(sessions, () => [
+      only(node),
+      name(),
+      options({
+        idleMs: only(1_000),
+        ageMaxMs: optional(only(1_000)),
+        owner: callback,
+        store: optional(only(central())),
+      }),
+    ]),
+    'sessions().create': row(logins.create, () => [any({})]),
+    'sessions().get': row(logins.get, () => [id]),
+    'sessions().update': row(logins.update, () => [id, only(work)]),
+    'sessions().renew': row(logins.renew, () => [id, callback]),
+    'sessions().delete': row(logins.delete, () => [id]),
+    'sessions().deleteAll': row(logins.deleteAll, () => [text()]),
+  }
+  return { calls, objects: { 'sessions()': logins, 'cronCoordinator()': coordinator } }
+}
