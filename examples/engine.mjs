@@ -159,3 +159,6 @@ const named = await engines[name](address)
 
 /** For `holdfast({ namespace, otherwise })`. */
 export const otherwise = values.leases ? besideFile(named) : named
+
+/** For `holdfast({ namespace, cache })`: an engine without a cache, such as Postgres, gets a new file beside it. */
+export const cacheDriver = () => (otherwise.offers.cache ? otherwise : besideFile(otherwise))

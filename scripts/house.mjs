@@ -120,6 +120,7 @@ export const packagesOf = {
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
   'src/services/gateway/': /^@noble\/hashes\//,
+  'src/data/cache/': /^lru-cache$/,
   'src/compute/schedule/': /^croner$/,
   'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,

@@ -5,6 +5,9 @@
 import { BentoCache, bentostore } from 'bentocache'
 import { memoryDriver } from 'bentocache/drivers/memory'
 import { redisDriver } from 'bentocache/drivers/redis'
+import { holdfast } from 'holdfast'
+import * as data from 'holdfast/data'
+import { redis as redisEngine } from 'holdfast/drivers/redis'
 import { Redis } from 'ioredis'
 import Keyv from 'keyv'
 import { LRUCache } from 'lru-cache'
@@ -13,6 +16,29 @@ import { bench, check, load, now, redisServer, sleep, version } from './lib.mjs'
 
 const KEYS = Array.from({ length: 10_000 }, (_, i) => `user:${i}`)
 const VALUE = { id: 1, name: 'Ada Lovelace', email: 'ada@example.org', roles: ['admin', 'author'] }
+
+const server = await redisServer()
+
+/** Always over Redis, so a stampede also pays for the right to fill. */
+const ours = (near) => async () => {
+  const client = new Redis(server.port, { lazyConnect: true })
+  const node = holdfast({ namespace: near.eviction + near.entriesMax, cache: redisEngine(client) })
+  let source = async () => VALUE
+  const cache = data.cache(node, 'users', { freshMs: 3_600_000, near, load: () => source() })
+  await cache.warm(KEYS)
+  source = async () => check(false, 'Redis has it, nothing is loaded')
+  const fetch = (key, load) => {
+    source = load
+    return cache.get(key)
+  }
+  // A near copy is made by reading.
+  return { get: cache.get, set: (key) => cache.get(key), fetch, close: () => node.stop() }
+}
+const contestant = (near) => ({
+  name: `holdfast ${near.eviction}`,
+  version: version('holdfast'),
+  open: ours(near),
+})
 
 // ---- memory
 
@@ -114,11 +140,13 @@ const memory = [
     open: bentoMemory(false),
   },
   { name: 'keyv memory', version: version('keyv'), open: keyv },
+  contestant(data.lru({ entriesMax: 20_000 })),
+  contestant(data.lfu({ entriesMax: 20_000 })),
 ]
 await bench({
   subject: 'cache',
-  seconds: 0.5,
-  rounds: 7,
+  seconds: 0.2,
+  rounds: 5,
   contestants: memory,
   measures: [
     { metric: 'hot-get', unit: 'ns/get', better: 'lower', run: hot },
@@ -128,7 +156,6 @@ await bench({
 
 // ---- memory over Redis
 
-const server = await redisServer()
 const json = JSON.stringify(VALUE)
 const rawGet = async ({ port }) => {
   const redis = new Redis(port)
@@ -177,12 +204,13 @@ const rate = { unit: 'gets/s', better: 'higher' }
 await bench({
   subject: 'cache',
   env: server,
-  seconds: 1,
+  seconds: 0.4,
   rounds: 5,
   contestants: [
     { name: 'raw GET, ioredis', version: version('ioredis'), floor: true, open: rawGet },
     { name: 'raw GET, node-redis', version: version('redis'), floor: true, open: rawNodeRedis },
     { name: 'bentocache memory + redis', version: version('bentocache'), open: bentoTwoTier },
+    contestant(data.lru({ entriesMax: 10 })),
   ],
   measures: [
     { metric: 'two-tier-redis-hit-1', ...rate, run: spread(1) },

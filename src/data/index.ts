@@ -1,3 +1,7 @@
+export { type Cache, type CacheStats, cache } from './cache/cache.ts'
+export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
+export type { CacheOptions, SaveOptions } from './cache/options.ts'
+export type { WarmOptions } from './cache/warm-up.ts'
 export { central, type SessionStore } from './sessions/session-store.ts'
 export { type Session, type Sessions, type SessionsOptions, sessions } from './sessions/sessions.ts'
 export {

@@ -48,11 +48,11 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     return ownFile
   }
 
-  /** Those that it is named for, or that nobody else is. */
+  /** Those that it is named for, or, for the default file, those that nobody is named for. */
   function portsOf(driver: Driver<never>): readonly Port[] {
-    return (Object.keys(driver.offers) as Port[]).filter(
-      (name) => (namedFor(name) ?? driver) === driver,
-    )
+    const offered = Object.keys(driver.offers) as Port[]
+    const named = offered.filter((name) => namedFor(name) === driver)
+    return named.length > 0 ? named : offered.filter((name) => namedFor(name) === undefined)
   }
 
   /** A driver that could not be opened is tried again by the next who needs it. */

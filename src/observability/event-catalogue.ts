@@ -286,6 +286,15 @@ const sessions: Section = {
   },
 }
 
+const caches: Section = {
+  cacheLost: warn('{cache}: its store does not answer[: {error}]; each process loads for itself'),
+  cacheFound: info('{cache}: its store answers again'),
+  cacheValueRefused: warn('{cache}: a copy is refused[: {error}]; the source answers instead'),
+  cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the old value is given out'),
+  cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; tried again'),
+  cacheSaveFailed: error('{cache}: a save[ of {key}] failed[: {error}]; it stays in the journal'),
+}
+
 const raft: Section = {
   raftRoleChanged: info('member {id} is {role}[ in term {term}][; leader: {leader}]'),
   raftStopped: info('member {id} stopped[: {error}]'),
@@ -312,6 +321,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'Sagas and idempotency': sagas,
   'TCC, two-phase and three-phase commit': commits,
   'Services and discovery': services,
+  Caches: caches,
   Engines: engines,
   Sessions: sessions,
   'Raft groups': raft,

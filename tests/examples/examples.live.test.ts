@@ -8,6 +8,7 @@ import {
   etcdServer,
   kafkaServer,
   mariadbServer,
+  memcachedServer,
   pgbouncer,
   postgresServer,
   rabbitmqServer,
@@ -36,6 +37,14 @@ glass counted
 rope counted
 all are counted
 open`,
+  'cache.mjs': `
+1000 answers from 1 load: { sku: 'kelp-soap', cents: 499 }
+no such thing: null
+the copy: 499
+after delete: 549`,
+  'cached-database.mjs': `
+written through: { name: 'Sea soap' }
+a moment after the commit: { name: 'Kelp soap' }`,
   'configuration.mjs': `
 at first 19
 a watcher saw 20
@@ -324,12 +333,19 @@ for (const [engine, start] of [
   ['mariadb', mariadbServer],
 ] as const) {
   engineSuite(engine, `with its tables in ${engine}`, () => {
-    it('isolation.mjs', async () => {
+    it.each(['isolation.mjs', 'cached-database.mjs'])('%s', async (name) => {
       await using server = await start()
-      expectPrinted('isolation.mjs', server.url, '--database', server.url)
+      expectPrinted(name, server.url, '--database', server.url)
     })
   })
 }
+
+engineSuite('memcached', 'on memcached', () => {
+  it.each(['cache.mjs', 'cached-database.mjs'])('%s', async (name) => {
+    await using server = await memcachedServer()
+    expectPrinted(name, server.url)
+  })
+})
 
 engineSuite('valkey', 'on Valkey', () => {
   it.each(['lock.mjs', 'queue.mjs', 'topic.mjs', 'saga.mjs'])('%s', async (name) => {

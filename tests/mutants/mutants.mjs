@@ -9,7 +9,9 @@
  *   fast     of the small set that runs with every change
  *   least    the fewest faults with which it can show, worked out by hand; `why` says what it needs
  */
+
 import { blind } from './blind.mjs'
+import { caches } from './caches.mjs'
 import { commits } from './commits.mjs'
 import { drivers } from './drivers.mjs'
 import { features } from './features.mjs'
@@ -48,6 +50,7 @@ export const mutants = [
   ...rollouts,
   ...logs,
   ...proxying,
+  ...caches,
   ...once,
   ...logins,
   ...commits,

@@ -65,6 +65,7 @@ export const trials = {
     'src/testing/scenarios/resilience/brown-out.sim.test.ts',
     'a shared budget bounds',
   ),
+  cache: scenario('src/testing/scenarios/cache/cache.sim.test.ts', 'no value stays old'),
   sharedLimit: scenario(
     'src/testing/scenarios/resilience/shared-limit.sim.test.ts',
     'a limit over four processes',

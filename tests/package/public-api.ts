@@ -14,6 +14,7 @@ import { logger, openTelemetry, span, tellAll } from '../../src/observability/in
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { policy, retry, timeout } from '../../src/resilience/index.ts'
 import * as transactions from '../../src/transactions/index.ts'
+import { ofCaches } from './public-caches.ts'
 import { ofCommits } from './public-commits.ts'
 import { ofCoordination } from './public-coordination.ts'
 import { ofIds } from './public-ids.ts'
@@ -315,6 +316,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofDrivers(node),
     ofServers(node),
     ofIsolation(node, db as Connection),
+    ofCaches(node, db),
     ofLimits(node),
     ofCommits(node),
     ofSessions(node),

@@ -5,6 +5,7 @@
 
 import type { FaultKind, SimulateOptions } from '../simulator/world.ts'
 import type { Scenario } from '../world.ts'
+import { cacheScenario } from './cache/cache.sim.ts'
 import { clusterFaults, clusterTrial } from './cluster/cluster.sim.ts'
 import { commitTrial } from './commit/commit.sim.ts'
 import { decisionTrial } from './decision/decision.sim.ts'
@@ -55,6 +56,11 @@ const betweenMachines: readonly FaultKind[] = [
 
 /** All built-in scenarios. */
 export const scenarios: Readonly<Record<string, NamedScenario>> = {
+  cache: {
+    about: 'caches written through and behind: no value stays old, no write is lost',
+    options: { faults: betweenMachines, durationMs: 4_000, livenessMs: 120_000 },
+    scenario: cacheScenario,
+  },
   cluster: {
     about: 'members and their clients: one holder, no stolen entry, linearizable records',
     options: { faults: clusterFaults, durationMs: 10_000, livenessMs: 300_000 },

@@ -1,0 +1,62 @@
+/**
+ * The context that the pieces of one cache share: its name, its end, a logical clock, and its counters. A hit takes less
+ * time than a call of the observer, so the counters are passed on once a second.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import { sleep } from '../../runtime/sleep.ts'
+
+export interface CacheContext {
+  readonly node: HoldfastNode
+  readonly name: string
+  readonly over: AbortSignal
+  readonly counters: Counters
+  /** Larger with each call: orders what happens in this process. */
+  tick(): number
+  /** Does not keep the process alive. */
+  pause(durationMs: number): Promise<void>
+}
+
+const metrics = {
+  nearHits: 'cacheNearHits',
+  sharedHits: 'cacheSharedHits',
+  staleHits: 'cacheStaleHits',
+  misses: 'cacheMisses',
+  loads: 'cacheLoads',
+  evictions: 'cacheEvictions',
+} as const
+export type Counts = Record<keyof typeof metrics, number>
+
+export interface Counters {
+  readonly counts: Readonly<Counts>
+  changing(): Counts
+}
+
+export function cacheContext(node: HoldfastNode, name: string, over: AbortSignal): CacheContext {
+  const { timers } = node.runtime
+  const counts = { nearHits: 0, sharedHits: 0, staleHits: 0, misses: 0, loads: 0, evictions: 0 }
+  let reported = { ...counts }
+  let timer: Timer | undefined
+  let ticks = 0
+
+  function report(): void {
+    timer?.cancel()
+    timer = undefined
+    for (const kind of Object.keys(metrics) as (keyof Counts)[]) {
+      const by = counts[kind] - reported[kind]
+      if (by > 0) node.observer.count(metrics[kind], { cache: name }, by)
+    }
+    reported = { ...counts }
+  }
+  function changing(): Counts {
+    timer ??= timers.schedule(1_000, report, { background: true })
+    return counts
+  }
+  over.addEventListener('abort', report, { once: true })
+  return {
+    ...{ node, name, over },
+    counters: { counts, changing },
+    tick: () => ++ticks,
+    pause: (durationMs) => sleep(timers, durationMs, { background: true }),
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * The stored form of a cache entry, which is a format: `[version, freshMs, staleMs, loadMs, value]` as JSON, without the
+ * last for `undefined`. It has durations and no moments: the engine says how much is left, so no two clocks are compared.
+ */
+import { SchemaMismatchError } from '../../errors.ts'
+import { parseSoon } from '../../ports/schema.ts'
+import { type VersionedValues, versionedValues } from '../../ports/versioned.ts'
+import type { RandomSource } from '../../runtime/random.ts'
+import type { Settings } from './options.ts'
+
+type Stored = readonly [
+  version: number,
+  freshMs: number,
+  staleMs: number,
+  loadMs: number,
+  value?: unknown,
+]
+
+export interface Encoded {
+  readonly text: string
+  readonly retainMs: number
+}
+
+export interface Entry<Value> {
+  readonly value: Value
+  readonly retainMs: number
+  readonly staleMs: number
+  /** With so much left or less it is loaded again: a little more than `staleMs`. */
+  readonly refreshMs: number
+}
+
+export interface Entries<Value> {
+  readonly values: VersionedValues<Value>
+  /** @param loadMs how long its load took; absent for what is `set`. @throws it does not match, or is no JSON. */
+  encode(value: Value, loadMs?: number): Promise<Encoded>
+  /** @throws {SchemaMismatchError | FormatTooNewError} */
+  decode(text: string): Entry<Value> | Promise<Entry<Value>>
+}
+
+export function entriesOf<Value>(settings: Settings<Value>, random: RandomSource): Entries<Value> {
+  const { name, schema, version: present = 1 } = settings
+  const subject = `a value of the cache "${name}"`
+  const values = versionedValues(subject, settings)
+
+  /**
+   * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
+   * the likelier one of them loads before the value ends. Never in the first three quarters of its time.
+   */
+  function entryOf([, freshMs, staleMs, loadMs]: Stored, value: Value): Entry<Value> {
+    const earlyMs = loadMs === 0 ? 0 : -loadMs * Math.log(1 - random.fraction('cache-refresh'))
+    const refreshMs = staleMs + Math.floor(Math.min(earlyMs, freshMs / 4))
+    return { value, retainMs: freshMs + staleMs, staleMs, refreshMs }
+  }
+
+  return {
+    values,
+    async encode(value, loadMs) {
+      const isLoaded = loadMs !== undefined
+      const isAbsent = isLoaded && (value === undefined || value === null)
+      const json = isAbsent ? value : (await values.store(value)).value
+      // What was loaded together must not end together.
+      const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
+      const freshMs = Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
+      const staleMs = isAbsent ? 0 : settings.staleMs
+      const head = [present, freshMs, staleMs, Math.round(loadMs ?? 0)]
+      return {
+        text: JSON.stringify(json === undefined ? head : [...head, json]),
+        retainMs: freshMs + staleMs,
+      }
+    },
+    decode(text) {
+      const stored = parsed(subject, text)
+      const [version, , , , json] = stored
+      if (json === undefined || json === null) return entryOf(stored, json as Value)
+      const value =
+        version === present
+          ? parseSoon(schema, json, subject)
+          : values.read({ version, value: json })
+      if (value instanceof Promise) return value.then((later) => entryOf(stored, later))
+      return entryOf(stored, value)
+    },
+  }
+}
+
+function parsed(subject: string, text: string): Stored {
+  let cause: unknown
+  try {
+    const stored = JSON.parse(text)
+    if (Array.isArray(stored) && typeof stored[3] === 'number') return stored as unknown as Stored
+  } catch (error) {
+    cause = error
+  }
+  throw new SchemaMismatchError(`${subject} is not in the format of a cache entry`, { cause })
+}

@@ -1,0 +1,97 @@
+/**
+ * Eviction policies of the near tier: least recently used, and least frequently used with ageing. The second is W-TinyLFU
+ * (Einziger, Friedman and Manes, ACM Transactions on Storage, 2017) with a plain LRU as its main part.
+ */
+import { LRUCache } from 'lru-cache'
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
+import { frequencySketch } from './frequency-sketch.ts'
+
+export interface EvictionOptions {
+  /** 2 to 10_000_000. Room for their references is taken at once. */
+  readonly entriesMax: number
+}
+
+export interface Eviction extends EvictionOptions {
+  readonly eviction: 'lru' | 'lfu'
+}
+
+/** Keeps what was asked for last. */
+export function lru(options: EvictionOptions): Eviction {
+  return evictionOf('lru', options)
+}
+
+/** Keeps what was asked for most often lately, so that a scan over many keys does not push out the hot ones. */
+export function lfu(options: EvictionOptions): Eviction {
+  return evictionOf('lfu', options)
+}
+
+function evictionOf(eviction: Eviction['eviction'], options: EvictionOptions): Eviction {
+  requireGiven(`options of ${eviction}`, options)
+  const made = { eviction, entriesMax: options.entriesMax }
+  requireEviction(eviction, made)
+  return made
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireEviction(subject: string, value: Eviction): void {
+  if (value?.eviction !== 'lru' && value?.eviction !== 'lfu') {
+    throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected lru(…) or lfu(…)`)
+  }
+  requireInteger(`entriesMax of ${subject}`, value.entriesMax, 2, 10_000_000)
+}
+
+export interface BoundedMap<Item> {
+  readonly size: number
+  get(key: string): Item | undefined
+  set(key: string, item: Item): void
+  delete(key: string): void
+  clear(): void
+}
+
+/** @param evicted is called once for each item that leaves for lack of room. */
+export function boundedMap<Item extends object>(
+  { eviction, entriesMax }: Eviction,
+  evicted: () => void,
+): BoundedMap<Item> {
+  return eviction === 'lru' ? recent<Item>(entriesMax, evicted) : frequent(entriesMax, evicted)
+}
+
+function recent<Item extends object>(
+  max: number,
+  evicted: (key: string, item: Item) => void,
+): LRUCache<string, Item> {
+  return new LRUCache<string, Item>({
+    max,
+    dispose(item, key, reason) {
+      if (reason === 'evict') evicted(key, item)
+    },
+  })
+}
+
+/** New keys enter a small window. One that leaves it stays only if it is more frequent than the key it would push out. */
+function frequent<Item extends object>(entriesMax: number, evicted: () => void): BoundedMap<Item> {
+  const sketch = frequencySketch(entriesMax)
+  const windowMax = Math.ceil(entriesMax / 100)
+  const main = recent<Item>(entriesMax - windowMax, evicted)
+  const newest = recent<Item>(windowMax, (key, item) => {
+    const [victim] = main.size < main.max ? [] : main.rkeys()
+    if (victim === undefined || sketch.estimate(key) > sketch.estimate(victim)) main.set(key, item)
+    else evicted()
+  })
+  return {
+    get size() {
+      return main.size + newest.size
+    },
+    get(key) {
+      sketch.add(key)
+      return main.get(key) ?? newest.get(key)
+    },
+    set: (key, item) => (main.has(key) ? main : newest).set(key, item),
+    delete: (key) => main.delete(key) || newest.delete(key),
+    clear() {
+      main.clear()
+      newest.clear()
+    },
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * A count-min sketch with ageing: about how often each key was seen lately, in memory that does not grow with the keys.
+ */
+export interface FrequencySketch {
+  add(key: string): void
+  /** 0 to 15. Keys that share counters make it too large, never too small. */
+  estimate(key: string): number
+}
+
+const countMax = 15
+/** Odd, so that each spreads the hashes in another way. */
+const multipliers = [0x9e3779b1 | 0, 0x85ebca6b | 0, 0xc2b2ae35 | 0]
+
+export function frequencySketch(entries: number): FrequencySketch {
+  const bits = Math.ceil(Math.log2(16 * entries))
+  const counters = new Uint8Array(2 ** bits)
+  const placeOf = (hash: number, multiplier: number): number =>
+    Math.imul(hash, multiplier) >>> (32 - bits)
+  let additions = 0
+
+  function halve(): void {
+    additions = 0
+    for (let place = 0; place < counters.length; place += 1)
+      counters[place] = (counters[place] ?? 0) >> 1
+  }
+
+  return {
+    add(key) {
+      const hash = hashOf(key)
+      for (const multiplier of multipliers) {
+        const place = placeOf(hash, multiplier)
+        counters[place] = Math.min(countMax, (counters[place] ?? 0) + 1)
+      }
+      additions += 1
+      if (additions >= 10 * entries) halve()
+    },
+    estimate(key) {
+      const hash = hashOf(key)
+      return Math.min(...multipliers.map((multiplier) => counters[placeOf(hash, multiplier)] ?? 0))
+    },
+  }
+}
+
+/** 32 bits for tables in memory, where a collision costs a miss and nothing else. */
+export function hashOf(key: string): number {
+  let hash = 0
+  for (let index = 0; index < key.length; index += 1)
+    hash = Math.imul(hash ^ key.charCodeAt(index), 0x5bd1e995)
+  return hash ^ (hash >>> 15)
+}

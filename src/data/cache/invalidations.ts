@@ -1,0 +1,112 @@
+/**
+ * Transactional invalidation: a key is written to the outbox table in the user's transaction, and dropped after the commit.
+ * Drops need no order and may be repeated, so every process relays and none needs a lease.
+ */
+import { ConfigurationError, outcomeOf } from '../../errors.ts'
+import { commitWakes } from '../../messaging/outbox/commit-wakes.ts'
+import { identityOf } from '../../messaging/outbox/database-identity.ts'
+import {
+  deleteRows,
+  insertRow,
+  oldestRows,
+  outboxTables,
+  rowOf,
+} from '../../messaging/outbox/outbox-table.ts'
+import type { DatabaseStore } from '../../ports/database-store.ts'
+import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { ensureTables } from '../../primitives/join/ensure-tables.ts'
+import { join } from '../../primitives/join/join.ts'
+import { notifier } from '../../runtime/notifier.ts'
+import type { CacheContext } from './context.ts'
+
+export interface Invalidations {
+  /** A node without a usable database starts nevertheless: `write` says what is wrong. */
+  start(): Promise<void>
+  write<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
+  /** Relays what this process may have left. Never rejects. */
+  drain(): Promise<void>
+}
+
+/** What a dead process has left is found within this time. */
+const idleMs = 5_000
+const batchMax = 100
+
+export function invalidations(
+  { node, name, over }: CacheContext,
+  drop: (keys: readonly string[]) => Promise<void>,
+): Invalidations {
+  const { timers, clock, random } = node.runtime
+  const path = `cache:${JSON.stringify([node.namespace, name])}`
+  const wakes = notifier(timers)
+  const commits = commitWakes(timers, wakes.notify)
+  const subject = `invalidate() of the cache "${name}"`
+  let opened: { readonly database: DatabaseStore; readonly identity: string } | undefined
+  let refusal: unknown
+  let hasWritten = false
+
+  async function relay(database: DatabaseStore): Promise<void> {
+    try {
+      for (let found = batchMax; found === batchMax; ) {
+        const rows = (await database.run(oldestRows(path, [], { limit: batchMax }))).rows.map(rowOf)
+        found = rows.length
+        if (found === 0) return
+        await drop(rows.map(({ message }) => message))
+        await database.run(
+          deleteRows(
+            path,
+            rows.map(({ seq }) => seq),
+          ),
+        )
+      }
+    } catch (error) {
+      if (!over.aborted)
+        node.observer.event('cacheRelayFailed', { cache: name, error: String(error) })
+    }
+  }
+  async function relayAlways(database: DatabaseStore): Promise<void> {
+    while (!over.aborted) {
+      wakes.clear()
+      await relay(database)
+      await wakes.wait({ timeoutMs: idleMs, signal: over, background: true })
+    }
+    commits.stop()
+  }
+
+  return {
+    async start() {
+      if (opened) return
+      try {
+        const database = await node.port('database')
+        await ensureTables(database, 'holdfast_database', outboxTables)
+        opened = { database, identity: await identityOf(database, random.id('database')) }
+        void relayAlways(database)
+      } catch (error) {
+        if (outcomeOf(error) !== 'invalid') throw error
+        refusal = error
+      }
+    },
+    write: (tx, key) =>
+      join(tx, function* (): TransactionPart<void> {
+        if (!opened) {
+          throw (
+            refusal ??
+            new ConfigurationError(
+              `${subject} needs its outbox: await node.start() after the cache is defined, without outbox: false`,
+            )
+          )
+        }
+        const row = { target: 'cache', id: '', message: key, at: Math.round(clock.wallMs()) }
+        const { changed } = yield insertRow(path, row, opened.identity)
+        if (changed === 0) {
+          throw new ConfigurationError(
+            `tx of ${subject} belongs to another database than the node; name yours: holdfast({ database: postgres(pool) })`,
+          )
+        }
+        hasWritten = true
+        commits.written()
+      }),
+    async drain() {
+      if (opened && hasWritten) await relay(opened.database)
+    },
+  }
+}

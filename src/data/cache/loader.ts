@@ -1,0 +1,152 @@
+/**
+ * Read-through without a stampede: of all processes that miss a key, the one with the right to fill loads it, and the others
+ * look again until it is there. Without a store each process loads for itself, `concurrency` keys at a time.
+ */
+import { DeadlineExceededError, outcomeOf } from '../../errors.ts'
+import type { FillRight } from '../../ports/data/cache-store.ts'
+import { bulkhead } from '../../resilience/concurrency/bulkhead.ts'
+import { timeoutExecutor } from '../../resilience/timeout.ts'
+import { backoffMs } from '../../runtime/backoff.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import type { CacheContext } from './context.ts'
+import type { Entries } from './entry.ts'
+import { type Load, retainMaxMs, type Settings } from './options.ts'
+import { type SharedTier, unlessInvalid } from './shared-tier.ts'
+import { singleFlight } from './single-flight.ts'
+
+export interface Found {
+  readonly text: string
+  /** By the monotonic clock. 0: the store does not have it, so that no copy may be kept. */
+  readonly endsMs: number
+  /** A `tick` at which no change had ended that this value lacks. */
+  readonly currentAt: number
+}
+
+export interface Loader {
+  /** @returns a value that was current at the `tick` or later. */
+  find(key: string, since: number, signal: AbortSignal | undefined): Promise<Found>
+  /** Loads in the background, unless somebody else does or more than `staleMs` is left by now. */
+  refresh(key: string, staleMs: number): void
+  /** The key was changed: later readers need not wait for the load that runs. */
+  detach(key: string): void
+}
+
+const looks = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
+/** A source that fails is asked for a stale key so seldom, by all processes together. */
+const failedPauseMs = 1_000
+
+export function loader<Value>(
+  { node, name, over, counters, tick, pause }: CacheContext,
+  { timeoutMs, concurrency }: Settings<Value>,
+  { shared, entries, load }: { shared: SharedTier; entries: Entries<Value>; load: Load<Value> },
+): Loader {
+  const { runtime, observer } = node
+  const { clock, timers, random } = runtime
+  const timed = timeoutExecutor(runtime, { timeoutMs })
+  const rule = bulkhead({ concurrency, waitMs: timeoutMs })
+  const bounded = rule.executor(node, rule.options)
+  const flights = singleFlight<Found>(over)
+  const refreshes = singleFlight<void>(over)
+  const refreshing = new Set<string>()
+
+  /** A right that stays taken ends by itself. */
+  async function release(right: FillRight | undefined): Promise<void> {
+    if (right) await shared.ask((store) => store.release(right)).catch(() => {})
+  }
+
+  async function loadAndFill(
+    key: string,
+    right: FillRight | undefined,
+    signal: AbortSignal,
+  ): Promise<Found> {
+    const [loadedAt, beganMs] = [tick(), clock.monotonicMs()]
+    const work: Parameters<typeof bounded.execute<Value>>[0] = (attempt) => {
+      counters.changing().loads += 1
+      return observer.span('cache load', { attributes: { cache: name } }, async () =>
+        load(key, { signal: attempt.signal }),
+      )
+    }
+    const value = await timed.execute((attempt) => bounded.execute(work, attempt), { signal })
+    const nowMs = clock.monotonicMs()
+    observer.measure('cacheLoadMs', nowMs - beganMs, { cache: name })
+    const { text, retainMs } = await entries.encode(value, nowMs - beganMs)
+    const filledAt = tick()
+    try {
+      const isFilled = right && (await shared.ask((store) => store.fill(right, text, retainMs)))
+      if (isFilled) return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
+    } catch (error) {
+      if (outcomeOf(error) === 'invalid')
+        observer.event('cacheValueRefused', { cache: name, error: String(error) })
+      void release(right)
+    }
+    return { text, endsMs: 0, currentAt: loadedAt }
+  }
+
+  async function isReadable(text: string): Promise<boolean> {
+    try {
+      await entries.decode(text)
+      return true
+    } catch (error) {
+      observer.event('cacheValueRefused', { cache: name, error: String(error) })
+      return false
+    }
+  }
+
+  async function fly(key: string, signal: AbortSignal): Promise<Found> {
+    // Enough for a loader that dies and one after it, also on an engine that counts in seconds.
+    const waitMs = 2 * timeoutMs + 2_000
+    const deadlineMs = clock.monotonicMs() + waitMs
+    let unreadable: string | undefined
+    for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
+      const [currentAt, askedMs] = [tick(), clock.monotonicMs()]
+      const claim = { ttlMs: timeoutMs, staleMs: unreadable === undefined ? 0 : retainMaxMs }
+      const answer = await shared.read(key, claim).catch(unlessInvalid)
+      const { value: text, leftMs = 0, right } = answer ?? {}
+      if (text !== undefined && text !== unreadable && (await isReadable(text))) {
+        await release(right)
+        return { text, endsMs: askedMs + leftMs, currentAt }
+      }
+      unreadable = text
+      if (right || !answer) {
+        return loadAndFill(key, right, signal).catch(async (error: unknown) => {
+          await release(right)
+          throw error
+        })
+      }
+      await sleep(timers, backoffMs(looks, random, 'cache-wait', round), { signal })
+    }
+    throw new DeadlineExceededError(
+      'not-applied',
+      `other processes did not load a key of the cache "${name}" within ${waitMs} ms`,
+    )
+  }
+
+  async function refresh(key: string, staleMs: number, signal: AbortSignal): Promise<void> {
+    const { right } = await shared.read(key, { ttlMs: timeoutMs, staleMs })
+    if (!right) return pause(looks.capMs)
+    await loadAndFill(key, right, signal).catch(async (error: unknown) => {
+      if (!over.aborted) {
+        observer.event('cacheRefreshFailed', { cache: name, error: String(error) })
+        await pause(failedPauseMs)
+      }
+      await release(right)
+    })
+  }
+
+  return {
+    async find(key, since, signal) {
+      const join = () => flights.join(key, (unwanted) => fly(key, unwanted), signal)
+      const found = await join()
+      // The flight may be older than a change that this caller knows of. The next one cannot be.
+      return found.currentAt > since ? found : join()
+    },
+    refresh(key, staleMs) {
+      if (refreshing.has(key)) return
+      refreshing.add(key)
+      // The shared tier reports its own failures, and the next reader tries again.
+      const end = () => refreshing.delete(key)
+      refreshes.join(key, (signal) => refresh(key, staleMs, signal), undefined).then(end, end)
+    },
+    detach: flights.detach,
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The options of a cache, checked before anything is opened, and their defaults.
+ */
+import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
+import {
+  requireBoolean,
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { Waiting } from '../../ports/node.ts'
+import type { Versioned } from '../../ports/schema.ts'
+import { requireVersioned } from '../../ports/versioned.ts'
+import { type Eviction, requireEviction } from './eviction.ts'
+
+export type Load<Value> = (key: string, options: Required<Waiting>) => Promise<Value>
+
+export interface SaveOptions extends Required<Waiting> {
+  /** With `saveEveryMs`: grows with each save of the key. A source that refuses smaller ones is safe from a paused process. */
+  readonly token?: bigint
+}
+
+export interface CacheOptions<Value> extends Versioned<Value> {
+  /** How long a value is given out without a look at its source; loaded ones up to a tenth less. 1 ms to 30 days. */
+  readonly freshMs: number
+  /** How much longer it may be given out while a new one is loaded, or cannot be. At most 30 days with `freshMs`. Default 0. */
+  readonly staleMs?: number
+  /** How long `null` or `undefined` from `load` is given out. 1 to `freshMs`. Default 5_000, or `freshMs` if that is less. */
+  readonly absentMs?: number
+  /** Copies in this process. Their values are frozen, because all callers get the same object. */
+  readonly near?: Eviction
+  /** Writes to the source first. */
+  readonly save?: (key: string, value: Value, options: SaveOptions) => Promise<void>
+  /** Writes to the source later, the last value of each key. 1 to 86_400_000. */
+  readonly saveEveryMs?: number
+  /** How long a load or a save may take; after that another process loads. 100 to 3_600_000. Default 10_000. */
+  readonly timeoutMs?: number
+  /** Loads at a time in this process; the others wait, within `timeoutMs`. 1 to 10_000. Default 32. */
+  readonly concurrency?: number
+  /** `false`: there is no `invalidate`, and `node.start()` leaves your database alone. Default `true`. */
+  readonly outbox?: boolean
+}
+
+export type GivenOptions<Value> = CacheOptions<Value> & { readonly load?: Load<Value> }
+
+export type Settings<Value> = GivenOptions<Value> &
+  Required<
+    Pick<CacheOptions<Value>, 'staleMs' | 'absentMs' | 'timeoutMs' | 'concurrency' | 'outbox'>
+  > & {
+    readonly name: string
+  }
+
+export const retainMaxMs = 2_592_000_000
+
+/** @throws {InvalidArgumentError} names the option, the value and the expectation. */
+export function settingsOf<Value>(name: string, options: GivenOptions<Value>): Settings<Value> {
+  const subject = `the cache "${name}"`
+  requireGiven(`options of ${subject}`, options)
+  requireVersioned(subject, options)
+  const { freshMs, near, load, save, saveEveryMs } = options
+  requireInteger(`freshMs of ${subject}`, freshMs, 1, retainMaxMs)
+  const { staleMs = 0, absentMs = Math.min(freshMs, 5_000) } = options
+  const { timeoutMs = 10_000, concurrency = 32, outbox = true } = options
+  requireInteger(`staleMs of ${subject}`, staleMs, 0, retainMaxMs - freshMs)
+  requireInteger(`absentMs of ${subject}`, absentMs, 1, freshMs)
+  requireInteger(`timeoutMs of ${subject}`, timeoutMs, 100, 3_600_000)
+  requireInteger(`concurrency of ${subject}`, concurrency, 1, 10_000)
+  requireBoolean(`outbox of ${subject}`, outbox)
+  if (near !== undefined) requireEviction(`near of ${subject}`, near)
+  if (saveEveryMs !== undefined)
+    requireInteger(`saveEveryMs of ${subject}`, saveEveryMs, 1, 86_400_000)
+  if (save !== undefined || saveEveryMs !== undefined) requireFunction(`save of ${subject}`, save)
+  if (load !== undefined || save !== undefined) requireFunction(`load of ${subject}`, load)
+  if (load === undefined && staleMs > 0) {
+    throw new InvalidArgumentError(`staleMs of ${subject} is ${staleMs}; expected 0 without load`)
+  }
+  const { copies, coherence = 'invalidate' } = options as { copies?: unknown; coherence?: unknown }
+  if (copies !== undefined || coherence !== 'invalidate') {
+    const asked = copies === undefined ? `coherence ${shownValue(coherence)}` : 'copies'
+    throw new CapabilityMissingError(
+      `${subject} asks for ${asked}, which this version does not have`,
+    )
+  }
+  return { ...options, name, staleMs, absentMs, timeoutMs, concurrency, outbox }
+}

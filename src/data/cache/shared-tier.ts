@@ -1,0 +1,95 @@
+/**
+ * The shared tier of a cache: its store behind a timeout and a circuit breaker, so that an engine that does not answer
+ * holds up one reader a second and not all. Drops that fail are repeated while the process lives.
+ */
+import { outcomeOf, UnavailableError } from '../../errors.ts'
+import type { CacheAnswer, CacheClaim, CacheStore } from '../../ports/data/cache-store.ts'
+import { timeoutExecutor } from '../../resilience/timeout.ts'
+import type { CacheContext } from './context.ts'
+
+export interface SharedTier {
+  open(): Promise<CacheStore>
+  /** Asks whatever the circuit says. */
+  ask<Answer>(question: (store: CacheStore) => Promise<Answer>): Promise<Answer>
+  read(key: string, claim?: CacheClaim): Promise<CacheAnswer>
+  /** Keeps trying in the background. Beyond 10_000 keys a copy lives until its time is over. */
+  dropLater(key: string): void
+}
+
+const pauseMs = 1_000
+const undroppedMax = 10_000
+
+/** @param changed hears what the store's `watch` reports. */
+export function sharedTier(
+  { node, name, over, pause }: CacheContext,
+  answerMs: number,
+  changed: Parameters<CacheStore['watch']>[1] | undefined,
+): SharedTier {
+  const { runtime, observer } = node
+  const answering = timeoutExecutor(runtime, { timeoutMs: answerMs })
+  const undropped = new Set<string>()
+  let isDropping = false
+  let store: CacheStore | undefined
+  let outage: { readonly error: UnavailableError; askAgainAtMs: number } | undefined
+
+  async function open(): Promise<CacheStore> {
+    const opened = await node.port('cache')
+    over.throwIfAborted()
+    if (!store && changed)
+      over.addEventListener('abort', opened.watch(name, changed), { once: true })
+    store = opened
+    return opened
+  }
+  async function ask<Answer>(question: (store: CacheStore) => Promise<Answer>): Promise<Answer> {
+    try {
+      const using = store ?? (await open())
+      const answer = await answering.execute(() => question(using))
+      if (outage) observer.event('cacheFound', { cache: name })
+      outage = undefined
+      return answer
+    } catch (cause) {
+      if (over.aborted || outcomeOf(cause) === 'invalid') throw cause
+      if (!outage) observer.event('cacheLost', { cache: name, error: String(cause) })
+      const error = new UnavailableError(`the store of the cache "${name}" does not answer`, {
+        cause,
+      })
+      outage = { error, askAgainAtMs: runtime.clock.monotonicMs() + pauseMs }
+      throw cause
+    }
+  }
+  async function dropAll(): Promise<void> {
+    isDropping = true
+    while (undropped.size > 0 && !over.aborted) {
+      const keys = [...undropped].slice(0, 100)
+      for (const key of keys) undropped.delete(key)
+      await ask((using) => using.drop(name, keys)).catch(() => {
+        for (const key of keys) undropped.add(key)
+        return pause(pauseMs)
+      })
+    }
+    isDropping = false
+  }
+
+  return {
+    open,
+    ask,
+    read(key, claim) {
+      if (outage) {
+        const nowMs = runtime.clock.monotonicMs()
+        if (nowMs < outage.askAgainAtMs) return Promise.reject(outage.error)
+        outage.askAgainAtMs = nowMs + pauseMs
+      }
+      return ask((using) => using.read(name, key, claim))
+    },
+    dropLater(key) {
+      if (undropped.size < undroppedMax) undropped.add(key)
+      if (!isDropping) void dropAll()
+    },
+  }
+}
+
+/** For `catch`, where the cache can go on without its store. @throws what is `invalid`. */
+export function unlessInvalid(error: unknown): undefined {
+  if (outcomeOf(error) === 'invalid') throw error
+  return undefined
+}

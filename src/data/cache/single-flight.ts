@@ -1,0 +1,79 @@
+/**
+ * Request coalescing: callers of one key share one piece of work, which is aborted only when all of them have left.
+ */
+import { CancelledError, LimitExceededError } from '../../errors.ts'
+
+export interface SingleFlight<Result> {
+  /** @throws {LimitExceededError} 10_000 other keys are in flight. */
+  join(
+    key: string,
+    work: (signal: AbortSignal) => Promise<Result>,
+    signal: AbortSignal | undefined,
+  ): Promise<Result>
+  /** Later callers begin anew; those who have joined keep what they wait for. */
+  detach(key: string): void
+}
+
+interface Flight<Result> {
+  readonly result: Promise<Result>
+  readonly unwanted: AbortController
+  callers: number
+}
+
+const flightsMax = 10_000
+
+export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
+  const joinable = new Map<string, Flight<Result>>()
+  const running = new Set<AbortController>()
+  over.addEventListener('abort', () => {
+    for (const unwanted of running) unwanted.abort(over.reason)
+  })
+
+  function begin(key: string, work: (signal: AbortSignal) => Promise<Result>): Flight<Result> {
+    if (running.size >= flightsMax) {
+      throw new LimitExceededError(`${flightsMax} keys wait for their load already`)
+    }
+    const unwanted = new AbortController()
+    running.add(unwanted)
+    const result = work(unwanted.signal).finally(() => running.delete(unwanted))
+    const flight = { result, unwanted, callers: 0 }
+    const end = () => joinable.get(key) === flight && joinable.delete(key)
+    unwanted.signal.addEventListener('abort', end)
+    result.then(end, end)
+    joinable.set(key, flight)
+    return flight
+  }
+
+  return {
+    async join(key, work, signal) {
+      over.throwIfAborted()
+      if (signal?.aborted) throw cancelled(signal)
+      const flight = joinable.get(key) ?? begin(key, work)
+      flight.callers += 1
+      try {
+        return await untilAborted(flight.result, signal)
+      } finally {
+        flight.callers -= 1
+        if (flight.callers === 0 && signal?.aborted) flight.unwanted.abort(cancelled(signal))
+      }
+    },
+    detach: (key) => void joinable.delete(key),
+  }
+}
+
+/** Ends the wait, not the work. The signal must not have aborted yet. */
+export function untilAborted<Result>(
+  work: Promise<Result>,
+  signal: AbortSignal | undefined,
+): Promise<Result> {
+  if (signal === undefined) return work
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(cancelled(signal))
+    signal.addEventListener('abort', abort, { once: true })
+    work.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
+  })
+}
+
+export function cancelled(signal: AbortSignal): CancelledError {
+  return new CancelledError('the wait for the cache was aborted', { cause: signal.reason })
+}

@@ -1,0 +1,56 @@
+/**
+ * The source of a cache: the user's `load` and `save`, with the journal before them where writes go behind.
+ */
+import { isRefusal } from '../../errors.ts'
+import type { VersionedValues } from '../../ports/versioned.ts'
+import { timeoutExecutor } from '../../resilience/timeout.ts'
+import type { CacheContext } from './context.ts'
+import type { Load, SaveOptions, Settings } from './options.ts'
+import { journal } from './write-behind.ts'
+
+export interface Source<Value> {
+  readonly load: Load<Value> | undefined
+  /** After it, `load` gives this value or a later one. */
+  write?(key: string, value: Value): Promise<void>
+}
+
+export function sourceOf<Value>(
+  context: CacheContext,
+  { load, save, saveEveryMs, timeoutMs }: Settings<Value>,
+  values: VersionedValues<Value>,
+  drop: (keys: readonly string[]) => Promise<void>,
+): Source<Value> {
+  if (!load || !save) return { load }
+  const { node, name } = context
+  const timed = timeoutExecutor(node.runtime, { timeoutMs })
+  const saveNow = async (key: string, value: Value, more?: Pick<SaveOptions, 'token'>) => {
+    const answer: unknown = await timed.execute(async ({ signal }) => {
+      try {
+        return await save(key, value, { signal, ...more })
+      } finally {
+        // A save that ends after its timeout comes after the caller's drop. The shared tier reports a failure.
+        if (signal.aborted) await drop([key]).catch(() => {})
+      }
+    })
+    if (isRefusal(answer)) throw answer
+  }
+  if (saveEveryMs === undefined) {
+    return { load, write: (key, value) => values.store(value).then(() => saveNow(key, value)) }
+  }
+  const unsaved = node.part('cache journal', name, {}, () =>
+    journal(context, {
+      ...{ saveEveryMs, timeoutMs },
+      async save(key, stored, token) {
+        await saveNow(key, await values.read(stored), { token })
+        await drop([key]) // the process that set it may have died before its own drop
+      },
+    }),
+  )
+  return {
+    async load(key, options) {
+      const stored = await unsaved.get(key)
+      return stored ? values.read(stored) : load(key, options)
+    },
+    write: async (key, value) => unsaved.set(key, await values.store(value)),
+  }
+}

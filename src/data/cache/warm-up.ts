@@ -1,0 +1,47 @@
+/**
+ * Cache warm-up: reads a list of keys at a pace, so that a cold cache does not send all its loads at once.
+ */
+import { requireInteger, requireOptions } from '../../ports/arguments.ts'
+import type { Waiting } from '../../ports/node.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { cancelled, untilAborted } from './single-flight.ts'
+
+export interface WarmOptions extends Waiting {
+  /** With `everyMs`: so many keys in each such time. 1 to 1_000_000. Default: as fast as `concurrency` allows. */
+  readonly count?: number
+  /** 1 to 3_600_000. */
+  readonly everyMs?: number
+}
+
+export interface WarmUp {
+  readonly runtime: Runtime
+  readonly concurrency: number
+  readonly keys: readonly string[]
+  get(key: string): Promise<unknown>
+}
+
+/** Begins nothing more after the first failure, and throws that. */
+export async function warmUp(
+  { runtime, concurrency, keys, get }: WarmUp,
+  options: WarmOptions = {},
+): Promise<void> {
+  requireOptions('options of warm', options)
+  const { count = keys.length, everyMs = 0, signal } = options
+  if (options.count !== undefined || options.everyMs !== undefined) {
+    requireInteger('count', options.count as number, 1, 1_000_000)
+    requireInteger('everyMs', options.everyMs as number, 1, 3_600_000)
+  }
+  let nextMs = 0
+  for (let from = 0; from < keys.length; from += count) {
+    const waitMs = nextMs - runtime.clock.monotonicMs()
+    if (waitMs > 0) await sleep(runtime.timers, waitMs, { signal })
+    if (signal?.aborted) throw cancelled(signal)
+    nextMs = runtime.clock.monotonicMs() + everyMs
+    const left = keys.slice(from, from + count).reverse()
+    const lanes = Array.from({ length: Math.min(concurrency, left.length) }, async () => {
+      for (let key = left.pop(); key !== undefined; key = left.pop()) await get(key)
+    })
+    await untilAborted(Promise.all(lanes), signal).finally(() => left.splice(0))
+  }
+}

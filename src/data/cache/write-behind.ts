@@ -1,0 +1,146 @@
+/**
+ * Write-behind with a journal: one record for each key holds its last value until that is saved. A later `set` changes the
+ * value and not the due time, so one process at a time saves a key, and a key that never rests is saved nevertheless.
+ */
+import {
+  CapabilityMissingError,
+  ClosedError,
+  LimitExceededError,
+  StoreBusyError,
+} from '../../errors.ts'
+import { drainMsOf } from '../../ports/arguments.ts'
+import type { Part, StopOptions } from '../../ports/node.ts'
+import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import type { StoredValue } from '../../ports/versioned.ts'
+import { backoffMs, grownMs } from '../../runtime/backoff.ts'
+import { notifier } from '../../runtime/notifier.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
+import type { CacheContext } from './context.ts'
+
+export interface Journal extends Part {
+  /** What is not saved yet. */
+  get(key: string): Promise<StoredValue | undefined>
+  set(key: string, value: StoredValue): Promise<void>
+}
+
+export interface JournalOptions {
+  readonly saveEveryMs: number
+  readonly timeoutMs: number
+  save(key: string, value: StoredValue, token: bigint): Promise<void>
+}
+
+interface Unsaved extends StoredValue {
+  readonly failures?: number
+}
+
+const batchMax = 32
+const idleMs = 30_000
+/** A process that has not caught up with what is due for so long takes no new keys. */
+const behindMaxMs = 60_000
+const attemptsMax = 30
+const afterConflict = { baseMs: 2, capMs: 200 }
+const afterFailure = { baseMs: 1_000, capMs: 300_000 }
+
+export function journal({ node, name }: CacheContext, options: JournalOptions): Journal {
+  const { clock, timers, random } = node.runtime
+  const { saveEveryMs, timeoutMs, save } = options
+  const space = `cache/${name}`
+  const over = new AbortController()
+  const wakes = notifier(timers)
+  let saving: Promise<void> | undefined
+  let behindSinceMs = Number.POSITIVE_INFINITY
+
+  async function open(): Promise<RecordStore> {
+    const records = await node.port('records')
+    if (records.capabilities.due) return records
+    throw new CapabilityMissingError(
+      `saveEveryMs of the cache "${name}" needs records with due times`,
+    )
+  }
+  const failed = (error: unknown, key?: string): void =>
+    node.observer.event('cacheSaveFailed', { cache: name, key, error: String(error) })
+
+  async function saveOne(
+    records: RecordStore,
+    { key, value, version }: StoredRecord,
+  ): Promise<void> {
+    const unsaved = JSON.parse(value) as Unsaved
+    const next = await save(key, unsaved, version).then(
+      () => ({ expiresInMs: 0 }),
+      (error: unknown) => {
+        failed(error, key)
+        const failures = (unsaved.failures ?? 0) + 1
+        return {
+          value: JSON.stringify({ ...unsaved, failures }),
+          dueInMs: grownMs(afterFailure, failures),
+        }
+      },
+    )
+    if ((await records.put({ space, key, expected: version, ...next })) !== undefined) return
+    // It was set meanwhile. If this conflicts too, it is due when the hold ends.
+    const newer = await records.get(space, key)
+    if (newer) await records.put({ space, key, expected: newer.version, dueInMs: saveEveryMs })
+  }
+
+  /** @returns how long to wait. */
+  async function saveDue(records: RecordStore): Promise<number> {
+    const taken = await records.take(space, { limit: batchMax, holdMs: 2 * timeoutMs + 1_000 })
+    const isBehind = taken.records.length === batchMax
+    behindSinceMs = isBehind
+      ? Math.min(behindSinceMs, clock.monotonicMs())
+      : Number.POSITIVE_INFINITY
+    await Promise.all(taken.records.map((one) => saveOne(records, one).catch(failed)))
+    return taken.records.length > 0 ? 0 : Math.min(idleMs, taken.nextInMs ?? idleMs)
+  }
+  async function saveAlways(records: RecordStore): Promise<void> {
+    const unwatch = records.watch(space, wakes.notify)
+    while (!over.signal.aborted) {
+      wakes.clear()
+      const waitMs = await saveDue(records).catch((error: unknown) => {
+        failed(error)
+        return afterFailure.baseMs
+      })
+      await wakes.wait({ timeoutMs: waitMs, signal: over.signal, background: true })
+    }
+    unwatch()
+  }
+
+  async function set(key: string, stored: StoredValue): Promise<void> {
+    const records = await open()
+    for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
+      const known = await records.get(space, key)
+      if (!known && clock.monotonicMs() - behindSinceMs > behindMaxMs) {
+        throw new LimitExceededError(
+          `the saves of the cache "${name}" have not kept up for ${behindMaxMs} ms`,
+        )
+      }
+      const how = known
+        ? { expected: known.version }
+        : ({ expected: 'absent', dueInMs: saveEveryMs, wakes: true } as const)
+      if ((await records.put({ space, key, value: JSON.stringify(stored), ...how })) !== undefined)
+        return
+      await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
+    }
+    throw new StoreBusyError(
+      `others set this key of the cache "${name}" first, ${attemptsMax} times`,
+    )
+  }
+  async function stop(stopOptions?: StopOptions): Promise<void> {
+    over.abort(new ClosedError(`the node stops, and with it the saves of the cache "${name}"`))
+    if (saving) await settledWithin(timers, drainMsOf(stopOptions), saving)
+  }
+
+  return {
+    ...{ set, stop, signal: over.signal },
+    role: 'worker',
+    async get(key) {
+      const record = await (await open()).get(space, key)
+      return record && (JSON.parse(record.value) as StoredValue)
+    },
+    async start() {
+      const records = await open()
+      saving ??= saveAlways(records)
+    },
+    [Symbol.asyncDispose]: () => stop(),
+  }
+}

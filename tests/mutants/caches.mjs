@@ -1,0 +1,26 @@
+/** Bugs in caches: an old value that stays, and a write that is lost. */
+const mutant = (id, file, from, to, breaks) => ({ id, trial: 'cache', file, from, to, breaks })
+
+export const caches = [
+  mutant(
+    'fill-without-right',
+    'src/data/cache/loader.ts',
+    'store.fill(right, text, retainMs)',
+    'store.put(name, key, text, retainMs).then(() => true)',
+    'a load from before a change puts the old value back',
+  ),
+  mutant(
+    'near-copy-outlives-drop',
+    'src/drivers/shared/cache/change-log.ts',
+    'return found.keys',
+    'return []',
+    'a near tier does not hear what others change',
+  ),
+  mutant(
+    'journal-forgets-newer-value',
+    'src/data/cache/write-behind.ts',
+    'newer.version, dueInMs: saveEveryMs',
+    'newer.version, expiresInMs: 0',
+    'a value that is set during a save is never saved',
+  ),
+]

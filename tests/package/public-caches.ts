@@ -1,0 +1,51 @@
+/**
+ * The table of caches, for `public-api.ts`.
+ */
+import { cache, lfu, lru } from '../../src/data/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import {
+  any,
+  type Made,
+  name,
+  notYet,
+  only,
+  optional,
+  options,
+  row,
+  signal,
+  text,
+  waiting,
+  work,
+} from './public-api.ts'
+
+export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | 'objects'> {
+  const rows = cache(node, 'rows', { freshMs: 1_000, load: work })
+  const number = optional(only(500))
+  const paired = (good: unknown) => notYet(optional(only(good)))
+  const calls = {
+    cache: row(cache, () => [
+      only(node),
+      name(),
+      options({
+        ...{ freshMs: only(1_000), staleMs: number, absentMs: number },
+        ...{ timeoutMs: number, concurrency: number, version: number },
+        load: paired(work),
+        save: optional(only(work)),
+        saveEveryMs: optional(only(undefined)),
+        near: optional(only(lru({ entriesMax: 5 }))),
+        outbox: optional(only(false)),
+      }),
+    ]),
+    lru: row(lru, () => [options({ entriesMax: only(5) })]),
+    lfu: row(lfu, () => [options({ entriesMax: only(5) })]),
+    'cache().get': row(rows.get, () => [text(), waiting]),
+    'cache().set': row(rows.set, () => [text(), any(1)]),
+    'cache().delete': row(rows.delete, () => [text()]),
+    'cache().invalidate': row(rows.invalidate, () => [only(tx), notYet(text())]),
+    'cache().warm': row(rows.warm, () => [
+      { good: ['a'], legal: ['a list'] },
+      options({ signal, count: paired(5), everyMs: paired(5) }),
+    ]),
+  }
+  return { calls, objects: { 'cache()': rows } }
+}
