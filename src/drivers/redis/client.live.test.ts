@@ -72,6 +72,14 @@ for (const [name, open] of Object.entries(clients)) {
         expect(await run()).toEqual([1, '7'])
       }))
 
+    test('a known script does not overtake one that is sent for the first time', () =>
+      connected(async (connection) => {
+        const read = () => connection.script("return redis.call('GETDEL', KEYS[1])", ['order'], [])
+        await read()
+        const written = connection.script("return redis.call('SET', KEYS[1], 1)", ['order'], [])
+        expect(await Promise.all([written, read()])).toEqual(['OK', '1'])
+      }))
+
     test('messages arrive, and after a loss the listener hears that some are missing', () =>
       connected(async (connection, proxy) => {
         const heard: string[] = []

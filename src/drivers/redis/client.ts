@@ -6,6 +6,7 @@
  * one `INCR` counts twice and a release that worked is answered with "was not yours". Here a command
  * leaves at most once, and an answer that does not come is an `OutcomeUnknownError`.
  */
+import { createHash } from 'node:crypto'
 import { ClosedError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
 import { isMissingScript, redisError } from './server/errors.ts'
@@ -63,7 +64,7 @@ export interface RedisListener {
 export interface RedisConnection {
   /** @throws {UnavailableError} it was not sent or was refused. @throws {OutcomeUnknownError} no answer came. */
   command(...words: readonly (string | number)[]): Promise<unknown>
-  /** Runs a Lua script, by its digest once the server knows it. */
+  /** Runs a Lua script, by its digest once the server knows it. Scripts run in the order of the calls, unless the server has dropped one. */
   script(
     source: string,
     keys: readonly string[],
@@ -101,10 +102,17 @@ export function redisConnection(
     watch = timers.schedule(silentMsMax, look, { background: true })
   }
 
-  async function command(...words: readonly (string | number)[]): Promise<unknown> {
+  function currentLink(): Link {
     if (closed) throw new ClosedError('the connection to Redis was closed')
-    if (commands === undefined || commands.isOver()) commands = openLink(client, options)
-    const link = commands
+    if (commands === undefined || commands.isOver()) {
+      commands = openLink(client, options)
+      digests.clear() // it may reach a server that has restarted
+    }
+    return commands
+  }
+
+  async function command(...words: readonly (string | number)[]): Promise<unknown> {
+    const link = currentLink()
     if (!link.isReady()) await link.ready()
     inFlight += 1
     watchSilence()
@@ -121,6 +129,7 @@ export function redisConnection(
   return {
     command,
     async script(source, keys, values) {
+      currentLink()
       const digest = digests.get(source)
       const rest = [keys.length, ...keys, ...values]
       if (digest !== undefined) {
@@ -130,7 +139,7 @@ export function redisConnection(
           if (!isMissingScript(error)) throw error
         }
       }
-      digests.set(source, String(await command('SCRIPT', 'LOAD', source)))
+      digests.set(source, createHash('sha1').update(source).digest('hex'))
       return command('EVAL', source, ...rest)
     },
     async subscribe(channel, listener) {

@@ -115,9 +115,12 @@ engineSuite('redis', 'Redlock on three masters', () => {
     const name = unique('lease')
     const { lease } = await store.acquire(requestFor(name, 5_000))
     if (!lease) throw new Error('the name is free')
+    const everyMasterHasAnswered = () => store.read(name) // other calls wait for a majority only
+    await everyMasterHasAnswered()
     const [first, second, third] = connect(servers)
     await Promise.all([first?.command('FLUSHALL'), second?.command('FLUSHALL')])
     const renewed = await store.renew(lease, 5_000)
+    await everyMasterHasAnswered()
     await third?.command('FLUSHALL')
     expect(await store.read(name)).toHaveLength(1)
     await store.release(renewed)
