@@ -79,7 +79,8 @@ function platformaticClient(
 
   async function connect({ host, port }: Address, name: string): Promise<PlatformaticConnection> {
     const { user: username, password, mechanism } = credentials
-    const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
+    // Also without TLS this waits, so that the caller has entered the name.
+    const tls = await (credentials.tls && loadTls(credentials.tls, 'server'))
     const kept = connections.get(name)
     if (isClosed || kept === undefined) throw new UnavailableError('the client of Kafka was closed')
     kept.connection = new library.Connection('holdfast', {

@@ -211,6 +211,7 @@ export const readingCases: readonly LogCase[] = [
   {
     name: 'a full partition keeps lengthMax entries, and a reader at the last removed one missed nothing',
     shows: ['G-11'],
+    skip: ({ capabilities }) => capabilities.lengthMax && 'the driver refuses lengthMax',
     run: onLog(
       async ({ log, store, append, until }, { passMs }) => {
         const read = (after: Position) => store.read(log, 0, after, { limit: 1_000, waitMs: 1_000 })
