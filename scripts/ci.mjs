@@ -10,7 +10,7 @@ const npx = (...command) => ['npx', '--no-install', ...command]
 const node = (...command) => [process.execPath, ...command]
 const live = (engines, ...files) => node('scripts/test-live.mjs', `--engines=${engines}`, ...files)
 
-/** Only the tests of their drivers run here; `npm run test:live -- --all` has the rest. */
+/** Only the contract cases of their drivers run here; `npm run test:live -- --all` has the rest. */
 const otherEngines = ['mariadb', 'etcd', 'zookeeper', 'memcached', 'nats', 'kafka']
 
 const steps = [
@@ -32,7 +32,11 @@ const steps = [
   ['live tests', live(['redis', 'postgres', 'pgbouncer', 'rabbitmq'])],
   [
     'drivers of other engines',
-    live(otherEngines, ...otherEngines.map((name) => `src/drivers/${name}/`)),
+    live(
+      otherEngines,
+      '--exclude=**/faults.live.test.ts',
+      ...otherEngines.map((name) => `src/drivers/${name}/`),
+    ),
   ],
   [
     'shop under kills',

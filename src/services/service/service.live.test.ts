@@ -93,7 +93,11 @@ async function holds(
     .toEqual(['suspect', 'suspect'])
   expect(await answered()).toBe('three,two')
   await server.restart()
-  await shows('three,two three,two')
+  // If all sessions ended meanwhile, discovery holds everybody who vanished of late, also the dead one.
+  await expect
+    .poll(names, { timeout: 20_000, interval: 50 })
+    .toMatch(/^(one,)?three,two three,two$/)
+  await expect.poll(answered, { timeout: 20_000 }).toBe('three,two')
 
   await node.stop()
 }

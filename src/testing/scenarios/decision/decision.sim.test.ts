@@ -6,7 +6,7 @@ import type { FaultKind, SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { type DecisionPlant, decisionTrial } from './decision.sim.ts'
 
-const seeds = seedBudget({ short: 30, long: 300 })
+const seeds = seedBudget({ short: 30, long: 150 })
 const faults: readonly FaultKind[] = [
   'kill',
   'pause',

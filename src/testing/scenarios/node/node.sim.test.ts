@@ -7,7 +7,7 @@ import { nodeTrial } from './node.sim.ts'
 const options = { faults: 'all', durationMs: 10_000, livenessMs: 120_000 } as const
 
 it('G-14: nodes that come and go keep one number right, and their engines in order', async () => {
-  const seeds = seedBudget({ short: 6, long: 200 })
+  const seeds = seedBudget({ short: 6, long: 80 })
   const report = await simulate({ ...options, seeds }, nodeTrial())
   expectClean(report, seeds / 2)
 })

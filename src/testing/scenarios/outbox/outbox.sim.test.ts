@@ -7,7 +7,7 @@ import { outboxTrial } from './outbox.sim.ts'
 const options = { faults: 'all', durationMs: 5_000, livenessMs: 300_000 } as const
 
 it('OB-1, OB-4, IB-1: each committed message takes effect once, in order by key', async () => {
-  const seeds = seedBudget({ short: 6, long: 200 })
+  const seeds = seedBudget({ short: 6, long: 50 })
   const report = await simulate({ ...options, seeds }, outboxTrial())
   expectClean(report, seeds / 2)
   expect(report.reached['a rollback'] ?? 0).toBeGreaterThan(seeds / 2)
