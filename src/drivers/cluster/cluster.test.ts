@@ -17,6 +17,7 @@ describe('three members in virtual time', () => {
   conforms(three, 'leases')
   conforms(three, 'registry')
   conforms(three, 'records')
+  conforms(three, 'rates')
   catches(three, 'leases', [
     {
       name: 'a release looks at the name alone',

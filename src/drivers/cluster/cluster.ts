@@ -1,13 +1,15 @@
 /**
- * The driver: leases, registry and records in a small group of members that run inside your own processes
+ * The driver: leases, registry, records and rates in a small group of members that run inside your own processes
  * (`member.ts`), with no server to install.
  */
 import { requireGiven, requireInteger, requireRuntime, requireText } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
+import type { RateCapabilities, RateStore } from '../../ports/rate-store.ts'
 import type { RecordCapabilities, RecordStore } from '../../ports/record-store.ts'
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { rateStore } from '../shared/rates/rate-store.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
 import { clusterLink } from './cluster-connection.ts'
 import type { Link } from './connection/client-connection.ts'
@@ -42,16 +44,19 @@ export interface ClusterStores extends AsyncDisposable {
   readonly leases: LeaseStore
   readonly registry: Registry
   readonly records: RecordStore
+  readonly rates: RateStore
   /** Ends the connections. What was not given back ends by itself. Safe to repeat. */
   close(): Promise<void>
 }
 
 /** For `holdfast({ leases: cluster({ members, secret }) })`. */
-export function cluster(options: ClusterOptions): Driver<'leases' | 'registry' | 'records'> {
+export function cluster(
+  options: ClusterOptions,
+): Driver<'leases' | 'registry' | 'records' | 'rates'> {
   requireCluster(options)
   return {
     name: 'cluster',
-    offers: { leases: true, registry: true, records: true },
+    offers: { leases: true, registry: true, records: true, rates: true },
     open: async ({ runtime, namespace }) => clusterStores(runtime, { ...options, namespace }),
   }
 }
@@ -102,6 +107,10 @@ function storesOver(runtime: Runtime, link: Link): ClusterStores {
     leases: remoteLeases(runtime, link, leaseCapabilities),
     registry: remoteRegistry(runtime, link, registryCapabilities, lookEveryMs),
     records: remoteRecords(runtime, link, recordCapabilities),
+    rates: rateStore(
+      { capabilities: rateCapabilities, take: (questions) => link.call('rates.take', questions) },
+      runtime.timers,
+    ),
     close,
     [Symbol.asyncDispose]: close,
   }
@@ -132,6 +141,7 @@ const registryCapabilities: RegistryCapabilities = {
   consistency: 'CP',
   notes,
 }
+const rateCapabilities: RateCapabilities = { forgets: 'nothing while a majority keeps its disks' }
 const recordCapabilities: RecordCapabilities = {
   valueMaxBytes: clusterLimits.valueMaxBytes,
   due: true,

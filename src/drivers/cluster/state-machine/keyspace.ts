@@ -1,7 +1,9 @@
 /** What one namespace holds: its leases, its registry and its records. */
+import type { RateAsk } from '../../../ports/rate-store.ts'
 import type { Addition, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
 import type { LeaseName, SentRequest } from '../connection/remote-leases.ts'
 import { type LeaseTable, leaseTable } from './lease-table.ts'
+import { takeRates } from './rate-limits.ts'
 import { type RecordTable, recordTable } from './record-table.ts'
 import { type RegistryTable, registryTable } from './registry-table.ts'
 
@@ -73,6 +75,8 @@ export const writeCalls: Readonly<Record<string, Call>> = {
     records.add(space, key, addition, nowMs),
   'records.take': ({ records }, nowMs, space: string, options: TakeOptions) =>
     records.take(space, options, nowMs),
+  'rates.take': ({ records }, nowMs, questions: RateAsk[][]) =>
+    takeRates(records, questions, nowMs),
 }
 
 interface Page {

@@ -44,6 +44,8 @@ export interface RecordTable {
     space: string,
     page: { readonly after?: string; readonly limit: number },
   ): readonly StoredRecord[]
+  /** Of all spaces together. */
+  size(): number
   /** Deletes what has ended, before anything else is asked at this time. */
   expire(nowMs: number): void
   /** When `expire` has something to do next. */
@@ -68,7 +70,7 @@ interface Space {
 }
 
 const int64Max = 2n ** 63n - 1n
-const yearsMs = 100 * 366 * 86_400_000
+export const yearsMs: number = 100 * 366 * 86_400_000
 const retainMsDefault = 86_400_000
 /** Of the values in one answer: until its client asks for something else, the answer is part of the state. */
 const takenLengthMax = 1_000_000
@@ -123,6 +125,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
   }
 
   return {
+    size: () => size,
     get(space, key) {
       const row = rowOf(space, key)
       return row && shown(row)

@@ -30,7 +30,7 @@ export function rateLeft(ask: RateAsk, state: RateState, wasTaken: boolean): Rat
 }
 
 /** In shares of `1 / everyMs`. */
-function roomOf(ask: RateAsk, { nowMs, used, previous }: RateState): number {
+export function roomOf(ask: RateAsk, { nowMs, used, previous }: RateState): number {
   const { algorithm, everyMs } = ask
   const capacity = capacityOf(ask) * everyMs
   if (algorithm === 'bucket') return capacity - used

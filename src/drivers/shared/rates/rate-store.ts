@@ -43,12 +43,18 @@ export function rateStore(engine: RateEngine, timers: Timers): RateStore {
   return {
     capabilities: engine.capabilities,
     async take(asks) {
-      requireList('limits', asks, 20)
-      for (const ask of asks) requireAsk(ask)
-      if (new Set(asks.map(({ key }) => key)).size === asks.length) return take(asks)
-      throw new InvalidArgumentError('two limits of one question have the same key')
+      requireAsks(asks)
+      return take(asks)
     },
   }
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireAsks(asks: readonly RateAsk[]): void {
+  requireList('limits', asks, 20)
+  for (const ask of asks) requireAsk(ask)
+  if (new Set(asks.map(({ key }) => key)).size === asks.length) return
+  throw new InvalidArgumentError('two limits of one question have the same key')
 }
 
 function requireAsk(ask: RateAsk): void {

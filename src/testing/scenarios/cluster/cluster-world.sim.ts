@@ -38,7 +38,7 @@ export interface ClusterWorldOptions {
   readonly electionMs?: number
 }
 
-export interface ClusterWorld extends SimulatedDriver<'leases' | 'registry' | 'records'> {
+export interface ClusterWorld extends SimulatedDriver<'leases' | 'registry' | 'records' | 'rates'> {
   /** Kills all members, and starts them again with what is on their disks. */
   restart(): Promise<void>
   readonly machines: readonly string[]
@@ -118,7 +118,7 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
   const processes = machines.map((name) => start(name, false))
   return {
     name: 'cluster',
-    offers: { leases: true, registry: true, records: true },
+    offers: { leases: true, registry: true, records: true, rates: true },
     ...{ machines, processes, connect },
     addresses: machines.map(addressOf),
     open: async ({ runtime, namespace }) => connect(runtime, { namespace }),
