@@ -26,7 +26,7 @@ export function temporaryFolder() {
 
 /** In real life the members run on several machines, and this is `cluster({ members, secret })`. */
 function clusterOfOne() {
-  const offers = { leases: true, registry: true, records: true }
+  const offers = { leases: true, registry: true, records: true, rates: true }
   const options = { id: 'one', listen: '127.0.0.1:0', folder: temporaryFolder(), electionMs: 100 }
   let member
   let nodes = 0

@@ -89,8 +89,8 @@ export function logReader(options: {
         if (nowMs >= endMs && looks > 0) break
         const end = ends.get(partition)
         const isQuiet = end?.after === after && end.heard === notifications.heard(partition)
-        if (isQuiet && nowMs < end.untilMs) {
-          if (nowMs >= endMs) break
+        // Notifications can be lost, so no page is called empty without a look.
+        if (isQuiet && nowMs < Math.min(end.untilMs, endMs)) {
           if (!end.isHeldBack) lookTogether(end.untilMs - nowMs)
           const timeoutMs = (end.isHeldBack ? Math.min(end.untilMs, endMs) : endMs) - nowMs
           await changed.wait({ timeoutMs, signal })
