@@ -2,7 +2,7 @@
  * Driver by name: the engine that an example runs on. `--otherwise sqlite` is a new file, `sqlite:shop.db` that file,
  * `redis` and `postgres` a server of their own, which ends with the program. `redis://…`, `postgres://…`, `mysql://…`,
  * `etcd:http://…` and `zookeeper:HOST:PORT` are yours. `cluster` is a Raft cluster of one member inside this program. The last three have
- * no queues. `amqp://…`, `nats://…` and `kafka://…` are your broker, with a new file for the rest.
+ * no queues. `amqp://…`, `nats://…` and `kafka://…` are your broker, and `opensearch:http://…` your search server, with a new file for the rest.
  *
  * `--leases` names an engine that gets a new file for all that it lacks: any of these, or `advisory:postgres://…`,
  * `redis-cluster:redis://…`, `redlock:redis://…,redis://…,…`, `memcached://HOST:PORT`, `s3:http://KEY:SECRET@HOST/BUCKET`.
@@ -128,6 +128,11 @@ const engines = {
     const client = new S3({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true })
     return s3(client, { bucket: pathname.slice(1) })
   },
+  async opensearch(node) {
+    const { Client } = await import('@opensearch-project/opensearch')
+    const { opensearch } = await import('holdfast/drivers/opensearch')
+    return besideFile(opensearch(new Client({ node })))
+  },
   etcd: (url) => etcd([url]),
   zookeeper: (server) => zookeeper([server]),
   async mysql(address) {
@@ -162,3 +167,5 @@ export const otherwise = values.leases ? besideFile(named) : named
 
 /** For `holdfast({ namespace, cache })`: an engine without a cache, such as Postgres, gets a new file beside it. */
 export const cacheDriver = () => (otherwise.offers.cache ? otherwise : besideFile(otherwise))
+/** For `holdfast({ search })`: a new file where the engine has no search. */
+export const search = otherwise.offers.search ? otherwise : engines.sqlite()

@@ -164,6 +164,7 @@ export const entryPoints = [
   'drivers/mariadb',
   'drivers/memcached',
   'drivers/nats',
+  'drivers/opensearch',
   'drivers/postgres',
   'drivers/rabbitmq',
   'drivers/redis',

@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka, or all)" >&2
+  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka opensearch, or all)" >&2
   exit 2
 }
 
@@ -24,6 +24,7 @@ packages_of() {
     memcached) echo memcached ;;
     nats) echo nats-server ;;
     kafka) echo default-jre-headless maven ;;
+    opensearch) echo default-jdk-headless maven ;;
     *) usage ;;
   esac
 }
@@ -37,14 +38,15 @@ install_minio() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka
+[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka opensearch
 
 missing=''
 needs_valkey=''
-kafka_folder=/usr/local/lib/kafka
-kafka_from_maven=''
+from_maven=''
 for name in "$@"; do
-  if [ "$name" = kafka ] && [ ! -d "$kafka_folder" ]; then kafka_from_maven=yes; fi
+  case "$name" in
+    kafka | opensearch) [ -d "/usr/local/lib/$name" ] || from_maven="$from_maven $name" ;;
+  esac
   packages=$(packages_of "$name") || usage
   for package in $packages; do
     case "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null || true)" in
@@ -59,7 +61,7 @@ for name in "$@"; do
     fi
   done
 done
-[ -n "$missing$needs_valkey$kafka_from_maven" ] || { echo 'engines: already installed'; exit 0; }
+[ -n "$missing$needs_valkey$from_maven" ] || { echo 'engines: already installed'; exit 0; }
 
 # Debian asks this file whether a package may start its service; 101 means no.
 policy=/usr/sbin/policy-rc.d
@@ -90,24 +92,39 @@ if [ -n "$needs_valkey" ]; then
   missing="$missing valkey-server"
 fi
 
-# Debian has no Kafka; Maven has its jars. The folder gets its name when it is whole.
-if [ -n "$kafka_from_maven" ]; then
-  mkdir -p "$kafka_folder.partial"
-  cat >"$kafka_folder.partial/pom.xml" <<'POM'
-<project>
-  <modelVersion>4.0.0</modelVersion>
-  <groupId>local</groupId><artifactId>engine</artifactId><version>1</version><packaging>pom</packaging>
-  <dependencies>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>4.4.0</version></dependency>
-    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
-  </dependencies>
-</project>
-POM
-  mvn -q -B -f "$kafka_folder.partial/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
-    -Dmdep.stripVersion -DoutputDirectory="$kafka_folder.partial" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
-  mv "$kafka_folder.partial" "$kafka_folder"
-  missing="$missing kafka"
-fi
+# fetch_jars FOLDER GROUP:ARTIFACT:VERSION…
+fetch_jars() {
+  folder=$1
+  shift
+  mkdir -p "$folder"
+  {
+    echo '<project><modelVersion>4.0.0</modelVersion><packaging>pom</packaging>'
+    echo '<groupId>local</groupId><artifactId>engine</artifactId><version>1</version><dependencies>'
+    printf '%s\n' "$@" | sed -E \
+      's|(.*):(.*):(.*)|<dependency><groupId>\1</groupId><artifactId>\2</artifactId><version>\3</version></dependency>|'
+    echo '</dependencies></project>'
+  } >"$folder/pom.xml"
+  mvn -q -B -f "$folder/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
+    -Dmdep.stripVersion -DoutputDirectory="$folder"
+}
+
+fetch_kafka() {
+  fetch_jars "$1" org.apache.kafka:kafka_2.13:4.4.0 org.slf4j:slf4j-simple:1.7.36
+}
+
+# The jars have no program that starts a node, so a small one is compiled. 2.19 is the last for Java 17.
+fetch_opensearch() {
+  fetch_jars "$1" org.opensearch:opensearch:2.19.6 org.opensearch.plugin:transport-netty4-client:2.19.6 \
+    org.opensearch.plugin:analysis-common:2.19.6 org.apache.logging.log4j:log4j-core:2.25.4 &&
+    javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/OpenSearchNode.java"
+}
+
+# Debian has neither Kafka nor OpenSearch; Maven has their jars. A folder gets its name when it is whole.
+for name in $from_maven; do
+  "fetch_$name" "/usr/local/lib/$name.partial" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
+  mv "/usr/local/lib/$name.partial" "/usr/local/lib/$name"
+  missing="$missing $name"
+done
 rm -f "$log"
 
 if [ -d /run/systemd/system ]; then

@@ -1,15 +1,22 @@
 // Full-text search over 20,000 Debian packages (name + short description + tags): the ten best for a
 // query of two words, both required. Instance: index(docs), find('w1 w2') => ids, bytes() and close().
 // The words of a query come from one document, so each has an answer; `answered` is the share that got one.
+// Holdfast runs as a user calls it: its writes are durable, and it also gives the total and the ten documents.
+// `--growth` fills Holdfast alone up to 1,000,000 documents (`--growth=100000`: fewer), which takes minutes.
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import v8 from 'node:v8'
 import vm from 'node:vm'
 import { count, create, insertMultiple, save, search } from '@orama/orama'
-import Database from 'better-sqlite3'
+import { DatabaseSync } from '@photostructure/sqlite'
+import { holdfast as open } from 'holdfast'
+import { searchIndex } from 'holdfast/data'
+import { postgres } from 'holdfast/drivers/postgres'
+import { sqlite } from 'holdfast/drivers/sqlite'
 import MiniSearch from 'minisearch'
 import pg from 'pg'
+import { z } from 'zod'
 import { bench, check, now, postgresServer, quantiles, root, version } from './lib.mjs'
 
 const DOCS = 20_000
@@ -42,7 +49,8 @@ const queries = docs
   .filter((words) => words.length >= 2)
   .slice(0, 1000)
   .map((words, i) => `${words[i % words.length]} ${words[(i + 1) % words.length]}`)
-check(queries.length > 900, `enough queries: ${queries.length}`)
+  .filter((_, i) => i % 5 === 0)
+check(queries.length > 180, `enough queries: ${queries.length}`)
 
 // Postings sorted by document, intersected, ranked by tf·idf: no positions, no prefixes, no updates.
 const postings = () => {
@@ -108,14 +116,16 @@ const orama = () => {
 let files = 0
 const fts5 = () => {
   const file = path.join(root, `fts-${files++}.db`)
-  const db = new Database(file)
+  const db = new DatabaseSync(file)
   db.exec(`pragma journal_mode = wal; create virtual table doc using fts5 (title, body)`)
   const insert = db.prepare(`insert into doc (rowid, title, body) values (?, ?, ?)`)
-  const ask = db.prepare(`select rowid from doc where doc match ? order by rank limit 10`).pluck()
-  const index = db.transaction((batch) =>
-    batch.forEach(({ id, title, body }) => insert.run(id, title, body)),
-  )
-  const bytes = () => (db.pragma('wal_checkpoint(truncate)'), fs.statSync(file).size)
+  const ask = db.prepare(`select rowid from doc where doc match ? order by rank limit 10`)
+  const index = (batch) => {
+    db.exec('begin')
+    for (const { id, title, body } of batch) insert.run(BigInt(id), title, body)
+    db.exec('commit')
+  }
+  const bytes = () => (db.exec('pragma wal_checkpoint(truncate)'), fs.statSync(file).size)
   return { index, find: (query) => ask.all(query), bytes, close: () => db.close() }
 }
 
@@ -148,6 +158,36 @@ const tsvector = async () => {
   return { index, find, bytes, close: () => client.end() }
 }
 
+const pool = new pg.Pool({ connectionString: server.url })
+const schema = z.object({ title: z.string(), body: z.string() })
+const holdfast = (engine, shards) => async () => {
+  const file = path.join(root, `holdfast-${files++}.db`)
+  const isSqlite = engine === 'SQLite'
+  const tables = ['document', 'word', 'shard', 'index'].map((name) => `holdfast_search_${name}`)
+  if (!isSqlite) await pool.query(`drop table if exists ${tables}`)
+  const node = open({ namespace: 'bench', search: isSqlite ? sqlite(file) : postgres(pool) })
+  const packages = searchIndex(node, 'packages', {
+    schema,
+    fields: { title: 'text', body: 'text' },
+    shards,
+  })
+  await node.start()
+  const size = 'select sum(pg_total_relation_size(name)) size from unnest($1::regclass[]) name'
+  return {
+    async index(batch) {
+      for (let i = 0; i < batch.length; i += 1000)
+        await Promise.all(
+          batch.slice(i, i + 1000).map(({ id, ...doc }) => packages.set(String(id), doc)),
+        )
+      if (!isSqlite) await pool.query(`vacuum analyze ${tables}`) // as for tsvector
+    },
+    find: async (query) => (await packages.find(query)).hits,
+    bytes: async () =>
+      isSqlite ? fs.statSync(file).size : Number((await pool.query(size, [tables])).rows[0].size),
+    close: () => node.stop(),
+  }
+}
+
 const built = new Map()
 const build = async (_, ms, contestant) => {
   await built.get(contestant)?.close?.()
@@ -167,20 +207,62 @@ const build = async (_, ms, contestant) => {
 }
 const ask = async (_, ms, contestant) => {
   if (!built.has(contestant)) await build(_, ms, contestant)
-  const { find } = built.get(contestant)
+  return timed(built.get(contestant).find, queries, ms)
+}
+// Whole passes, so that all answer the same mix. `cpuUs` is of this process with its threads, not of a server.
+async function timed(find, queries, ms) {
   const took = []
   let found = 0
   const start = now()
-  for (const query of queries) {
-    const t = now()
-    found += (await find(query)).length > 0 ? 1 : 0
-    took.push(now() - t)
-  }
+  const before = process.cpuUsage()
+  do {
+    for (const query of queries) {
+      const t = now()
+      found += (await find(query)).length > 0 ? 1 : 0
+      took.push(now() - t)
+    }
+  } while (now() - start < ms)
+  const { user, system } = process.cpuUsage(before)
   return {
-    value: (queries.length * 1000) / (now() - start),
+    value: (took.length * 1000) / (now() - start),
     ...quantiles(took),
-    answered: found / queries.length,
+    cpuUs: (user + system) / took.length,
+    answered: found / took.length,
   }
+}
+
+// The same packages again and again, so the usual queries match ever more. Each ten documents share a
+// word of their own: `selective` asks for that and a usual word, and has at most ten matches at any size.
+async function growth(engine, documentsMax) {
+  const { index, find, bytes, close } = await holdfast(engine, 4)()
+  const docAt = (id) => ({
+    id,
+    title: `${docs[id % DOCS].title} lot${Math.floor(id / 10)}`,
+    body: docs[id % DOCS].body,
+  })
+  let documents = 0
+  for (const size of [DOCS, 100_000, 300_000, 1_000_000].filter((size) => size <= documentsMax)) {
+    const batch = Array.from({ length: size - documents }, (_, i) => docAt(documents + i))
+    const start = now()
+    await index(batch)
+    const writesPerSecond = (batch.length * 1000) / (now() - start)
+    documents = size
+    const rare = queries
+      .map((_, i) => docAt((i * size) / 200))
+      .map(({ title, body }) => `${title.split(' ')[1]} ${body.split(' ')[0]}`)
+    const [usual, selective] = [await timed(find, queries, 1000), await timed(find, rare, 1000)]
+    const row = {
+      subject: 'search-growth',
+      engine,
+      documents,
+      writesPerSecond,
+      savedMB: (await bytes()) / 2 ** 20,
+      usual,
+      selective,
+    }
+    console.log(JSON.stringify(row, (_, x) => (typeof x === 'number' ? +x.toPrecision(3) : x)))
+  }
+  await close()
 }
 
 const contestant = (name, version, build, floor) => ({
@@ -190,20 +272,30 @@ const contestant = (name, version, build, floor) => ({
   floor,
   open: async () => ({}),
 })
-await bench({
-  subject: 'search',
-  rounds: 3,
-  contestants: [
-    contestant('sorted postings, plain JS', process.version, postings, true),
-    contestant('minisearch', version('minisearch'), minisearch),
-    contestant('orama', version('@orama/orama'), orama),
-    contestant('SQLite FTS5 (better-sqlite3)', version('better-sqlite3'), fts5),
-    contestant('Postgres tsvector + GIN', version('pg'), tsvector),
-  ],
-  measures: [
-    { metric: 'index-20k', unit: 's', better: 'lower', warmMs: 0, run: build },
-    { metric: 'find-1000', unit: 'queries/s', better: 'higher', run: ask },
-  ],
-})
+const grown = process.argv.find((argument) => argument.startsWith('--growth'))
+if (grown)
+  for (const engine of ['SQLite', 'Postgres'])
+    await growth(engine, Number(grown.split('=')[1] ?? 1_000_000))
+else
+  await bench({
+    seconds: 0.4,
+    subject: 'search',
+    rounds: 3,
+    contestants: [
+      contestant('sorted postings, plain JS', process.version, postings, true),
+      contestant('minisearch', version('minisearch'), minisearch),
+      contestant('orama', version('@orama/orama'), orama),
+      contestant('SQLite FTS5', version('holdfast/node_modules/@photostructure/sqlite'), fts5),
+      contestant('Postgres tsvector + GIN', version('pg'), tsvector),
+      contestant('holdfast on SQLite', version('holdfast'), holdfast('SQLite', 1)),
+      contestant('holdfast on SQLite in 4 shards', version('holdfast'), holdfast('SQLite', 4)),
+      contestant('holdfast on Postgres', version('holdfast'), holdfast('Postgres', 1)),
+    ],
+    measures: [
+      { metric: 'index-20k', unit: 's', better: 'lower', warmMs: 0, run: build },
+      { metric: 'find-200', unit: 'queries/s', better: 'higher', run: ask },
+    ],
+  })
 for (const instance of built.values()) await instance.close?.()
+await pool.end()
 await server.stop()

@@ -10,3 +10,15 @@ export {
   type SealedCookieOptions,
   sealedCookie,
 } from './sessions/token-stores.ts'
+export type { HighlightPart } from './search/analyzer.ts'
+export type { FieldKind } from './search/fields.ts'
+export { searchEngines } from './search/search-engines.ts'
+export {
+  type FieldRange,
+  type FindOptions,
+  type Found,
+  type Hit,
+  type SearchIndex,
+  type SearchIndexOptions,
+  searchIndex,
+} from './search/search-index.ts'

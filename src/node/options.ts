@@ -43,6 +43,7 @@ const ports: readonly Port[] = [
   'logs',
   'cache',
   'rates',
+  'search',
   'database',
 ]
 

@@ -48,6 +48,10 @@ const node: Section = {
     '[{policy}: ]the circuit opened, because too many calls failed or were slow; calls are refused for {openMs} ms',
   ),
   circuitClosed: info('[{policy}: ]the circuit closed; calls are made again'),
+  searchCopyLost: warn(
+    '{index}: copy {copy} of shard {shard} failed[: {error}]; the other copies answer until it has caught up',
+  ),
+  searchCopyRecovered: info('{index}: copy {copy} of shard {shard} has caught up'),
   ratesLost: warn(
     'the store of limits does not answer[: {error}]; until it does, each limiter answers by its outage option',
   ),

@@ -13,6 +13,7 @@ import type { QueueStore } from './queue-store.ts'
 import type { RateStore } from './rate-store.ts'
 import type { RecordStore } from './record-store.ts'
 import type { Registry } from './registry.ts'
+import type { SearchStore } from './search/search-store.ts'
 
 /** The contract behind each port. An interface, so that others can add a port of their own. */
 export interface Stores {
@@ -25,6 +26,7 @@ export interface Stores {
   readonly logs: LogStore
   readonly cache: CacheStore
   readonly rates: RateStore
+  readonly search: SearchStore
 }
 export type Port = keyof Stores
 

@@ -108,6 +108,23 @@ export type {
 } from './registry.ts'
 export type { Schema, SchemaIssue, SchemaResult, Versioned } from './schema.ts'
 export { parseWith } from './schema.ts'
+export type {
+  FieldValue,
+  IndexedDocument,
+  Ranking,
+  SearchCapabilities,
+  SearchConditions,
+  SearchShard,
+  SearchStore,
+  ShardAnswer,
+  ShardChange,
+  ShardDefinition,
+  ShardHit,
+  ShardQuery,
+  ShardReplication,
+  ShardStatistics,
+  StoredDocument,
+} from './search/search-store.ts'
 export type { SqlDatabase } from './sql-database.ts'
 export type {
   AsyncTransaction,

@@ -19,6 +19,7 @@ import { queueStoreCases } from './conformance/queues/queue-store.conformance.ts
 import { rateStoreCases } from './conformance/rates/rates.conformance.ts'
 import { recordStoreCases } from './conformance/records/records.conformance.ts'
 import { registryCases } from './conformance/registry/registry.conformance.ts'
+import { searchStoreCases } from './conformance/search/search.conformance.ts'
 import { inVirtualTime, type World } from './world.ts'
 
 export interface ConformanceCase {
@@ -55,6 +56,7 @@ const contracts: { readonly [Name in Port]: readonly ContractCase<Stores[Name]>[
   logs: logStoreCases,
   database: databaseCases,
   rates: rateStoreCases,
+  search: searchStoreCases,
 }
 
 /**

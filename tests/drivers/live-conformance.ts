@@ -25,6 +25,7 @@ import {
   mariadbServer,
   memcachedServer,
   natsServer,
+  opensearchServer,
   postgresServer,
   redisServer,
   s3Server,
@@ -92,7 +93,15 @@ type LiveCase<Store> = Omit<ConformanceCase<Store>, 'run'> & {
 
 const servers: Readonly<
   Record<
-    'redis' | 'postgres' | 'mariadb' | 'memcached' | 'etcd' | 'zookeeper' | 'nats' | 's3',
+    | 'redis'
+    | 'postgres'
+    | 'mariadb'
+    | 'memcached'
+    | 'etcd'
+    | 'zookeeper'
+    | 'nats'
+    | 's3'
+    | 'opensearch',
     () => Promise<EngineServer>
   >
 > = {
@@ -103,6 +112,7 @@ const servers: Readonly<
   nats: () => natsServer(),
   etcd: etcdServer,
   s3: s3Server,
+  opensearch: opensearchServer,
   zookeeper: zookeeperServer,
 }
 const engineSuite = engineSuiteWith(describe)

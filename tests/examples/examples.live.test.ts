@@ -9,6 +9,7 @@ import {
   kafkaServer,
   mariadbServer,
   memcachedServer,
+  opensearchServer,
   pgbouncer,
   postgresServer,
   rabbitmqServer,
@@ -169,6 +170,12 @@ committed`,
   'schedule.mjs': `
 a second apart: 1000 1000
 each once: true`,
+  'search.mjs': `
+soap-1 [Kelp] [soap]
+soap-2 Dish [soap] with [kelp] and sea salt
+{ category: { bath: 1, kitchen: 1 } }
+under 5 euros in the bath: soap-1
+in Chinese: soap-3`,
   'semaphore.mjs': `
 a third: undefined
 no writer beside a reader
@@ -213,6 +220,7 @@ beforeAll(() => {
     '@bufbuild',
     '@connectrpc',
     '@nats-io',
+    '@opensearch-project',
     '@platformatic',
     'amqplib',
     'ioredis',
@@ -387,6 +395,13 @@ engineSuite('nats', 'on NATS', () => {
 
   it('order by key is refused by name', () =>
     expectRefused('ordered-requests.mjs', 'nats', 'orderByKey'))
+})
+
+engineSuite('opensearch', 'on OpenSearch', () => {
+  it('search.mjs', async () => {
+    await using server = await opensearchServer()
+    expectPrinted('search.mjs', `opensearch:${server.url}`)
+  }, 300_000)
 })
 
 engineSuite('kafka', 'on Kafka', () => {

@@ -24,6 +24,7 @@ import { kernels } from './primitives.mjs'
 import { rights } from './rights.mjs'
 import { rollouts } from './rollouts.mjs'
 import { logins } from './sessions.mjs'
+import { search } from './search.mjs'
 import { simulated } from './simulation.mjs'
 import { judges } from './verification.mjs'
 
@@ -51,6 +52,7 @@ export const mutants = [
   ...logs,
   ...proxying,
   ...caches,
+  ...search,
   ...once,
   ...logins,
   ...commits,

@@ -30,6 +30,8 @@ export const trials = {
   webhook: scenario('src/testing/scenarios/webhook/webhook.sim.test.ts', 'each webhook reaches'),
   rollout: scenario('src/testing/scenarios/rollout/rollout.sim.test.ts', 'each rollout ends'),
   topic: scenario('src/testing/scenarios/topic/topic.sim.test.ts', 'nothing lost, nothing passed'),
+  search: test('src/data/search/search-index.test.ts', ''),
+  searchCopies: test('src/data/search/replica-set.test.ts', ''),
   rates: test('src/drivers/sqlite/rates/rates.test.ts', ''),
   logs: test('src/drivers/sqlite/driver.test.ts', 'SQLite in virtual time'),
   leases: scenario('src/drivers/sqlite/leases/leases.test.ts', 'LK-2'),

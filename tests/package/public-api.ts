@@ -23,6 +23,7 @@ import { type Connection, ofJoined } from './public-joined.ts'
 import { ofLimits } from './public-limits.ts'
 import { ofNotifications } from './public-notifications.ts'
 import { ofQueues } from './public-queues.ts'
+import { ofSearch } from './public-search.ts'
 import { ofServices } from './public-services.ts'
 import { ofSessions } from './public-sessions.ts'
 import { ofTopics } from './public-topics.ts'
@@ -320,6 +321,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofLimits(node),
     ofCommits(node),
     ofSessions(node),
+    ofSearch(node),
     ofJoined(node, db as Connection),
   ]
   return {

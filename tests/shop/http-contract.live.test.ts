@@ -58,6 +58,15 @@ async function stillThere(): Promise<void> {
 }
 
 describe('in good order', () => {
+  it('products are found by their words', async () => {
+    const { body } = await shop.get('/api/search?q=soap+KELP&category=bath')
+    expect(body).toMatchObject({
+      total: 1,
+      hits: [{ id: 'sku-001', document: { name: 'Kelp soap' } }],
+    })
+    await refused(shop.get('/api/search?q=soap&after=nonsense'), 400)
+  })
+
   it('opens with full shelves and full purses', async () => {
     for (const sku of ['sku-001', 'sku-100']) {
       const { body } = await shop.get(`/api/inventory/${sku}`)

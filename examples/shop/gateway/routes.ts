@@ -24,6 +24,7 @@ export function routes(api: ShopApi): ShopApp {
     const userId = c.req.param('userId')
     return c.json(found(`account "${userId}"`, await api.balance(userId)))
   })
+  app.get('/api/search', async (c) => c.json(await api.search(c.req.query())))
   app.get('/api/invariants', async (c) => c.json(await api.invariants()))
   app.post('/api/admin/stock', async (c) => {
     return c.json(await api.restock(parse(StockRequest, await bodyOf(c)), keyOf(c)))

@@ -12,6 +12,7 @@ import type {
   order,
 } from '../shared/contracts.ts'
 import type { InvariantReport } from './invariants.ts'
+import type { ProductSearch } from './product-search.ts'
 
 export interface ShopApi {
   /**
@@ -35,6 +36,7 @@ export interface ShopApi {
     key?: string,
   ): Promise<NonNullable<Balance>>
   invariants(): Promise<InvariantReport>
+  readonly search: ProductSearch
 }
 
 export type Placed =
@@ -56,6 +58,7 @@ export interface ShopApiParts {
   /** Equal for equal texts and for no others, at least 32 characters of `a-z`, `0-9`. */
   hash(text: string): string
   invariants(): Promise<InvariantReport>
+  readonly search: ProductSearch
 }
 
 /** Longer than an order may wait for its end, by so much. */
@@ -66,6 +69,7 @@ export function shopApi(parts: ShopApiParts): ShopApi {
   const requestId = (key: string | undefined): string =>
     key === undefined ? newId() : hash(key).slice(0, 32)
   return {
+    search: parts.search,
     async place(asked, key, waitMs = 0) {
       const orderId = `o-${hash(key).slice(0, 24)}`
       // Whatever is asked about an order goes to the instance that has it.

@@ -8,6 +8,7 @@ import { account, inventory, order } from '../shared/contracts.ts'
 import { openDatabase } from '../shared/databases.ts'
 import { callOptions, type ShopContext, shopNode } from '../shared/shop-node.ts'
 import { audit } from './audit.ts'
+import { productSearch } from './product-search.ts'
 import { type ShopApi, type ShopApiParts, shopApi } from './shop-api.ts'
 
 export interface GatewayContext extends ShopContext {
@@ -35,6 +36,7 @@ export async function openGateway(
     account: client(node, account, callOptions),
     newId: () => random.id('request'),
     hash,
+    search: productSearch(node),
     invariants: audit(clock, observer, books),
   })
   return { node, api }

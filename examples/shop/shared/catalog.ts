@@ -16,6 +16,15 @@ export function priceCents(sku: string): number {
   return 100 + (Number(sku.slice(-1)) || 0) * 10
 }
 
+const scents = 'Kelp Cedar Lemon Rose Mint Honey Pine Ginger Jasmine Almond'.split(' ')
+const goods = 'soap shampoo lotion scrub oil candle incense sachet polish spray'.split(' ')
+
+export function descriptionOf(sku: string): { name: string; category: string } {
+  const index = skus.indexOf(sku)
+  const name = `${scents[Math.floor(index / 10)]} ${goods[index % 10]}`
+  return { name, category: index % 10 < 5 ? 'bath' : 'home' }
+}
+
 export interface Item {
   readonly sku: string
   readonly quantity: number

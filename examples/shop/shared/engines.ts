@@ -29,6 +29,7 @@ export async function enginesOf(context: Chosen): Promise<Engines> {
     drivers[port] = await driver
   }
   if (!isPostgres(otherwise)) return { drivers }
+  drivers.search = await (opened.get(otherwise) ?? driverOf(otherwise, context))
   const { postgresTables } = await import('./postgres-tables.ts')
   return { drivers, openTables: postgresTables(await poolOf(otherwise, context)) }
 }

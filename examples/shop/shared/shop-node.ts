@@ -38,6 +38,7 @@ export function shopNode(
   const node = holdfast({
     namespace: 'shop',
     otherwise: sqlite(`${dataFolder}/platform.db`),
+    search: sqlite(`${dataFolder}/search.db`),
     ...(recordsOf ? { records: sqlite(`${dataFolder}/${recordsOf}-sagas.db`) } : {}),
     ...options,
     ...drivers,

@@ -5,7 +5,8 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
-import type { Driver } from '../../ports/driver.ts'
+import type { Driver, DriverContext } from '../../ports/driver.ts'
+import type { SearchStore } from '../../ports/search/search-store.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { type AdvisoryLeasesOptions, advisoryLeases } from './advisory/leases.ts'
 import { advisoryTables } from './advisory/tables.ts'
@@ -55,7 +56,7 @@ export interface PostgresOptions {
 }
 
 /**
- * Leases, registry, records, queues, logs and rates in your Postgres, and the database itself for what joins your
+ * Leases, registry, records, queues, logs, rates and search in your Postgres, and the database itself for what joins your
  * transactions. The tables begin with `holdfast_` and are made when it opens.
  * @param client your pool of `pg`, or your `postgres` client. It stays open when the node stops. Signs of life do not wait
  * behind your queries: they have two connections made from the pool's options, or one reserved of `postgres`.
@@ -63,7 +64,7 @@ export interface PostgresOptions {
 export function postgres(
   client: PostgresClient,
   options: PostgresOptions = {},
-): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
+): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'search' | 'database'> &
   BranchDatabase<PgTransaction> &
   Database<PgTransaction> {
   // postgres.js is a function.
@@ -86,6 +87,7 @@ export function postgres(
       queues: true,
       logs: true,
       rates: true,
+      search: true,
       database: true,
     },
     branches: (runtime) => postgresBranches(client, runtime),
@@ -106,7 +108,7 @@ export function postgres(
       }
       try {
         await checkServer(connection)
-        if (!isDatabaseOnly) {
+        if (ports?.some((port) => port !== 'database' && port !== 'search') ?? true) {
           await checkNotifications(connection, runtime)
           await keepSchema(connection, schema)
         }
@@ -128,6 +130,7 @@ export function postgres(
         database: postgresDatabase(connection),
         logs,
         rates: postgresRates(connection, { timers, namespace }),
+        search: searchOnDemand(connection, { runtime, namespace }),
         async close() {
           await Promise.all([queues.close(), logs.close(), advisory?.close()])
           close()
@@ -144,4 +147,17 @@ async function openAdvisory(
 ): ReturnType<typeof advisoryLeases> {
   await connection.migrate(advisoryTables)
   return advisoryLeases(client, connection, options)
+}
+
+function searchOnDemand(
+  connection: PostgresConnection,
+  context: Pick<DriverContext, 'runtime' | 'namespace'>,
+): SearchStore {
+  return {
+    capabilities: { distributes: false, copiesMax: 1 },
+    async open(definition) {
+      const { postgresSearch } = await import('./search/search.ts')
+      return postgresSearch(connection, context).open(definition)
+    },
+  }
 }

@@ -9,6 +9,8 @@ export interface TurnBatchOptions<Question, Answer> {
   readonly inFlightMax: number
   /** Two questions with the same key never travel together. Absent: they may. */
   keyOf?(question: Question): string
+  /** With `keyOf`: a batch that weighs `max` takes no more. */
+  readonly weight?: { of(question: Question): number; readonly max: number }
   /** Calls back at the end of this turn of the event loop. */
   defer(flush: () => void): void
   /** Answers in the order of the questions. */
@@ -24,7 +26,7 @@ interface Pending<Question, Answer> {
 export function turnBatch<Question, Answer>(
   options: TurnBatchOptions<Question, Answer>,
 ): (question: Question) => Promise<Answer> {
-  const { sizeMax, inFlightMax, keyOf, defer, ask } = options
+  const { sizeMax, inFlightMax, keyOf, weight, defer, ask } = options
   let pending: Pending<Question, Answer>[] = []
   let inFlight = 0
   let isDeferred = false
@@ -34,14 +36,18 @@ export function turnBatch<Question, Answer>(
     const batch: Pending<Question, Answer>[] = []
     const later: Pending<Question, Answer>[] = []
     const keys = new Set<string>()
+    let room = weight?.max ?? 1
     for (const one of pending) {
+      if (batch.length === sizeMax || room <= 0) break
       const key = keyOf(one.question)
-      const fits = batch.length < sizeMax && !keys.has(key)
-      keys.add(key)
-      if (fits) batch.push(one)
-      else later.push(one)
+      if (keys.has(key)) later.push(one)
+      else {
+        keys.add(key)
+        batch.push(one)
+        room -= weight?.of(one.question) ?? 0
+      }
     }
-    pending = later
+    pending = later.concat(pending.slice(batch.length + later.length))
     return batch
   }
 

@@ -13,6 +13,7 @@ describe('SQLite in virtual time', () => {
   conforms(driver, 'logs')
   conforms(driver, 'cache')
   conforms(driver, 'rates')
+  conforms(driver, 'search')
 })
 
 describe('the lease cases turn red when', () => {

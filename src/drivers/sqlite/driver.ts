@@ -10,7 +10,7 @@ import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SyncSqlite } from '../../runtime/sqlite.ts'
 import { databaseOfConnection } from './database.ts'
 import { sqliteLastResource } from './last-resource.ts'
-import { openSqliteStores } from './stores.ts'
+import { openSqliteStores, type SqlitePort } from './stores.ts'
 import { sqliteTransactions } from './transactions.ts'
 
 export interface SqliteOptions {
@@ -25,10 +25,7 @@ export interface SqliteOptions {
  * Every port on one file, for the processes of one machine.
  * @param path created if absent; its folder must exist and must not be on a network file system.
  */
-export function sqlite(
-  path: string,
-  options?: SqliteOptions,
-): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'database'>
+export function sqlite(path: string, options?: SqliteOptions): Driver<SqlitePort>
 /**
  * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
  * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
@@ -39,9 +36,7 @@ export function sqlite(
 export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions = {},
-):
-  | Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'database'>
-  | Driver<'database'> {
+): Driver<SqlitePort> | Driver<'database'> {
   if (typeof (file as SyncSqlite | null)?.prepare === 'function') {
     return connectionDriver(file as SyncSqlite)
   }
@@ -60,6 +55,7 @@ export function sqlite(
       logs: true,
       cache: true,
       rates: true,
+      search: true,
       database: true,
     },
     open: ({ runtime, namespace }) => openSqliteStores({ runtime, namespace, path, durability }),

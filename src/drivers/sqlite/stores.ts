@@ -13,15 +13,24 @@ import { sqliteQueues } from './queues/queues.ts'
 import { sqliteRates } from './rates/rates.ts'
 import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
+import { sqliteSearch } from './search/search.ts'
 
 export interface SqliteStoresOptions extends Pick<DriverContext, 'runtime' | 'namespace'> {
   readonly path: string
   readonly durability: 'full' | 'relaxed'
 }
 
-export type SqliteStores = DriverStores<
-  'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates' | 'database'
->
+export type SqlitePort =
+  | 'leases'
+  | 'registry'
+  | 'records'
+  | 'queues'
+  | 'logs'
+  | 'cache'
+  | 'rates'
+  | 'database'
+  | 'search'
+export type SqliteStores = DriverStores<SqlitePort>
 
 /** @throws as `SqlEngine.open` does. */
 export async function openSqliteStores(options: SqliteStoresOptions): Promise<SqliteStores> {
@@ -41,6 +50,7 @@ export async function openSqliteStores(options: SqliteStoresOptions): Promise<Sq
       logs,
       cache: sqliteCache(file, options),
       rates: sqliteRates(file, options),
+      search: sqliteSearch(file, options),
       async close() {
         await Promise.all([queues.close(), logs.close()])
         await file.close()

@@ -29,6 +29,7 @@ export type EngineName =
   | 'memcached'
   | 'nats'
   | 'kafka'
+  | 'opensearch'
 
 const programs: Readonly<Record<EngineName, Program>> = {
   redis: { file: 'redis-server', packages: ['redis-server', 'redis-sentinel'] },
@@ -67,6 +68,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['default-jre-headless', 'maven'],
     folders: () => ['/usr/local/lib/kafka'],
     install: 'sudo scripts/install-engines.sh kafka',
+  },
+  opensearch: {
+    file: 'OpenSearchNode.class',
+    packages: ['default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/opensearch'],
+    install: 'sudo scripts/install-engines.sh opensearch',
   },
   nats: { file: 'nats-server', packages: ['nats-server'], folders: () => ['/usr/sbin'] },
 }

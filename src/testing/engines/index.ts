@@ -24,6 +24,7 @@ export {
 export { type MariadbServerOptions, mariadbServer } from './mariadb/mariadb-server.ts'
 export { type MemcachedServerOptions, memcachedServer } from './memcached-server.ts'
 export { natsCluster, natsServer } from './nats-server.ts'
+export { opensearchServer } from './opensearch/opensearch-server.ts'
 export { type PgbouncerOptions, pgbouncer } from './postgres/pgbouncer.ts'
 export { type PostgresServerOptions, postgresServer } from './postgres/postgres-server.ts'
 export {

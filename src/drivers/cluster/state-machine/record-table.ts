@@ -11,10 +11,10 @@ import type {
   Taken,
   TakeOptions,
 } from '../../../ports/record-store.ts'
+import { utf8Order } from '../../../runtime/text/utf8-order.ts'
 import { type TimeIndex, timeIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
-import { utf8Order } from './utf8-order.ts'
 
 export interface RecordRow extends StoredRecord {
   readonly dueMs?: number

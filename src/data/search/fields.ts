@@ -1,0 +1,162 @@
+/**
+ * Field mapping: which parts of a document are searched as text, and which are values for filters and facets.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import {
+  requireGiven,
+  requireLength,
+  requireList,
+  requireNumber,
+  requireOneOf,
+  requireOptions,
+  requireWellFormed,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type {
+  FieldValue,
+  IndexedDocument,
+  SearchConditions,
+} from '../../ports/search/search-store.ts'
+import { wordsOf } from './analyzer.ts'
+
+/** `text` and `keyword` hold a string or a list of them; `date` holds a `Date`, ISO 8601 text or milliseconds. */
+export type FieldKind = 'text' | 'keyword' | 'number' | 'date'
+export type Fields = ReadonlyMap<string, FieldKind>
+export type Content = Pick<IndexedDocument, 'words' | 'values'>
+
+/** Of a document as JSON, in characters. */
+export const documentLengthMax = 262_144
+const conditionsMax = 32
+const numberMax = Number.MAX_VALUE
+
+/** Sorted by name. @throws {InvalidArgumentError} */
+export function fieldsOf(subject: string, fields: object): Fields {
+  requireGiven(`fields of ${subject}`, fields)
+  const entries = Object.entries(fields).sort(([one], [other]) => (one < other ? -1 : 1))
+  requireList(`fields of ${subject}`, entries, 64)
+  for (const [name, kind] of entries) {
+    if (!/^[A-Za-z]\w{0,59}$/.test(name)) {
+      throw new InvalidArgumentError(
+        `a field of ${subject} is ${shownValue(name)}; expected a letter, then up to 59 letters, digits or "_"`,
+      )
+    }
+    requireOneOf(`field "${name}" of ${subject}`, kind, ['text', 'keyword', 'number', 'date'])
+  }
+  return new Map(entries)
+}
+
+/** Text that every engine gives back as it was. @throws {InvalidArgumentError} */
+export function requireStorable(subject: string, text: string, lengthMax: number): void {
+  requireLength(subject, text, lengthMax)
+  requireWellFormed(subject, text)
+  if (text.includes('\0'))
+    throw new InvalidArgumentError(`${subject} has a NUL character; expected text without one`)
+}
+
+/** A time without its zone would differ from machine to machine. */
+const isoDate = /^\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/
+
+function numberOf(subject: string, kind: FieldKind, value: unknown): number {
+  if (kind === 'number') {
+    requireNumber(subject, value as number, -numberMax, numberMax)
+    return value as number
+  }
+  const isDate =
+    value instanceof Date ||
+    typeof value === 'number' ||
+    (typeof value === 'string' && isoDate.test(value))
+  const timeMs = isDate ? new Date(value).getTime() : Number.NaN
+  if (!Number.isNaN(timeMs)) return timeMs
+  throw new InvalidArgumentError(
+    `${subject} is ${shownValue(value)}; expected a Date, milliseconds, or ISO 8601 with its zone`,
+  )
+}
+
+function valuesOf(subject: string, kind: FieldKind, value: unknown): FieldValue[] {
+  if (kind !== 'keyword') return [numberOf(subject, kind, value)]
+  const keywords = [value]
+    .flat()
+    .map((one) => (typeof one === 'boolean' ? String(one) : (one as string)))
+  for (const keyword of keywords) requireStorable(subject, keyword, 200)
+  return [...new Set(keywords)]
+}
+
+const fieldOf = (document: unknown, name: string): unknown => Object(document)[name] ?? undefined
+
+/** A list becomes one line for each item. */
+export function textOf(document: unknown, name: string): string {
+  const texts = [fieldOf(document, name) ?? []].flat() as string[]
+  for (const text of texts) requireLength(`text field "${name}"`, text, documentLengthMax)
+  return texts.join('\n')
+}
+
+/** @throws {InvalidArgumentError} a field holds something else than its kind. */
+export function contentOf(fields: Fields, document: unknown): Content {
+  const texts: string[] = []
+  const values: Record<string, FieldValue[]> = {}
+  for (const [name, kind] of fields) {
+    const value = fieldOf(document, name)
+    if (kind === 'text') texts.push(textOf(document, name))
+    else if (value !== undefined) values[name] = valuesOf(`${kind} field "${name}"`, kind, value)
+  }
+  return { words: wordsOf(texts.join('\n')), values }
+}
+
+/** @throws {InvalidArgumentError} not a list of such fields. */
+export function requireFields(
+  subject: string,
+  fields: Fields,
+  names: readonly string[],
+  holding: 'text' | 'values',
+): void {
+  if (Array.isArray(names) && names.length === 0) return
+  requireList(subject, names, conditionsMax)
+  const fitting = [...fields.keys()].filter(
+    (name) => (fields.get(name) === 'text') === (holding === 'text'),
+  )
+  for (const name of names) {
+    if (fitting.includes(name)) continue
+    throw new InvalidArgumentError(
+      `${subject} has ${shownValue(name)}; expected a field with ${holding}: ${fitting.join(', ') || 'the index has none'}`,
+    )
+  }
+}
+
+/** A filter without a value is refused: to leave it out would show one tenant the documents of all. */
+export function conditionsOf(fields: Fields, text: string, where: object): SearchConditions {
+  requireLength('text to find', text, 1_000)
+  requireOptions('where', where)
+  requireFields('where', fields, Object.keys(where), 'values')
+  const words = [...new Set(wordsOf(text))]
+  if (words.length > 0) requireList('words to find', words, conditionsMax)
+  const equal: [string, FieldValue][] = []
+  const ranges: [string, number, number][] = []
+  for (const [name, value] of Object.entries(where)) {
+    const kind = fields.get(name) as FieldKind
+    const subject = `where.${name}`
+    if (kind !== 'keyword' && isRange(value)) {
+      const bound = (given: unknown, open: number) =>
+        given === undefined ? open : numberOf(subject, kind, given)
+      ranges.push([name, bound(value.min, -numberMax), bound(value.max, numberMax)])
+    } else {
+      if (Array.isArray(value)) requireList(subject, value, conditionsMax)
+      for (const one of valuesOf(subject, kind, value)) equal.push([name, one])
+    }
+  }
+  return { words, equal, ranges }
+}
+
+function isRange(value: unknown): value is { min?: unknown; max?: unknown } {
+  const keys = Object.keys(Object(value))
+  return keys.length > 0 && keys.every((key) => key === 'min' || key === 'max')
+}
+
+export function meets({ words, values }: Content, conditions: SearchConditions): boolean {
+  return (
+    conditions.words.every((word) => words.includes(word)) &&
+    conditions.equal.every(([name, value]) => values[name]?.includes(value)) &&
+    conditions.ranges.every(([name, min, max]) =>
+      values[name]?.some((value) => Number(value) >= min && Number(value) <= max),
+    )
+  )
+}

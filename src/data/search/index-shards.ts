@@ -1,0 +1,98 @@
+/**
+ * Shard routing: the shards of one index in this process. It opens them, sends each id to its shard, and runs their repair.
+ */
+import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { IndexedDocument, ShardDefinition } from '../../ports/search/search-store.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { textHash } from '../../services/hashing/half-sip-hash.ts'
+import { jumpBucket } from '../../services/hashing/jump-hash.ts'
+import { type ReplicaSet, replicaSet } from './replica-set.ts'
+import { shardCopy } from './shard-copy.ts'
+
+export interface IndexDefinition extends Omit<ShardDefinition, 'shard' | 'copy'> {
+  readonly confirmedBy: number
+}
+
+export interface IndexShards {
+  all(): Promise<readonly ReplicaSet[]>
+  /** Writes of one id take effect in the order of the calls, however long `prepare` takes. */
+  write(id: string, prepare: () => Promise<Omit<IndexedDocument, 'id' | 'version'>>): Promise<void>
+  /** The writes in flight have ended. */
+  drained(): Promise<unknown>
+}
+
+const repairEveryMs = 5_000
+const writesMax = 100_000
+
+export function indexShards(
+  node: HoldfastNode,
+  { confirmedBy, ...definition }: IndexDefinition,
+  signal: AbortSignal,
+): IndexShards {
+  const { index, shards, copies } = definition
+  const hash = textHash()
+  const lastWrites = new Map<string, Promise<void>>()
+  let writeCount = 0
+  let sets: readonly ReplicaSet[] | undefined
+
+  async function all(): Promise<readonly ReplicaSet[]> {
+    if (sets !== undefined) return sets
+    const store = await node.port('search')
+    const { distributes, copiesMax } = store.capabilities
+    if (copies > copiesMax) {
+      throw new CapabilityMissingError(
+        `the search index "${index}" has ${copies} copies on ${copiesMax} engine(s); expected an engine for each: holdfast({ search: searchEngines([…]) })`,
+      )
+    }
+    const own = (count: number) => (distributes ? 1 : count)
+    sets ??= Array.from({ length: own(shards) }, (_, shard) => {
+      const set = replicaSet(node, {
+        name: distributes ? index : `${index}/${shard}`,
+        copies: Array.from({ length: own(copies) }, (_, copy) =>
+          shardCopy(node, store, { ...definition, shard, copy }),
+        ),
+        confirmedBy: own(confirmedBy),
+        signal,
+      })
+      if (own(copies) > 1) keepRepaired(node, set, AbortSignal.any([signal]))
+      return set
+    })
+    return sets
+  }
+
+  return {
+    all,
+    drained: () => Promise.allSettled(lastWrites.values()),
+    async write(id, prepare) {
+      if (writeCount >= writesMax) {
+        throw new LimitExceededError(
+          `${writesMax} writes to the search index "${index}" are in flight; wait for some`,
+        )
+      }
+      const prepared = prepare()
+      const writing = Promise.allSettled([prepared, lastWrites.get(id)]).then(async () => {
+        const document = { id, ...(await prepared) }
+        const known = await all()
+        await known[jumpBucket(hash(id), known.length)]?.write(document)
+      })
+      lastWrites.set(id, writing)
+      writeCount += 1
+      try {
+        await writing
+      } finally {
+        writeCount -= 1
+        if (lastWrites.get(id) === writing) lastWrites.delete(id)
+      }
+    },
+  }
+}
+
+function keepRepaired({ runtime }: HoldfastNode, set: ReplicaSet, signal: AbortSignal): void {
+  runtime.tasks.spawn(`repair of search shard ${set.name}`, async () => {
+    while (!signal.aborted) {
+      await set.repair()
+      await Promise.allSettled([sleep(runtime.timers, repairEveryMs, { signal, background: true })])
+    }
+  })
+}

@@ -1,0 +1,169 @@
+/**
+ * Query then fetch: a search in three rounds. All shards give their statistics; those that can match give their best ids
+ * with scores; only the documents of the merged page are fetched.
+ */
+import { CancelledError, LimitExceededError, outcomeOf, UnavailableError } from '../../errors.ts'
+import type {
+  FieldValue,
+  SearchConditions,
+  SearchShard,
+  ShardAnswer,
+  ShardHit,
+  StoredDocument,
+} from '../../ports/search/search-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { byRank, type Cursor, cursorText, rankingOf } from './ranking.ts'
+import type { ReplicaSet } from './replica-set.ts'
+
+export interface SearchRequest {
+  readonly index: string
+  readonly conditions: SearchConditions
+  readonly facets: readonly string[]
+  readonly limit: number
+  readonly cursor: Cursor | undefined
+  readonly partial: boolean
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+export interface MergedPage {
+  /** `stored` may be of another version than the one that matched. */
+  readonly hits: readonly { readonly hit: ShardHit; readonly stored: StoredDocument }[]
+  readonly total: number
+  readonly facets: readonly ReadonlyMap<FieldValue, number>[]
+  readonly missing: readonly string[]
+  readonly next: string | undefined
+}
+
+/** Facets are exact or refused. */
+const facetValuesMax = 1_000
+
+export async function queryThenFetch(
+  runtime: Runtime,
+  shards: readonly ReplicaSet[],
+  request: SearchRequest,
+): Promise<MergedPage> {
+  const { index, conditions, facets, limit, cursor } = request
+  const { words } = conditions
+  const { round, miss, missing } = scatterGather(runtime, request, shards.length)
+
+  let candidates = shards
+  let ranking = cursor?.ranking ?? rankingOf(words, [])
+  if (cursor === undefined && words.length > 0) {
+    const counted = await round(shards, async (shard) => shard.statistics?.(words))
+    ranking = rankingOf(
+      words,
+      [...counted.values()].filter((one) => one !== undefined),
+    )
+    candidates = [...counted.keys()].filter((set) => !counted.get(set)?.frequencies.includes(0))
+  }
+
+  // One more of each tells whether there are more.
+  const query = {
+    ...conditions,
+    ranking,
+    facets,
+    facetValuesMax: facetValuesMax + 1,
+    limit: limit + 1,
+    after: cursor?.after,
+  }
+  const answered = await round(candidates, (shard) => shard.query(query))
+  const answers = [...answered.values()]
+  for (const { shardsMissing } of answers) {
+    if (shardsMissing) miss(`${index}/?`, `the engine lacks ${shardsMissing} of its shards`)
+  }
+  const ranked = [...answered]
+    .flatMap(([set, { hits }]) => hits.map((hit) => ({ set, hit })))
+    .sort((one, other) => byRank(one.hit, other.hit))
+  const page = ranked.slice(0, limit)
+  const after = ranked.length > limit ? page.at(-1)?.hit : undefined
+
+  const idsIn = (set: ReplicaSet) => page.filter((one) => one.set === set).map(({ hit }) => hit.id)
+  const fetched = await round([...new Set(page.map(({ set }) => set))], (shard, set) =>
+    shard.fetch(idsIn(set)),
+  )
+  const documents = new Map([...fetched.values()].flat().map((stored) => [stored.id, stored]))
+  return {
+    hits: page.flatMap(({ hit }) => {
+      const stored = documents.get(hit.id)
+      return stored === undefined ? [] : [{ hit, stored }]
+    }),
+    total: answers.reduce((sum, { total }) => sum + total, 0),
+    facets: facets.map((field, position) => mergedFacet(field, position, answers)),
+    missing: missing.sort(),
+    next: after && cursorText({ ranking, after }),
+  }
+}
+
+function mergedFacet(
+  field: string,
+  position: number,
+  answers: readonly ShardAnswer[],
+): ReadonlyMap<FieldValue, number> {
+  const counts = new Map<FieldValue, number>()
+  for (const { facets } of answers) {
+    for (const [value, count] of facets[position] ?? [])
+      counts.set(value, (counts.get(value) ?? 0) + count)
+  }
+  if (counts.size <= facetValuesMax) return counts
+  throw new LimitExceededError(
+    `the facet "${field}" has more than ${facetValuesMax} values among the matches; expected a narrower search`,
+  )
+}
+
+function scatterGather(
+  { clock, timers }: Runtime,
+  { partial, timeoutMs, signal }: SearchRequest,
+  shardCount: number,
+) {
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const missing: string[] = []
+  let silentCount = 0
+
+  function miss(shard: string, cause: unknown): void {
+    if (outcomeOf(cause) === 'invalid') throw cause
+    missing.push(shard)
+    if (partial && silentCount < shardCount) return
+    throw new UnavailableError(`shard ${shard} did not answer: ${cause}`, {
+      cause,
+      details: { shard },
+    })
+  }
+
+  /** @returns the answers of those that gave one. */
+  async function round<Value>(
+    sets: readonly ReplicaSet[],
+    ask: (shard: SearchShard, set: ReplicaSet) => Promise<Value>,
+  ): Promise<ReadonlyMap<ReplicaSet, Value>> {
+    const answers = new Map<ReplicaSet, Value>()
+    const errors = new Map<ReplicaSet, unknown>()
+    // A silent shard must leave the others time for the next rounds.
+    const waitMs = Math.ceil(Math.max(0, deadlineMs - clock.monotonicMs()) / (partial ? 2 : 1))
+    await new Promise<void>((resolve) => {
+      if (signal?.aborted) return resolve()
+      const timer = timers.schedule(waitMs, end)
+      function end(): void {
+        timer.cancel()
+        signal?.removeEventListener('abort', end)
+        resolve()
+      }
+      signal?.addEventListener('abort', end)
+      const asking = sets.map(async (set) => {
+        try {
+          answers.set(set, await set.read((shard) => ask(shard, set)))
+        } catch (error) {
+          errors.set(set, error)
+        }
+      })
+      void Promise.all(asking).then(end)
+    })
+    if (signal?.aborted)
+      throw new CancelledError('the search was aborted', { cause: signal.reason })
+    for (const set of sets.filter((one) => !answers.has(one))) {
+      silentCount += 1
+      miss(set.name, errors.get(set) ?? `silent for ${waitMs} ms`)
+    }
+    return new Map(answers) // without what comes too late
+  }
+  return { round, miss, missing }
+}

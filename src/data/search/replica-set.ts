@@ -1,0 +1,146 @@
+/**
+ * Leaderless replication of one shard: a write goes to all copies, a question to the one that answers first.
+ *
+ * The writer chooses the version, from its clock. A copy that has a larger one says so, and the write goes out again above
+ * it. So a write that begins after another has returned replaces it whatever the clocks say, as long as the two meet on one
+ * copy: which they do if `confirmedBy` is more than half of the copies.
+ */
+import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { IndexedDocument, SearchShard } from '../../ports/search/search-store.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import { catchUp, type ShardCopy } from './shard-copy.ts'
+
+export interface ReplicaSet {
+  /** `products/2` */
+  readonly name: string
+  /** Waits until one copy can answer. */
+  open(): Promise<void>
+  write(document: Omit<IndexedDocument, 'version'>): Promise<void>
+  read<Value>(ask: (shard: SearchShard) => Promise<Value>): Promise<Value>
+  /** Each copy catches up with the others. Never rejects. */
+  repair(): Promise<void>
+}
+
+export interface ReplicaSetOptions {
+  readonly name: string
+  readonly copies: readonly ShardCopy[]
+  readonly confirmedBy: number
+  readonly signal: AbortSignal
+}
+
+/** A copy that is silent for so long gets the next one as its rival. */
+const hedgeMs = 200
+
+export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): ReplicaSet {
+  const { name, copies, confirmedBy, signal } = options
+  const read = hedgedReads(node, options)
+  const write = confirmedWrites(node, options)
+  let opening: Promise<void> | undefined
+
+  async function repair(): Promise<void> {
+    const sourcesMin = copies.length - confirmedBy + 1
+    const others = (copy: ShardCopy) => copies.filter((other) => other !== copy)
+    await Promise.allSettled(copies.map((copy) => catchUp(copy, others(copy), sourcesMin, signal)))
+  }
+  function open(): Promise<void> {
+    const probe = () => read(async () => {})
+    opening ??= probe()
+      .catch((error: unknown) => {
+        if (copies.length === 1 || outcomeOf(error) === 'invalid') throw error
+        return repair().then(probe) // in a new index no copy is filled yet
+      })
+      .catch((error: unknown) => {
+        opening = undefined
+        throw error
+      })
+    return opening
+  }
+  return {
+    name,
+    open,
+    repair,
+    read: (ask) => open().then(() => read(ask)),
+    write: (document) => open().then(() => write(document)),
+  }
+}
+
+function hedgedReads(
+  { runtime }: HoldfastNode,
+  { name, copies }: ReplicaSetOptions,
+): ReplicaSet['read'] {
+  let quickest = copies[0] as ShardCopy
+  if (copies.length === 1) return (ask) => quickest.use(({ shard }) => ask(shard))
+  const merit = (copy: ShardCopy) => (copy.isInSync() ? 2 : 0) + (copy === quickest ? 1 : 0)
+  return (ask) =>
+    new Promise((resolve, reject) => {
+      const untried = copies.toSorted((one, other) => merit(other) - merit(one))
+      const errors: unknown[] = []
+      let timer: Timer | undefined
+      let isAnswered = false
+      async function askNext(): Promise<void> {
+        timer?.cancel()
+        const copy = untried.shift()
+        if (copy === undefined || isAnswered) return
+        timer = runtime.timers.schedule(hedgeMs, askNext, { background: true })
+        try {
+          const answer = await copy.use(
+            async ({ shard, isFilled }) => isFilled && { value: await ask(shard) },
+          )
+          if (!answer) throw new UnavailableError(`a copy of shard ${name} is still being filled`)
+          if (!isAnswered) quickest = copy
+          isAnswered = true
+          timer.cancel()
+          resolve(answer.value)
+        } catch (error) {
+          if (errors.push(error) === copies.length)
+            reject(errors.find((one) => outcomeOf(one) === 'invalid') ?? errors[0])
+          await askNext()
+        }
+      }
+      void askNext()
+    })
+}
+
+function confirmedWrites(
+  { runtime }: HoldfastNode,
+  { name, copies, confirmedBy }: ReplicaSetOptions,
+): ReplicaSet['write'] {
+  let versionLast = 0
+  return async (content) => {
+    let mayStand = false
+    let isAboveEarlier = false
+    let cause: unknown
+    let inSync = copies.filter((copy) => copy.isInSync())
+    // At most three rounds: one more with all copies, and one more with a larger version.
+    for (;;) {
+      // Nobody waits for a copy that has failed and is not needed: it catches up by replay.
+      const targets = inSync.length >= confirmedBy ? inSync : copies
+      versionLast = Math.max(versionLast + 1, Math.floor(runtime.clock.wallMs() * 1_000))
+      const document = { ...content, version: versionLast }
+      const results = await Promise.allSettled(
+        targets.map((copy) => copy.use(({ shard }) => shard.apply(document))),
+      )
+      const answers = results.filter((result) => result.status === 'fulfilled')
+      const newer = answers.flatMap(({ value }) => value ?? [])
+      // Once this is above all earlier writes, a newer one was made at the same time, and may replace it.
+      if (answers.length >= confirmedBy && (newer.length === 0 || isAboveEarlier)) return
+      const errors = results.flatMap((result) =>
+        result.status === 'rejected' ? [result.reason] : [],
+      )
+      mayStand ||=
+        answers.length > newer.length || errors.some((error) => outcomeOf(error) === 'unknown')
+      versionLast = Math.max(versionLast, ...newer)
+      isAboveEarlier ||= answers.length >= confirmedBy
+      if (answers.length >= confirmedBy) continue
+      cause = errors[0]
+      if (targets.length === copies.length) break
+      inSync = []
+    }
+    if (!mayStand) throw cause
+    throw new OutcomeUnknownError(
+      `"${content.id}" was not confirmed by ${confirmedBy} of the copies of shard ${name}; it is safe to repeat: ${cause}`,
+      { cause },
+    )
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * Shard placement: several SQLite files or Postgres servers as one driver for the port `search`. Copy `c` of shard `s` lies
+ * on engine `s + c`, counted round the list, so no engine has two copies of a shard.
+ */
+import { CapabilityMissingError, ClosedError, InvalidArgumentError } from '../../errors.ts'
+import { requireList, shownValue } from '../../ports/arguments.ts'
+import type { Driver, DriverContext, DriverStores } from '../../ports/driver.ts'
+
+/**
+ * For `holdfast({ search: searchEngines([postgres(one), postgres(two)]) })`.
+ * @param engines 1 to 64, in the same order in all processes. Each is opened when it is needed, so one may be down.
+ * @experimental
+ */
+export function searchEngines(engines: readonly Driver<'search'>[]): Driver<'search'> {
+  requireList('engines of searchEngines()', engines, 64)
+  for (const engine of engines) {
+    if (engine?.offers?.search === true) continue
+    throw new InvalidArgumentError(
+      `an engine of searchEngines() is ${shownValue(engine?.name ?? engine)}; expected a driver that offers search`,
+    )
+  }
+  return {
+    name: [...new Set(engines.map(({ name }) => name))].join(' and '),
+    offers: { search: true },
+    open: async (context) => placedShards(engines, { ...context, ports: ['search'] }),
+  }
+}
+
+function placedShards(
+  engines: readonly Driver<'search'>[],
+  context: DriverContext,
+): DriverStores<'search'> {
+  const opened = new Map<number, Promise<DriverStores<'search'>>>()
+  let isClosed = false
+
+  function storesAt(place: number): Promise<DriverStores<'search'>> {
+    if (isClosed) throw new ClosedError('the search engines were closed')
+    const opening =
+      opened.get(place) ??
+      (engines[place] as Driver<'search'>).open(context).catch((error: unknown) => {
+        opened.delete(place)
+        throw error
+      })
+    opened.set(place, opening)
+    return opening
+  }
+
+  return {
+    search: {
+      capabilities: { distributes: false, copiesMax: engines.length },
+      async open(definition) {
+        const place = (definition.shard + definition.copy) % engines.length
+        const { search } = await storesAt(place)
+        if (search.capabilities.distributes) {
+          throw new CapabilityMissingError(
+            `driver "${engines[place]?.name}" places shards by itself; expected it alone under \`search\``,
+          )
+        }
+        const layout = `${definition.layout}; engine ${place + 1} of ${engines.length}`
+        return search.open({ ...definition, layout })
+      },
+    },
+    async close() {
+      isClosed = true
+      const results = await Promise.allSettled(opened.values())
+      await Promise.all(
+        results.map((result) => result.status === 'fulfilled' && result.value.close()),
+      )
+    },
+  }
+}

@@ -1,0 +1,244 @@
+/**
+ * Distributed full-text search: documents are spread over shards, and found as if they were in one index.
+ *
+ * Promised: a write that has returned is durable, and the next search sees it. An answer is complete, or says what is missing.
+ * Not promised: a snapshot. A document that changes between two pages can be on both, or on neither.
+ */
+import { ClosedError, outcomeOf } from '../../errors.ts'
+import {
+  drainMsOf,
+  requireBoolean,
+  requireGiven,
+  requireInteger,
+  requireLength,
+  requireNode,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, StopOptions, Waiting } from '../../ports/node.ts'
+import type { Versioned } from '../../ports/schema.ts'
+import { requireVersioned, type VersionedValues, versionedValues } from '../../ports/versioned.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { type HighlightPart, highlighted } from './analyzer.ts'
+import {
+  conditionsOf,
+  contentOf,
+  documentLengthMax,
+  type FieldKind,
+  type Fields,
+  fieldsOf,
+  meets,
+  requireFields,
+  requireStorable,
+  textOf,
+} from './fields.ts'
+import { type IndexDefinition, indexShards } from './index-shards.ts'
+import { type MergedPage, queryThenFetch, type SearchRequest } from './query-then-fetch.ts'
+import { cursorOf } from './ranking.ts'
+
+/** `fields`, `shards` and `copies` are stored with the index, and cannot be changed. */
+export interface SearchIndexOptions<Document> extends Versioned<Document> {
+  /** What is not named here is stored, but not searched. All `text` fields are ranked as one text. */
+  readonly fields: { readonly [Field in keyof NoInfer<Document>]?: FieldKind }
+  /** 1 to 64. Default 1. More of them help where they lie on more engines, or on more cores of Postgres. */
+  readonly shards?: number
+  /** 1 to 5, each on an engine of its own. Default 1. */
+  readonly copies?: number
+  /**
+   * How many copies must have a write before it counts? Default: all. With fewer, writes go on while a copy is down, and a
+   * search may miss them until that copy has caught up. With half or fewer, clocks can decide which write is the later one.
+   */
+  readonly confirmedBy?: number
+}
+
+/** For `number` and `date` fields. Both ends are included. */
+export interface FieldRange<Value> {
+  readonly min?: Value
+  readonly max?: Value
+}
+
+export interface FindOptions<Document> extends Waiting {
+  /** All must hold. Of a list of keywords, the document must have each. */
+  readonly where?: {
+    readonly [Field in keyof Document]?: Document[Field] | FieldRange<Document[Field]>
+  }
+  /** Counts the matches by these fields, exactly. More than 1_000 values of one are `limit-exceeded`. */
+  readonly facets?: readonly (keyof Document & string)[]
+  /** The `text` fields in which to mark the words. */
+  readonly highlight?: readonly (keyof Document & string)[]
+  /** 1 to 1_000. Default 10. */
+  readonly limit?: number
+  /** The `next` of the page before. */
+  readonly after?: string | undefined
+  /** Answer without the shards that fail, or are silent for half of the time that is left. One must answer. */
+  readonly partial?: boolean
+  /** For the answers of the shards. 1 to 600_000. Default 10_000. */
+  readonly timeoutMs?: number
+}
+
+export interface Hit<Document> {
+  readonly id: string
+  readonly score: number
+  readonly document: Document
+  readonly highlights: Readonly<Record<string, readonly HighlightPart[]>>
+}
+
+export interface Found<Document> {
+  /** The best first; equal scores in the order of their ids. */
+  readonly hits: readonly Hit<Document>[]
+  readonly total: number
+  readonly facets: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /** Shards that did not answer. Empty unless you allowed it. */
+  readonly missing: readonly string[]
+  /** For `after`. Only its absence says that this was the last page. */
+  readonly next: string | undefined
+}
+
+export interface SearchIndex<Document> {
+  /** Adds or replaces. Safe to repeat. Calls of one turn of the event loop share a commit. @param id 1 to 128 characters. */
+  set(id: string, document: Document): Promise<void>
+  delete(id: string): Promise<void>
+  /** The documents that have all words of `text`; all documents if it has none. @param text up to 32 words, no operators. */
+  find(text: string, options?: FindOptions<Document>): Promise<Found<Document>>
+}
+
+/** Defines a search index. Opens nothing. @param name 1 to 60 characters. @experimental */
+export function searchIndex<Document = Record<string, unknown>>(
+  node: HoldfastNode,
+  name: string,
+  options: SearchIndexOptions<Document>,
+): SearchIndex<Document> {
+  requireNode(node)
+  requireName('name of the search index', name, 60)
+  const subject = `the search index "${name}"`
+  requireGiven(`options of ${subject}`, options)
+  requireVersioned(subject, options)
+  const fields = fieldsOf(subject, options.fields)
+  const { shards = 1, copies = 1, confirmedBy = copies } = options
+  requireInteger(`shards of ${subject}`, shards, 1, 64)
+  requireInteger(`copies of ${subject}`, copies, 1, 5)
+  requireInteger(`confirmedBy of ${subject}`, confirmedBy, 1, copies)
+  const mapping = [...fields].map((field) => field.join(': ')).join(', ')
+  const layout = `format 1; shards ${shards}; copies ${copies}; ${mapping}`
+  const definition = { index: name, layout, shards, copies, confirmedBy }
+  const values = versionedValues(`a document of "${name}"`, options)
+  return node.part('searchIndex', name, options, () => indexPart(node, definition, fields, values))
+}
+
+function requireName(subject: string, name: string, lengthMax: number): void {
+  requireText(subject, name, lengthMax)
+  requireStorable(subject, name, lengthMax)
+}
+
+function indexPart<Document>(
+  node: HoldfastNode,
+  definition: IndexDefinition,
+  fields: Fields,
+  values: VersionedValues<Document>,
+): SearchIndex<Document> & Part {
+  const { index } = definition
+  const over = new AbortController()
+  const { signal } = over
+  const shards = indexShards(node, definition, signal)
+
+  const write: typeof shards.write = async (id, prepare) => {
+    signal.throwIfAborted()
+    requireName(`id in "${index}"`, id, 128)
+    await shards.write(id, prepare)
+  }
+  async function stop(options?: StopOptions): Promise<void> {
+    const drainMs = drainMsOf(options)
+    over.abort(new ClosedError(`the search index "${index}" was stopped`))
+    await settledWithin(node.runtime.timers, drainMs, shards.drained())
+  }
+  return {
+    set: (id, document) =>
+      write(id, async () => {
+        const stored = await values.store(document)
+        const body = JSON.stringify(stored)
+        requireLength(`document "${id}" as JSON`, body, documentLengthMax)
+        // As a search will give it back: with the schema's defaults, and refused now if it cannot be read then.
+        return { body, ...contentOf(fields, await values.read(stored)) }
+      }),
+    delete: (id) => write(id, async () => ({ body: '', words: [], values: {} })),
+    async find(text, options = {}) {
+      signal.throwIfAborted()
+      const request = requestOf(index, fields, text, options)
+      const page = await queryThenFetch(node.runtime, await shards.all(), request)
+      const hits = await hitsOf(page, request, fields, values)
+      return { ...page, hits, facets: facetsOf(page, request, fields) }
+    },
+    /** A shard that is down does not keep the node from starting; a wrong definition does. */
+    async start() {
+      const results = await Promise.allSettled((await shards.all()).map((set) => set.open()))
+      for (const result of results) {
+        if (result.status === 'rejected' && outcomeOf(result.reason) === 'invalid')
+          throw result.reason
+      }
+    },
+    signal,
+    stop,
+    [Symbol.asyncDispose]: () => stop(),
+  }
+}
+
+interface FindRequest extends SearchRequest {
+  readonly highlight: readonly string[]
+}
+
+function requestOf<Document>(
+  index: string,
+  fields: Fields,
+  text: string,
+  options: FindOptions<Document>,
+): FindRequest {
+  requireOptions('options of find', options)
+  const { where = {}, facets = [], highlight = [], limit = 10, after } = options
+  const { partial = false, timeoutMs = 10_000, signal } = options
+  const conditions = conditionsOf(fields, text, where)
+  requireFields('facets', fields, facets, 'values')
+  requireFields('highlight', fields, highlight, 'text')
+  requireInteger('limit', limit, 1, 1_000)
+  requireBoolean('partial', partial)
+  requireInteger('timeoutMs', timeoutMs, 1, 600_000)
+  const cursor = after === undefined ? undefined : cursorOf(after, conditions.words)
+  return { index, conditions, facets, highlight, limit, cursor, partial, timeoutMs, signal }
+}
+
+async function hitsOf<Document>(
+  page: MergedPage,
+  { conditions, highlight }: FindRequest,
+  fields: Fields,
+  values: VersionedValues<Document>,
+): Promise<Hit<Document>[]> {
+  const hits: Hit<Document>[] = []
+  for (const { hit, stored } of page.hits) {
+    const document = await values.read(JSON.parse(stored.body))
+    const isReplaced = stored.version !== hit.version
+    if (isReplaced && !meets(contentOf(fields, document), conditions)) continue
+    const marked = highlight.map((name) => [
+      name,
+      highlighted(textOf(document, name), conditions.words),
+    ])
+    hits.push({ id: hit.id, score: hit.score, document, highlights: Object.fromEntries(marked) })
+  }
+  return hits
+}
+
+/** The most frequent keyword first. */
+function facetsOf(
+  page: MergedPage,
+  { facets }: FindRequest,
+  fields: Fields,
+): Found<never>['facets'] {
+  const entries = facets.map((name, position) => {
+    const counts = [...(page.facets[position] ?? [])]
+      .sort((one, other) => other[1] - one[1] || (one[0] < other[0] ? -1 : 1))
+      .map(([value, count]) => [
+        fields.get(name) === 'date' ? new Date(Number(value)).toISOString() : value,
+        count,
+      ])
+    return [name, Object.fromEntries(counts)]
+  })
+  return Object.fromEntries(entries)
+}

@@ -1,0 +1,2 @@
+export type { OpensearchClient } from './client.ts'
+export { opensearch } from './driver.ts'

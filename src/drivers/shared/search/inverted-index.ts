@@ -1,0 +1,99 @@
+/**
+ * Inverted index: what the search drivers share. Words and the values of fields both become terms, so that one index
+ * answers for text and filters.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import type {
+  FieldValue,
+  IndexedDocument,
+  SearchConditions,
+  SearchShard,
+  ShardChange,
+  ShardDefinition,
+} from '../../../ports/search/search-store.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { escapedName } from '../names.ts'
+import { turnBatch } from '../turn-batch.ts'
+
+/** Every document has it. No word has `_`. */
+const anyTerm = '_'
+
+/** Only lower case, digits and `_`, which every tokenizer leaves alone. This is a format. */
+export const lowerCaseName = (name: string): string =>
+  escapedName(name).replace(/[A-Z-]/g, (sign) => `_${sign.charCodeAt(0).toString(16)}`)
+
+const valueTerm = (field: string, value: FieldValue): string => lowerCaseName(`${field}=${value}`)
+
+/** The terms that a match must have. */
+export function queryTerms({ words, equal }: SearchConditions): readonly string[] {
+  const terms = [...words, ...equal.map(([field, value]) => valueTerm(field, value))]
+  return terms.length > 0 ? terms : [anyTerm]
+}
+
+export interface Postings {
+  readonly distinctWords: readonly string[]
+  /** The words that occur more than once. */
+  readonly repeats: readonly (readonly [word: string, occurrences: number])[]
+  readonly terms: readonly string[]
+}
+
+export function postingsOf({ body, words, values }: IndexedDocument): Postings {
+  const counts = new Map<string, number>()
+  for (const word of words) counts.set(word, (counts.get(word) ?? 0) + 1)
+  const distinctWords = [...counts.keys()]
+  const valueTerms = Object.entries(values).flatMap(([field, all]) =>
+    all.map((value) => valueTerm(field, value)),
+  )
+  return {
+    distinctWords,
+    repeats: [...counts].filter(([, count]) => count > 1),
+    terms: body === '' ? [] : [anyTerm, ...distinctWords, ...valueTerms],
+  }
+}
+
+/** From a row whose `words` are joined by spaces, and whose `fields` are JSON. */
+export function changeOf(row: Readonly<Record<string, unknown>>): ShardChange {
+  return {
+    position: Number(row.position),
+    id: String(row.id),
+    version: Number(row.version),
+    body: String(row.body),
+    words: row.words === '' ? [] : String(row.words).split(' '),
+    values: JSON.parse(String(row.fields)),
+  }
+}
+
+const tombstoneRetainMs = 10 * 86_400_000
+
+/** Tombstones below this version may go. */
+export const tombstoneHorizon = (documents: readonly IndexedDocument[]): number =>
+  Math.min(...documents.map(({ version }) => version)) - tombstoneRetainMs * 1_000
+
+/** A larger write would keep the engine from its other work for too long. */
+const batchLengthMax = 1_000_000
+
+/** @param write gets different ids, and gives the versions that stand in the way of some. */
+export function batchedApply(
+  timers: Timers,
+  write: (documents: readonly IndexedDocument[]) => Promise<ReadonlyMap<string, number>>,
+): SearchShard['apply'] {
+  return turnBatch<IndexedDocument, number | undefined>({
+    sizeMax: 250,
+    weight: { of: ({ body }) => body.length, max: batchLengthMax },
+    inFlightMax: 1,
+    keyOf: ({ id }) => id,
+    defer: timers.defer,
+    async ask(documents) {
+      const newer = await write(documents)
+      return documents.map(({ id }) => newer.get(id))
+    },
+  })
+}
+
+/** @throws {ConfigurationError} */
+export function requireLayout({ index, layout }: ShardDefinition, found: unknown): void {
+  if (found === layout) return
+  throw new ConfigurationError(
+    `the search index "${index}" is defined as (${layout}); expected (${found}), as it is stored. Nothing was changed: fill an index of another name`,
+  )
+}

@@ -1,0 +1,214 @@
+/**
+ * Search in one SQLite file: each shard is an FTS5 table with its documents beside it.
+ */
+import type {
+  FieldValue,
+  IndexedDocument,
+  SearchShard,
+  SearchStore,
+  ShardDefinition,
+  ShardHit,
+  ShardQuery,
+  StoredDocument,
+} from '../../../ports/search/search-store.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { SqlFile, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { scopeOf } from '../../shared/names.ts'
+import {
+  batchedApply,
+  changeOf,
+  postingsOf,
+  queryTerms,
+  requireLayout,
+  tombstoneHorizon,
+} from '../../shared/search/inverted-index.ts'
+import { catalogTables, shardTables, tableOf } from './tables.ts'
+
+export interface SqliteSearchOptions {
+  readonly runtime: Runtime
+  readonly namespace: string
+  readonly durability: 'full' | 'relaxed'
+}
+
+const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
+
+/** The file stays open. */
+export function sqliteSearch(file: SqlFile, options: SqliteSearchOptions): SearchStore {
+  return {
+    capabilities: { distributes: false, copiesMax: 1 },
+    open: async (definition) =>
+      sqliteShard(file, await createShard(file, definition, options), options),
+  }
+}
+
+async function createShard(
+  file: SqlFile,
+  definition: ShardDefinition,
+  { runtime, namespace }: SqliteSearchOptions,
+): Promise<string> {
+  const { index, layout, shard, copy } = definition
+  const name = scopeOf(namespace, index)
+  const { results } = await file.run({
+    statements: [
+      ...catalogTables.map((sql) => ({ sql })),
+      statement('INSERT OR IGNORE INTO holdfast_search_index VALUES (?1, ?2)', name, layout),
+      statement(
+        `INSERT OR IGNORE INTO holdfast_search_shard (id, name, shard, copy)
+        SELECT ?1, name, ?3, ?4 FROM holdfast_search_index WHERE name = ?2 AND layout = ?5`,
+        ...[runtime.random.id('search-shard').slice(0, 12), name, shard, copy, layout],
+      ),
+      statement(
+        `SELECT layout, (SELECT id FROM holdfast_search_shard WHERE name = ?1 AND shard = ?2 AND copy = ?3) AS id
+        FROM holdfast_search_index WHERE name = ?1`,
+        ...[name, shard, copy],
+      ),
+    ],
+  })
+  const found = results.at(-1)?.rows[0]
+  requireLayout(definition, found?.layout)
+  const id = String(found?.id)
+  await file.run({ statements: shardTables(id).map((sql) => ({ sql })) })
+  return id
+}
+
+function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): SearchShard {
+  const { runtime, durability } = options
+  const table = tableOf(id)
+  async function read<Row>(sql: string, ...parameters: SqlValue[]): Promise<readonly Row[]> {
+    const { results } = await file.run({ mode: 'read', statements: [{ sql, parameters }] })
+    return results[0]?.rows as readonly Row[]
+  }
+  const ownRow = `holdfast_search_shard WHERE id = '${id}'`
+  const statisticsSql = `
+    SELECT json_array(documents, length, (SELECT json_group_array(coalesce(
+      (SELECT documents FROM ${table}_word WHERE word = value), 0)) FROM json_each(?1))) AS json FROM ${ownRow}`
+  const fetchSql = `
+    SELECT d.id, version, body FROM json_each(?1) CROSS JOIN ${table} d ON d.id = value WHERE body <> ''`
+  return {
+    apply: batchedApply(runtime.timers, async (documents) => {
+      const { results } = await file.run({
+        statements: writeStatements(table, documents),
+        durability,
+      })
+      return new Map(results[0]?.rows.map((row) => [String(row.id), Number(row.version)]))
+    }),
+    async statistics(words) {
+      const [row] = await read<{ json: string }>(statisticsSql, JSON.stringify(words))
+      const [documents, length, frequencies] = JSON.parse(String(row?.json))
+      return { documents, length, frequencies }
+    },
+    async query(query) {
+      const { results } = await file.run({
+        mode: 'read',
+        statements: queryStatements(table, query),
+      })
+      const [hits, total, ...facets] = results.map(({ rows }) => rows)
+      return {
+        hits: hits as unknown as readonly ShardHit[],
+        total: Number(total?.[0]?.count),
+        facets: facets.map((rows) =>
+          rows.map((row) => [row.value as FieldValue, Number(row.count)]),
+        ),
+      }
+    },
+    fetch: (ids) => read<StoredDocument>(fetchSql, JSON.stringify(ids)),
+    replication: {
+      id,
+      async changes(after, limit) {
+        const sql = `SELECT position, id, version, body, words, fields FROM ${table}
+          WHERE position > ?1 ORDER BY position LIMIT ?2 + 0`
+        return (await read<Record<string, SqlValue>>(sql, after, limit)).map(changeOf)
+      },
+      async checkpoints() {
+        const [row] = await read<{ checkpoints: string }>(`SELECT checkpoints FROM ${ownRow}`)
+        return JSON.parse(String(row?.checkpoints))
+      },
+      async setCheckpoint(name, position) {
+        const sql = `UPDATE holdfast_search_shard
+          SET checkpoints = json_patch(checkpoints, json_object(?2, ?3)) WHERE id = ?1`
+        await file.run({ statements: [statement(sql, id, name, position)], durability })
+      },
+    },
+  }
+}
+
+/** The first one gives the newer versions. */
+function writeStatements(table: string, documents: readonly IndexedDocument[]): SqlStatement[] {
+  const versions = JSON.stringify(documents.map(({ id, version, body }) => [id, version, body]))
+  const rows = documents.map((document) => {
+    const { id, version, values, body, words } = document
+    const { repeats, terms } = postingsOf(document)
+    const repeated = repeats.map(([word, count]) => ` ${word}:${count}`).join('')
+    return [id, version, values, body, words.length, repeated, words.join(' '), terms]
+  })
+  const stored = (
+    comparison: '<' | '>',
+  ) => `json_each(?1) CROSS JOIN ${table} d ON d.id = value ->> 0
+    WHERE (d.version, d.body) ${comparison} (value ->> 1, value ->> 2)`
+  return [
+    statement(`SELECT d.id, d.version FROM ${stored('>')}`, versions),
+    statement(
+      `DELETE FROM ${table} WHERE position IN (SELECT position FROM ${stored('<')})`,
+      versions,
+    ),
+    statement(
+      `INSERT INTO ${table} (id, version, fields, body, length, repeats, words, terms)
+      SELECT value ->> 0, value ->> 1, value -> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value -> 7
+      FROM json_each(?1) WHERE true ON CONFLICT DO NOTHING`,
+      JSON.stringify(rows),
+    ),
+    statement(
+      `DELETE FROM ${table} WHERE position IN (
+        SELECT position FROM ${table} WHERE body = '' AND version < ?1 LIMIT 500)`,
+      tombstoneHorizon(documents),
+    ),
+  ]
+}
+
+type Bind = (value: SqlValue) => string
+
+function composed(compose: (bind: Bind) => string): SqlStatement {
+  const parameters: SqlValue[] = []
+  return { sql: compose((value) => `?${parameters.push(value)}`), parameters }
+}
+
+/** The hits, their total, and one for each facet. `+ 0` keeps SQLite from preparing again for each limit. */
+function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
+  const terms = queryTerms(query)
+    .map((term) => `"${term}"`)
+    .join(' ')
+  const fields = `(SELECT fields FROM ${table} WHERE position = f.rowid)`
+  function matches(bind: Bind): string {
+    const ranges = query.ranges.map(
+      ([field, min, max]) =>
+        ` AND ${fields} ->> ${bind(`$.${field}[0]`)} BETWEEN ${bind(min)} AND ${bind(max)}`,
+    )
+    return `${table}_fts MATCH ${bind(terms)}${ranges.join('')}`
+  }
+  const { after, limit, facets, facetValuesMax } = query
+  const hits = (bind: Bind) => `
+    SELECT id, version, ${scoreOf(query, bind)} AS score
+    FROM ${table}_fts f CROSS JOIN ${table}_rank ON position = f.rowid WHERE ${matches(bind)}
+    ${after ? `AND (-score, id) > (${bind(-after.score)}, ${bind(after.id)})` : ''}
+    ORDER BY score DESC, id LIMIT ${bind(limit)} + 0`
+  const total = (bind: Bind) =>
+    `SELECT count(*) AS count FROM ${table}_fts f WHERE ${matches(bind)}`
+  const facet = (field: string) => (bind: Bind) =>
+    `
+    SELECT iif(type = 'text', value, value * 1.0) AS value, count(*) AS count
+    FROM ${table}_fts f CROSS JOIN json_each(${fields}, ${bind(`$.${field}`)})
+    WHERE ${matches(bind)} GROUP BY 1 LIMIT ${bind(facetValuesMax)} + 0`
+  return [hits, total, ...facets.map(facet)].map(composed)
+}
+
+function scoreOf({ words, ranking }: ShardQuery, bind: Bind): string {
+  if (words.length === 0) return '0.0'
+  const norm = `(${bind(ranking.base)} * 1.0 + ${bind(ranking.slope)} * length)`
+  const parts = words.map((word, index) => {
+    const label = bind(` ${word}:`)
+    const found = `instr(repeats, ${label})`
+    const occurrences = `iif(${found}, CAST(substr(repeats, ${found} + length(${label}), 7) AS INTEGER), 1)`
+    return `${bind(ranking.weights[index] ?? 0)} / (1 + ${norm} / ${occurrences})`
+  })
+  return parts.join(' + ')
+}

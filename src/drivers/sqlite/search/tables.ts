@@ -1,0 +1,47 @@
+/**
+ * Tables of search in SQLite. They are no migration: a file in which nobody searches has none of them.
+ *
+ * FTS5 finds the matches. Its own `bm25()` knows only the statistics of one table, so the score is computed from a narrow
+ * row for each document, and triggers keep the counts that shards add up.
+ */
+export const catalogTables: readonly string[] = [
+  'CREATE TABLE IF NOT EXISTS holdfast_search_index (name TEXT PRIMARY KEY, layout TEXT NOT NULL) STRICT',
+  `CREATE TABLE IF NOT EXISTS holdfast_search_shard (
+    id TEXT PRIMARY KEY, name TEXT NOT NULL, shard INTEGER NOT NULL, copy INTEGER NOT NULL,
+    documents INTEGER NOT NULL DEFAULT 0, length INTEGER NOT NULL DEFAULT 0,
+    checkpoints TEXT NOT NULL DEFAULT '{}', UNIQUE (name, shard, copy)) STRICT, WITHOUT ROWID`,
+]
+
+export const tableOf = (id: string): string => `holdfast_search_${id}`
+
+export function shardTables(id: string): readonly string[] {
+  const table = tableOf(id)
+  const wordsOf = (row: string) => `json_each(${row}.terms) WHERE instr(value, '_') = 0`
+  return [
+    `CREATE TABLE IF NOT EXISTS ${table} (
+      position INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, version INTEGER NOT NULL,
+      fields TEXT NOT NULL, body TEXT NOT NULL, length INTEGER NOT NULL, repeats TEXT NOT NULL,
+      words TEXT NOT NULL, terms TEXT NOT NULL) STRICT`,
+    `CREATE INDEX IF NOT EXISTS ${table}_tombstones ON ${table} (version) WHERE body = ''`,
+    `CREATE TABLE IF NOT EXISTS ${table}_rank (
+      position INTEGER PRIMARY KEY, length INTEGER, repeats TEXT, id TEXT, version INTEGER) STRICT`,
+    `CREATE TABLE IF NOT EXISTS ${table}_word (
+      word TEXT PRIMARY KEY, documents INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
+    `CREATE VIRTUAL TABLE IF NOT EXISTS ${table}_fts USING fts5 (
+      terms, content = '', detail = none, columnsize = 0, tokenize = "ascii tokenchars '_'")`,
+    `CREATE TRIGGER IF NOT EXISTS ${table}_added AFTER INSERT ON ${table} WHEN new.body <> '' BEGIN
+      INSERT INTO ${table}_fts (rowid, terms) VALUES (new.position, new.terms);
+      INSERT INTO ${table}_rank VALUES (new.position, new.length, new.repeats, new.id, new.version);
+      INSERT INTO ${table}_word SELECT value, 1 FROM ${wordsOf('new')}
+        ON CONFLICT DO UPDATE SET documents = documents + 1;
+      UPDATE holdfast_search_shard SET documents = documents + 1, length = length + new.length WHERE id = '${id}';
+    END`,
+    `CREATE TRIGGER IF NOT EXISTS ${table}_removed AFTER DELETE ON ${table} WHEN old.body <> '' BEGIN
+      INSERT INTO ${table}_fts (${table}_fts, rowid, terms) VALUES ('delete', old.position, old.terms);
+      DELETE FROM ${table}_rank WHERE position = old.position;
+      DELETE FROM ${table}_word WHERE documents = 1 AND word IN (SELECT value FROM ${wordsOf('old')});
+      UPDATE ${table}_word SET documents = documents - 1 WHERE word IN (SELECT value FROM ${wordsOf('old')});
+      UPDATE holdfast_search_shard SET documents = documents - 1, length = length - old.length WHERE id = '${id}';
+    END`,
+  ]
+}

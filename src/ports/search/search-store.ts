@@ -1,0 +1,132 @@
+/**
+ * SearchStore keeps the shards of full-text indexes: it finds documents by their words and ranks them by BM25. Cutting
+ * text into words, choosing shards and merging their answers are left to the caller.
+ *
+ * Guaranteed: of all writes of an id the one with the largest version stands, in whatever order they arrive. A write that
+ * has returned is durable, and every later query sees it. A score depends on the document and the query's `ranking` alone.
+ * Not guaranteed: that two calls see the same documents. Nor the exact scores, where the engine `distributes`.
+ *
+ * Errors as in `QueueStore`. Every call is safe to repeat.
+ */
+export interface SearchStore {
+  readonly capabilities: SearchCapabilities
+  /**
+   * Opens one copy of one shard, and creates it if it is absent. Open it again after a failure.
+   * @throws {ConfigurationError} the index exists with another `layout`. Nothing was created.
+   */
+  open(definition: ShardDefinition): Promise<SearchShard>
+}
+
+export interface SearchCapabilities {
+  /**
+   * The engine spreads an index over shards and copies, and ranks, by itself. Copy 0 of shard 0 then stands for the whole
+   * index, and has neither `statistics` nor `replication`.
+   */
+  readonly distributes: boolean
+  /** How many copies of a shard can fail independently. */
+  readonly copiesMax: number
+}
+
+export interface ShardDefinition {
+  readonly index: string
+  /** All that the processes of an index must agree on, as text for people. */
+  readonly layout: string
+  readonly shards: number
+  readonly copies: number
+  /** Both count from 0. */
+  readonly shard: number
+  readonly copy: number
+}
+
+export interface SearchShard {
+  /**
+   * Writes made in one turn of the event loop travel together.
+   * @returns `undefined` if this write stands now, or else the version that does.
+   */
+  apply(document: IndexedDocument): Promise<number | undefined>
+  statistics?(words: readonly string[]): Promise<ShardStatistics>
+  /** The best ids: by falling score, then by their UTF-8 bytes. */
+  query(query: ShardQuery): Promise<ShardAnswer>
+  /** In any order, without those that are absent or deleted. */
+  fetch(ids: readonly string[]): Promise<readonly StoredDocument[]>
+  readonly replication?: ShardReplication
+}
+
+export interface StoredDocument {
+  /** 1 to 128 characters. */
+  readonly id: string
+  /** About microseconds since 1970. Between equal versions, shards with `replication` keep the larger body. */
+  readonly version: number
+  /** Empty: a tombstone, which has no words and no values. */
+  readonly body: string
+}
+
+export type FieldValue = string | number
+
+export interface IndexedDocument extends StoredDocument {
+  /** Each as often as it occurs. 1 to 64 letters, digits and marks, in lower case. */
+  readonly words: readonly string[]
+  /** For filters and facets: different keywords, or one number. A field is named by ASCII letters, digits and `_`. */
+  readonly values: Readonly<Record<string, readonly FieldValue[]>>
+}
+
+export interface ShardStatistics {
+  readonly documents: number
+  /** The words of all documents together. */
+  readonly length: number
+  /** For each word that was asked for, the documents that have it. */
+  readonly frequencies: readonly number[]
+}
+
+/** A score is the sum of `weight / (1 + (base + slope · length of the document) / occurrences)` over the words. */
+export interface Ranking {
+  readonly weights: readonly number[]
+  readonly base: number
+  readonly slope: number
+}
+
+/** A document matches if it meets all of these. */
+export interface SearchConditions {
+  readonly words: readonly string[]
+  readonly equal: readonly (readonly [field: string, value: FieldValue])[]
+  readonly ranges: readonly (readonly [field: string, min: number, max: number])[]
+}
+
+export interface ShardQuery extends SearchConditions {
+  readonly ranking: Ranking
+  readonly facets: readonly string[]
+  /** Of a facet with more values, any so many are counted. */
+  readonly facetValuesMax: number
+  readonly limit: number
+  /** Only hits that rank behind this one. `total` and facets still count all. */
+  readonly after?: Pick<ShardHit, 'id' | 'score'> | undefined
+}
+
+export interface ShardHit {
+  readonly id: string
+  readonly score: number
+  readonly version: number
+}
+
+export interface ShardAnswer {
+  readonly hits: readonly ShardHit[]
+  readonly total: number
+  /** In the order of the query. */
+  readonly facets: readonly (readonly (readonly [value: FieldValue, count: number])[])[]
+  /** Where the engine `distributes`: how many of its shards are not in this answer. */
+  readonly shardsMissing?: number
+}
+
+/** What a copy needs to catch up with another one. Tombstones are kept for ten days. */
+export interface ShardReplication {
+  /** Drawn when the copy is created: one that has lost its data comes back with another id. */
+  readonly id: string
+  /** The writes that stand, in the order in which they took effect here. Positions begin at 1. */
+  changes(after: number, limit: number): Promise<readonly ShardChange[]>
+  checkpoints(): Promise<Readonly<Record<string, number>>>
+  setCheckpoint(name: string, position: number): Promise<void>
+}
+
+export interface ShardChange extends IndexedDocument {
+  readonly position: number
+}

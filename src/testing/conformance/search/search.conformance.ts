@@ -1,0 +1,227 @@
+/**
+ * Conformance of SearchStore: every case that a driver must pass.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import type {
+  IndexedDocument,
+  SearchShard,
+  SearchStore,
+  ShardDefinition,
+  ShardQuery,
+} from '../../../ports/search/search-store.ts'
+import { check, checkEqual, checkRejects } from '../assertions.ts'
+import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
+
+type SearchBench = ConformanceBench<SearchStore> & { restart?(): Promise<void> }
+
+const definitionOf = (index: string): ShardDefinition => ({
+  index,
+  layout: 'first',
+  shards: 2,
+  copies: 1,
+  shard: 0,
+  copy: 0,
+})
+
+/** Without text it is a tombstone. */
+function written(id: string, body: string, more: Partial<IndexedDocument> = {}): IndexedDocument {
+  return { id, version: 1, body, words: body.match(/\S+/g) ?? [], values: {}, ...more }
+}
+
+function asked(text: string, more: Partial<ShardQuery> = {}): ShardQuery {
+  const words = text.match(/\S+/g) ?? []
+  const ranking = { weights: words.map((_, index) => index + 2), base: 1, slope: 1 }
+  return {
+    words,
+    ranking,
+    equal: [],
+    ranges: [],
+    facets: [],
+    facetValuesMax: 10,
+    limit: 10,
+    ...more,
+  }
+}
+
+async function filled(
+  { store, unique }: SearchBench,
+  documents: readonly IndexedDocument[],
+): Promise<SearchShard> {
+  const shard = await store.open(definitionOf(unique('Index')))
+  await Promise.all(documents.map((document) => shard.apply(document)))
+  return shard
+}
+
+const idsOf = async (shard: SearchShard, ...query: Parameters<typeof asked>): Promise<string> =>
+  (await shard.query(asked(...query))).hits.map(({ id }) => id).join()
+
+const unlessDistributed = ({ capabilities }: SearchStore): string | undefined =>
+  capabilities.distributes ? 'distributes: the engine ranks and replicates by itself' : undefined
+
+const soaps = [
+  written('long', 'kelp soap with salt'),
+  written('short', 'kelp soap'),
+  written('twice', 'kelp soap kelp soap'),
+  written('other', 'kelp 肥皂 not constructor'),
+]
+
+export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
+  {
+    name: 'a match has all words, and ranks higher if it is short or repeats them',
+    shows: ['SE-1'],
+    async run(bench) {
+      const shard = await filled(bench, soaps)
+      checkEqual(await idsOf(shard, 'kelp soap'), 'twice,short,long', 'the order')
+      checkEqual(await idsOf(shard, '肥皂 not constructor'), 'other', 'no word is an operator')
+      checkEqual(await idsOf(shard, 'kel'), '', 'a part of a word')
+      checkEqual(await idsOf(await filled(bench, []), ''), '', 'another index')
+    },
+  },
+  {
+    name: 'scores follow the given ranking, and statistics follow every change',
+    shows: ['SE-1', 'SE-5'],
+    skip: unlessDistributed,
+    async run(bench) {
+      const shard = await filled(bench, soaps)
+      const { hits } = await shard.query(asked('kelp soap'))
+      checkEqual(
+        hits.map(({ score }) => score),
+        [3.5, 4, 6].map((divisor) => 2 / divisor + 3 / divisor),
+        'the scores',
+      )
+      await shard.apply(written('long', 'rope', { version: 2 }))
+      await shard.apply(written('short', '', { version: 2 }))
+      const { documents, length, frequencies } =
+        (await shard.statistics?.(['soap', 'salt', 'kelp', 'rope'])) ?? {}
+      checkEqual([documents, length, frequencies], [3, 9, [1, 0, 2, 1]], 'the statistics')
+    },
+  },
+  {
+    name: 'equal scores come in the order of their ids, each on one page',
+    shows: ['SE-2', 'SE-3'],
+    async run(bench) {
+      const ids = ['"\\', '10', '9', 'B', 'NULL', 'a', '\uff21', '😀']
+      const shard = await filled(
+        bench,
+        ids.toReversed().map((id) => written(id, 'soap')),
+      )
+      for (const text of ['soap', '']) {
+        let after: ShardQuery['after']
+        for (const id of [...ids, undefined]) {
+          const { hits, total } = await shard.query(asked(text, { limit: 1, after }))
+          after = hits[0]
+          checkEqual([after?.id, total], [id, ids.length], `a page of "${text}"`)
+        }
+      }
+      checkEqual((await shard.fetch([...ids, 'absent'])).length, ids.length, 'fetched')
+    },
+  },
+  {
+    name: 'filters compare exactly, and facets count all matches',
+    shows: ['SE-6'],
+    async run(bench) {
+      const shard = await filled(bench, [
+        written('a', 'soap', { values: { tag: ['Sea "salt"', '7'], price: [0.1] } }),
+        written('b', 'soap', { values: { tag: ['sea "salt"', '7'], price: [2 ** 60] } }),
+        written('c', 'rope', { values: { tag: ['7'], price: [-1] } }),
+        written('d', 'soap'),
+      ])
+      checkEqual(await idsOf(shard, '', { equal: [['tag', 'Sea "salt"']] }), 'a', 'a keyword')
+      checkEqual(await idsOf(shard, '', { equal: [['price', -1]] }), 'c', 'a number')
+      checkEqual(await idsOf(shard, '', { ranges: [['price', -1, 0.1]] }), 'a,c', 'a range')
+      checkEqual(await idsOf(shard, '7'), '', 'a keyword is no word')
+      const { facets } = await shard.query(
+        asked('soap', { facets: ['tag', 'price', 'none'], limit: 1 }),
+      )
+      const counts = facets.map((facet) => facet.toSorted().flat())
+      checkEqual(
+        counts,
+        [['7', 2, 'Sea "salt"', 1, 'sea "salt"', 1], [0.1, 1, 2 ** 60, 1], []],
+        'the facets',
+      )
+    },
+  },
+  {
+    name: 'a write that comes late replaces no newer one, and brings nothing deleted back',
+    shows: ['SE-7'],
+    async run(bench) {
+      const version = 1_800_000_000_000_001
+      const shard = await filled(bench, [
+        written('a', 'first'),
+        written('a', 'new', { version }),
+        written('b', '', { version }),
+      ])
+      for (const id of ['a', 'b']) {
+        checkEqual(
+          await shard.apply(written(id, 'old', { version: version - 1 })),
+          version,
+          `what stands of ${id}`,
+        )
+      }
+      checkEqual(await shard.apply(written('a', 'new', { version })), undefined, 'a repetition')
+      checkEqual(await shard.fetch(['a', 'b']), [{ id: 'a', version, body: 'new' }], 'fetched')
+      checkEqual([await idsOf(shard, 'first'), await idsOf(shard, '')], ['', 'a'], 'found')
+    },
+  },
+  {
+    name: 'changes give what stands, in order, and tombstones for ten days',
+    shows: ['SE-7'],
+    skip: unlessDistributed,
+    async run(bench) {
+      const larger = written('a', 'soap soap', { values: { tag: ['x'] } })
+      const shard = await filled(bench, [
+        written('a', 'Zinc', { words: [] }),
+        written('b', ''),
+        larger,
+        written('a', 'rope'),
+      ])
+      const { replication } = shard
+      check(replication, 'it has replication')
+      const changes = await replication.changes(0, 10)
+      checkEqual(
+        changes.map(({ position: _, ...rest }) => rest),
+        [written('b', ''), larger],
+        'the changes',
+      )
+      checkEqual(
+        await replication.changes(changes[0]?.position ?? 0, 1),
+        changes.slice(1),
+        'the rest',
+      )
+      for (const [days, expected] of [
+        [9, 'b,a,c'],
+        [11, 'a,c'],
+      ] as const) {
+        await shard.apply(written('c', 'later', { version: days * 86_400_000_000 }))
+        checkEqual(
+          (await replication.changes(0, 10)).map(({ id }) => id).join(),
+          expected,
+          `after ${days} days`,
+        )
+      }
+      await replication.setCheckpoint('one', 7)
+      await replication.setCheckpoint('two', 8)
+      checkEqual(await replication.checkpoints(), { one: 7, two: 8 }, 'the checkpoints')
+    },
+  },
+  {
+    name: 'what two processes have written outlives the engine, and so does the layout',
+    shows: ['SE-1', 'SE-7'],
+    async run({ store, another, unique, restart }: SearchBench) {
+      const definition = definitionOf(unique('index'))
+      const writing = [store, await another()].map(async (one, index) => {
+        const shard = await one.open(definition)
+        for (const { id, body } of soaps) await shard.apply(written(id + index, body))
+      })
+      await Promise.all(writing)
+      await restart?.()
+      const later = await another()
+      await checkRejects(
+        later.open({ ...definition, layout: 'second' }),
+        ConfigurationError,
+        'another layout',
+      )
+      checkEqual((await (await later.open(definition)).query(asked('kelp'))).total, 8, 'found')
+    },
+  },
+]

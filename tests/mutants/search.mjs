@@ -1,0 +1,44 @@
+/** Bugs in the ranking and the replication of search. */
+const mutant = (id, trial, file, from, to, breaks) => ({
+  id,
+  trial,
+  file: `src/data/search/${file}`,
+  from,
+  to,
+  breaks,
+})
+
+export const search = [
+  mutant(
+    'statistics-of-one-shard',
+    'search',
+    'ranking.ts',
+    'shards.reduce(',
+    'shards.slice(0, 1).reduce(',
+    'the ranking depends on how documents are spread',
+  ),
+  mutant(
+    'cursor-forgets-statistics',
+    'search',
+    'query-then-fetch.ts',
+    'cursor === undefined && ',
+    '',
+    'pages overlap or leave gaps while others write',
+  ),
+  mutant(
+    'clock-decides-last-write',
+    'searchCopies',
+    'replica-set.ts',
+    'Math.max(versionLast, ...newer)',
+    'versionLast + 0',
+    'a confirmed write loses to an earlier one from a clock that is ahead',
+  ),
+  mutant(
+    'empty-copy-answers',
+    'searchCopies',
+    'shard-copy.ts',
+    'filledCount < sourcesMin',
+    'filledCount < 0',
+    'a copy that has lost its disk says that nothing matches',
+  ),
+]
