@@ -2,14 +2,6 @@ export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
 export type { CacheOptions, SaveOptions } from './cache/options.ts'
 export type { WarmOptions } from './cache/warm-up.ts'
-export { central, type SessionStore } from './sessions/session-store.ts'
-export { type Session, type Sessions, type SessionsOptions, sessions } from './sessions/sessions.ts'
-export {
-  type JwtOptions,
-  jwt,
-  type SealedCookieOptions,
-  sealedCookie,
-} from './sessions/token-stores.ts'
 export type { HighlightPart } from './search/analyzer.ts'
 export type { FieldKind } from './search/fields.ts'
 export { searchEngines } from './search/search-engines.ts'
@@ -22,3 +14,11 @@ export {
   type SearchIndexOptions,
   searchIndex,
 } from './search/search-index.ts'
+export { central, type SessionStore } from './sessions/session-store.ts'
+export { type Session, type Sessions, type SessionsOptions, sessions } from './sessions/sessions.ts'
+export {
+  type JwtOptions,
+  jwt,
+  type SealedCookieOptions,
+  sealedCookie,
+} from './sessions/token-stores.ts'
