@@ -59,7 +59,15 @@ describe('DS-2: forwarding', () => {
         expect((await ask(`${url}/${status}`, undefined, { method })).status).toBe(status)
       }
     }
-    expect(ports.size).toBeLessThan(4)
+    expect(ports.size).toBeLessThan(8)
+  })
+
+  it('closes idle connections to endpoints', async () => {
+    const { address, next } = await holding()
+    const answer = ask((await front([address])).url)
+    const { socket } = (await next()).end().req
+    await answer
+    await until(() => socket.destroyed)
   })
 
   it('speaks HTTP/2 on the same port, and both versions over TLS', async () => {

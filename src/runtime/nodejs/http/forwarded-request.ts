@@ -3,7 +3,6 @@
  * be HTTP, and a short response is held until it is whole, so that a failure leaves room for another attempt.
  */
 import {
-  type Agent,
   type ClientRequest,
   request as httpRequest,
   type IncomingMessage,
@@ -11,7 +10,7 @@ import {
 } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ForwardEnd, Forwarded, ForwardRequest } from '../../http/exchange.ts'
-import { parseAddress } from '../network-address.ts'
+import type { ConnectionPool } from './connection-pool.ts'
 import { appendRequestHeaders, hasForeignCoding, responseHeaders } from './proxy-headers.ts'
 import { keptBytesMax, type ReplayableBody } from './replayable-body.ts'
 
@@ -35,7 +34,7 @@ export class ForwardedRequest implements Forwarded {
   #isOver = false
   isSent = false
 
-  constructor(downstream: Downstream, asked: ForwardRequest, agent: Agent) {
+  constructor(downstream: Downstream, asked: ForwardRequest, agent: ConnectionPool) {
     this.#downstream = downstream
     this.#asked = asked
     try {
@@ -65,15 +64,13 @@ export class ForwardedRequest implements Forwarded {
     this.#asked.ended(end)
   }
 
-  #begin(agent: Agent): void {
+  #begin(agent: ConnectionPool): void {
     const { request, content, isWebSocket } = this.#downstream
-    const { host, port } = parseAddress(this.#asked.address)
     const { method, url: path } = request
     const headers = headersOf(this.#downstream, this.#asked.headers)
     const upstream = httpRequest({
       agent,
-      host,
-      port,
+      host: this.#asked.address,
       method,
       path,
       headers,
@@ -149,7 +146,7 @@ export class ForwardedRequest implements Forwarded {
     this.#answer = answer
     response.flushHeaders()
     client.removeAllListeners('data').write(early)
-    endpoint.setTimeout(0).pipe(client).pipe(endpoint)
+    endpoint.pipe(client).pipe(endpoint)
     // Neither side is cut off before it has got what the other one sent.
     this.#upstream = undefined
     endpoint.on('close', () => client.destroySoon())

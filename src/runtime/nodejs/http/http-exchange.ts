@@ -2,7 +2,6 @@
  * HTTP exchanges over the requests and responses of `node:http`, and over those of `node:http2`, which imitate them.
  */
 import {
-  Agent,
   type IncomingHttpHeaders,
   type IncomingMessage,
   METHODS,
@@ -18,6 +17,7 @@ import type {
   HttpExchange,
   HttpHeaders,
 } from '../../http/exchange.ts'
+import { ConnectionPool } from './connection-pool.ts'
 import { type Downstream, ForwardedRequest } from './forwarded-request.ts'
 import { hasForeignCoding } from './proxy-headers.ts'
 import { ReplayableBody } from './replayable-body.ts'
@@ -32,12 +32,10 @@ export interface HttpExchanges {
 }
 
 interface Shared extends ExchangeLimits {
-  readonly agent: Agent
+  readonly agent: ConnectionPool
   isDraining: boolean
 }
 
-/** Below the five seconds of Node and Apache: a request that meets a closing connection has an unknown outcome. */
-const pooledMs = 4_000
 /** Requests that wait behind another one on a connection; with more, it is broken off. */
 const pipelinedMax = 32
 const lingerMs = 5_000
@@ -47,7 +45,7 @@ export function httpExchanges(
   { bodyBytesMax, idleMs }: ExchangeLimits,
   accept: (exchange: HttpExchange) => void,
 ): HttpExchanges {
-  const agent = new Agent({ keepAlive: true, timeout: pooledMs })
+  const agent = new ConnectionPool()
   const shared: Shared = { bodyBytesMax, idleMs, agent, isDraining: false }
   const pipelined = new WeakMap<Socket, number>()
 

@@ -1,0 +1,71 @@
+/**
+ * A connection pool for requests to endpoints. Node's own agent copies its options and sets a timer for each request,
+ * and it hands out a connection on which the endpoint has sent bytes that nobody asked for.
+ */
+import { Agent, type ClientRequest } from 'node:http'
+import { connect, type Socket } from 'node:net'
+import { parseAddress } from '../network-address.ts'
+
+interface Idle {
+  readonly socket: Socket
+  readonly bytesRead: number
+  readonly untilMs: number
+}
+
+/** Gunicorn closes after two seconds, Node after five. A request that meets a closing connection has an unknown outcome. */
+const idleMs = 1_500
+
+/** It has as many connections as requests were in flight a moment ago. */
+export class ConnectionPool extends Agent {
+  /** By address, the youngest last. */
+  readonly #idle = new Map<string, Idle[]>()
+  readonly #all = new Set<Socket>()
+  #sweeping: NodeJS.Timeout | undefined
+
+  constructor() {
+    super({ keepAlive: true })
+  }
+
+  /** Node calls it for each request. @param options its `host` is the whole address, `host:port`. */
+  addRequest(request: ClientRequest, { host: address }: { readonly host: string }): void {
+    const idle = this.#idle.get(address) ?? []
+    let found = idle.pop()
+    for (; found !== undefined && !isUsable(found); found = idle.pop()) found.socket.destroy()
+    request.reusedSocket = found !== undefined
+    request.onSocket(found?.socket ?? this.#connect(address))
+  }
+
+  override destroy(): void {
+    clearTimeout(this.#sweeping)
+    for (const socket of this.#all) socket.destroy()
+  }
+
+  #connect(address: string): Socket {
+    const socket = connect({ ...parseAddress(address), noDelay: true })
+    this.#all.add(socket)
+    socket.on('error', () => {}).on('close', () => this.#all.delete(socket))
+    return socket.on('free', () => {
+      const idle = this.#idle.get(address) ?? []
+      idle.push({ socket, bytesRead: socket.bytesRead, untilMs: performance.now() + idleMs })
+      this.#idle.set(address, idle)
+      this.#sweepLater()
+    })
+  }
+
+  #sweepLater(): void {
+    this.#sweeping ??= setTimeout(() => {
+      this.#sweeping = undefined
+      for (const [address, idle] of this.#idle) {
+        while (idle[0] !== undefined && !isUsable(idle[0])) idle.shift()?.socket.destroy()
+        if (idle.length === 0) this.#idle.delete(address)
+      }
+      if (this.#idle.size > 0) this.#sweepLater()
+    }, idleMs).unref()
+  }
+}
+
+function isUsable({ socket, bytesRead, untilMs }: Idle): boolean {
+  return (
+    socket.readyState === 'open' && socket.bytesRead === bytesRead && performance.now() < untilMs
+  )
+}
