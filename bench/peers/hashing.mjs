@@ -1,6 +1,7 @@
 // Consistent hashing: which of N nodes owns this key. Instance: get(key) => node name.
 // open({ nodes }) builds it. `balance` is the fullest node over the mean (1.00 is perfect), `moved`
 // the share of keys that change owner when one node is added, over the ideal 1 / (N + 1).
+// Holdfast's look-up is bound by its keyed hash (HalfSipHash), where the floors have FNV.
 import HashRing from 'hashring'
 import { hashRing } from 'holdfast/services'
 import { bench, check, now, version } from './lib.mjs'
@@ -92,7 +93,7 @@ const lookups = (n, keys) => {
       for (const node of before.owner) load.set(node, (load.get(node) ?? 0) + 1)
       const moved = before.owner.filter((node, i) => node !== after.owner[i]).length
       check(
-        before.owner.every((node) => names(n).includes(node)),
+        [...load.keys()].every((node) => names(n).includes(node)),
         'an owner is a node',
       )
       const balance = (Math.max(...load.values()) * n) / KEYS.length
@@ -126,7 +127,7 @@ await bench({
   rounds: 5,
   contestants: [
     contestant('jump hash, plain JS', process.version, jump, { floor: true }),
-    contestant('ring 160 + binary search, plain JS', process.version, ring, { floor: true }),
+    contestant('ring 160 + binary search in plain JS', process.version, ring, { floor: true }),
     contestant('rendezvous, plain JS', process.version, rendezvous, { floor: true }),
     contestant('holdfast hashRing', version('holdfast'), (nodes) => ({
       get: hashRing(nodes).pick,

@@ -25,6 +25,7 @@ export interface Choice {
   /**
    * Must be called once when the call is over, however it ended; calls after the first are ignored. A refusal by the
    * application says that the endpoint works: `succeeded`.
+   * @param isError an answer such as HTTP 500, which counts against a release though the endpoint works.
    */
-  finish(result: CallResult, tookMs: number): void
+  finish(result: CallResult, tookMs: number, isError?: boolean): void
 }

@@ -15,7 +15,7 @@ export function discoveredPools(
   { health, slowStartMs }: GatewayOptions,
   signal: AbortSignal,
 ): (route: Route) => Promise<EndpointPool> {
-  const { runtime, observer } = node
+  const { runtime, observer, port } = node
   const pools = new Map<string, Promise<EndpointPool>>()
   const checks = health && httpChecks(node, health)
 
@@ -25,7 +25,7 @@ export function discoveredPools(
       Part
     await found.start?.()
     signal.throwIfAborted()
-    const pool = endpointPool(balancer, { runtime, observer, service, checks, slowStartMs })
+    const pool = endpointPool(balancer, { runtime, observer, port, service, checks, slowStartMs })
     pool.update(found.current())
     runtime.tasks.spawn(`endpoints of ${service}`, async () => {
       try {
@@ -34,6 +34,7 @@ export function discoveredPools(
         pool.close()
       }
     })
+    await pool.ready()
     return pool
   }
 

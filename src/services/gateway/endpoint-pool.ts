@@ -10,10 +10,14 @@ import type { Balancer } from '../balancing/balancer.ts'
 import type { Choice, Picker } from '../balancing/picker.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type HealthyPickerOptions, healthyPicker } from '../health/healthy-picker.ts'
+import { releasePicker } from '../rollout/release-picker.ts'
+import type { CallerNode } from '../rollout/split-follower.ts'
 
 export interface EndpointPool extends Pick<Picker, 'update' | 'pick'> {
-  /** The endpoint that this `Cookie` header names, if it is listed and well. */
-  pinned(cookies: string | undefined): Choice | undefined
+  /** The endpoint that this `Cookie` header names, if it is listed and well and runs the release of this user. */
+  pinned(cookies: string | undefined, user: string): Choice | undefined
+  /** Resolves when it is known which release gets which users. */
+  ready(): Promise<void>
   /** The value of `Set-Cookie`. */
   cookieFor(endpoint: Endpoint, isSecure: boolean): string
   /** For the console: the first hundred. */
@@ -23,8 +27,13 @@ export interface EndpointPool extends Pick<Picker, 'update' | 'pick'> {
 
 const digestOf = (text: string): string => bytesToHex(sha256(utf8ToBytes(text))).slice(0, 32)
 
-export function endpointPool(balancer: Balancer, options: HealthyPickerOptions): EndpointPool {
-  const picker = healthyPicker(balancer.picker(options.runtime), options)
+export function endpointPool(
+  balancer: Balancer,
+  options: HealthyPickerOptions & CallerNode,
+): EndpointPool {
+  const picker = releasePicker(options, options.service, () =>
+    healthyPicker(balancer.picker(options.runtime), options),
+  )
   const name = `holdfast-${digestOf(options.service).slice(0, 8)}`
   const pattern = new RegExp(`(?:^|; ?)${name}=(\\w{32})(?:;|$)`)
   let listed: readonly Endpoint[] = []
@@ -37,13 +46,11 @@ export function endpointPool(balancer: Balancer, options: HealthyPickerOptions):
       listed = endpoints
       byDigest = undefined
     },
-    pinned(cookies = '') {
+    ready: async () => picker.reading,
+    pinned(cookies, user) {
       byDigest ??= new Map(listed.map((endpoint) => [digestOf(endpoint.id), endpoint]))
-      const endpoint = byDigest.get(pattern.exec(cookies)?.[1] ?? '')
-      if (endpoint === undefined) return undefined
-      const state = picker.stateOf(endpoint.id)
-      if (state !== 'healthy' && state !== 'warming') return undefined
-      return { endpoint, finish: (result) => picker.report(endpoint.id, result) }
+      const endpoint = byDigest.get(pattern.exec(cookies ?? '')?.[1] ?? '')
+      return endpoint && picker.pickAgain(endpoint, user)
     },
     cookieFor: ({ id }, isSecure) =>
       `${name}=${digestOf(id)}; Path=/; HttpOnly; SameSite=Lax${isSecure ? '; Secure' : ''}`,

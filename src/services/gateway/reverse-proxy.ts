@@ -90,7 +90,9 @@ class ProxiedRequest implements Waiting {
     budget.requested()
     this.#exchange.onOver(() => this.#stop())
     this.#wait(nowMs)
-    const pinned = isSticky ? pool.pinned(this.#exchange.header('cookie')) : undefined
+    const pinned = isSticky
+      ? pool.pinned(this.#exchange.header('cookie'), this.#origin.address)
+      : undefined
     const choice = pinned ?? pool.pick(undefined, this.#origin.address)
     if (choice === undefined) this.#giveUp(503, 'unavailable')
     else this.#send(choice, nowMs, isSticky && pinned === undefined)
@@ -182,7 +184,7 @@ class ProxiedRequest implements Waiting {
     attempt.forwarded.cancel()
     if (attempt.forwarded.isSent) this.#lost += 1
     const endedMs = this.#respondedMs ?? this.#shared.runtime.clock.monotonicMs()
-    attempt.choice.finish(result, endedMs - attempt.beganMs)
+    attempt.choice.finish(result, endedMs - attempt.beganMs, this.#status >= 500)
   }
 
   #stop(except?: Attempt): void {

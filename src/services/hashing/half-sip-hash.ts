@@ -12,60 +12,51 @@ export interface Hash64 {
   readonly low: number
 }
 
-/** The state of the hash that is being worked out: it is done before anybody else can begin. */
-const state = new Int32Array(4)
-
-function mix(rounds: number): void {
-  let v0 = state[0] ?? 0
-  let v1 = state[1] ?? 0
-  let v2 = state[2] ?? 0
-  let v3 = state[3] ?? 0
-  for (let round = 0; round < rounds; round++) {
-    v0 = (v0 + v1) | 0
-    v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0
-    v0 = (v0 << 16) | (v0 >>> 16)
-    v2 = (v2 + v3) | 0
-    v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2
-    v0 = (v0 + v3) | 0
-    v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0
-    v2 = (v2 + v1) | 0
-    v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2
-    v2 = (v2 << 16) | (v2 >>> 16)
-  }
-  state[0] = v0
-  state[1] = v1
-  state[2] = v2
-  state[3] = v3
-}
-
-function take(block: number): void {
-  state[3] = (state[3] ?? 0) ^ block
-  mix(2)
-  state[0] = (state[0] ?? 0) ^ block
-}
-
-const result = (): number => ((state[1] ?? 0) ^ (state[3] ?? 0)) >>> 0
-
-/** @param key 64 bits; the low half first in the bytes of the reference code. */
+/**
+ * One loop takes the blocks and then makes the two halves of the result, so that the state stays in registers.
+ * @param key 64 bits; the low half first in the bytes of the reference code.
+ */
 export function halfSipHash(bytes: Uint8Array, length: number, key: Hash64): Hash64 {
-  state[0] = key.low
-  state[1] = key.high ^ 0xee
-  state[2] = 0x6c796765 ^ key.low
-  state[3] = 0x74656462 ^ key.high
-  const whole = length - (length % 4)
-  for (let at = 0; at < whole; at += 4) {
+  let v0 = key.low | 0
+  let v1 = key.high ^ 0xee
+  let v2 = 0x6c796765 ^ key.low
+  let v3 = 0x74656462 ^ key.high
+  let low = 0
+  const blocks = (length >>> 2) + 1
+  for (let step = 0; step < blocks + 2; step++) {
+    const block = step < blocks ? blockAt(bytes, length, step * 4) : 0
+    v3 ^= block
+    if (step === blocks) v2 ^= 0xee
+    if (step > blocks) {
+      low = v1 ^ v3
+      v1 ^= 0xdd
+    }
+    for (let rounds = step < blocks ? 2 : 4; rounds > 0; rounds--) {
+      v0 = (v0 + v1) | 0
+      v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0
+      v0 = (v0 << 16) | (v0 >>> 16)
+      v2 = (v2 + v3) | 0
+      v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2
+      v0 = (v0 + v3) | 0
+      v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0
+      v2 = (v2 + v1) | 0
+      v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2
+      v2 = (v2 << 16) | (v2 >>> 16)
+    }
+    v0 ^= block
+  }
+  return { high: (v1 ^ v3) >>> 0, low: low >>> 0 }
+}
+
+/** Four bytes, the lowest first. The last block has what is left, and the length. */
+function blockAt(bytes: Uint8Array, length: number, at: number): number {
+  if (at + 4 <= length) {
     const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8)
-    take(low | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24))
+    return low | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)
   }
   let rest = length << 24
-  for (let at = whole; at < length; at++) rest |= (bytes[at] ?? 0) << (8 * (at - whole))
-  take(rest)
-  state[2] = (state[2] ?? 0) ^ 0xee
-  mix(4)
-  const low = result()
-  state[1] = (state[1] ?? 0) ^ 0xdd
-  mix(4)
-  return { high: result(), low }
+  for (let next = at; next < length; next++) rest |= (bytes[next] ?? 0) << (8 * (next - at))
+  return rest
 }
 
 export type TextHash = (text: string) => Hash64

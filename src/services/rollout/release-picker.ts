@@ -2,17 +2,16 @@
  * Routing by release: sends a percentage of the users to the canary and the others to the present release, each side with
  * a picker of its own. While all endpoints run one release it opens no store and only passes the picks on.
  */
-import type { HoldfastNode } from '../../ports/node.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { CallResult, Choice } from '../balancing/picker.ts'
 import { byRelease, type Endpoint, releaseOf } from '../endpoint.ts'
 import { textHash } from '../hashing/half-sip-hash.ts'
 import type { HealthyPicker } from '../health/healthy-picker.ts'
 import { countCall, emptySamples, type Sample } from './call-samples.ts'
-import { followSplit } from './split-follower.ts'
+import { type CallerNode, followSplit } from './split-follower.ts'
 import type { Split } from './traffic-split.ts'
 
-export interface ReleasePicker extends HealthyPicker {
+export interface ReleasePicker extends Omit<HealthyPicker, 'report'> {
   /** There while the split is read for the first time, half a second at most. Until then a new caller picks nobody. */
   readonly reading: Promise<void> | undefined
   /** For sticky sessions: this very endpoint, if it is usable and runs the release of this user. */
@@ -23,7 +22,7 @@ const firstReadMs = 500
 
 /** The key of a pick names the user. Calls without one are divided by chance. */
 export function releasePicker(
-  node: HoldfastNode,
+  node: CallerNode,
   service: string,
   pickerOf: () => HealthyPicker,
 ): ReleasePicker {
@@ -114,9 +113,6 @@ export function releasePicker(
       return measured({ endpoint, finish }, samples[side])
     },
     stateOf: (id) => sides.present.stateOf(id) ?? sides.next.stateOf(id),
-    report(id, result) {
-      for (const side of Object.values(sides)) side.report(id, result)
-    },
     close() {
       isClosed = true
       following?.abort()
@@ -129,12 +125,13 @@ function measured(choice: Choice, sample: Sample): Choice {
   let isFinished = false
   return {
     endpoint: choice.endpoint,
-    finish(result, tookMs) {
+    finish(result, tookMs, isError = false) {
       if (isFinished) return
       isFinished = true
       choice.finish(result, tookMs)
       // Abandoned calls count too: a release that hangs until its callers give up must not look healthy.
-      if (result !== 'cancelled' || tookMs > 0) countCall(sample, result !== 'succeeded', tookMs)
+      if (result !== 'cancelled' || tookMs > 0)
+        countCall(sample, isError || result !== 'succeeded', tookMs)
     },
   }
 }

@@ -8,6 +8,10 @@ import { notifier } from '../../runtime/notifier.ts'
 import { emptySamples, type Samples, storeSamples } from './call-samples.ts'
 import { readSplit, type Split, splitSpace } from './traffic-split.ts'
 
+/** Without ports there is no split to follow. */
+export type CallerNode = Pick<HoldfastNode, 'runtime' | 'observer'> &
+  Partial<Pick<HoldfastNode, 'port'>>
+
 /** Change notifications can be lost, so the record is read at least so often. */
 const readMs = 1_000
 
@@ -16,7 +20,7 @@ const readMs = 1_000
  * @param changed gets each new split, and the samples in which the calls under it are to be counted.
  */
 export async function followSplit(
-  node: HoldfastNode,
+  node: CallerNode,
   service: string,
   signal: AbortSignal,
   changed: (split: Split, samples: Samples) => void,
@@ -46,6 +50,7 @@ export async function followSplit(
     reported = now
   }
 
+  if (node.port === undefined) return changed({}, samples)
   while (!signal.aborted) {
     try {
       const records = await node.port('records')

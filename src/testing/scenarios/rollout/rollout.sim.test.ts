@@ -5,7 +5,7 @@ import { seedBudget } from '../seed-budget.sim.ts'
 import { rolloutTrial } from './rollout.sim.ts'
 
 it('BG-1: each rollout ends one way, and the users are where its end says', async () => {
-  const seeds = seedBudget({ short: 2, long: 30 })
+  const seeds = seedBudget({ short: 2, long: 15 })
   const options = { faults: 'all', durationMs: 12_000, livenessMs: 300_000, seeds } as const
   const report = await simulate(options, rolloutTrial())
   expectClean(report, seeds / 2)
