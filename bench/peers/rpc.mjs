@@ -1,9 +1,9 @@
 // Unary echo of about 200 bytes: this process calls, one other process answers.
 // Instance: call({ id, text }) => Promise<{ id, text }>. `serve(port)` runs in the server process.
+// `stream(message)` gives that message without end. The slow HTTP contestants run with --all or --only.
 import http from 'node:http'
 import http2 from 'node:http2'
 import net from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { create, createFileRegistry } from '@bufbuild/protobuf'
@@ -18,11 +18,11 @@ import grpc from '@grpc/grpc-js'
 import { fromJSON } from '@grpc/proto-loader'
 import { holdfast as open } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { client, procedure, serve, service } from 'holdfast/services'
+import { client, msgpack, procedure, serve, service, streamOf } from 'holdfast/services'
 import { ServiceBroker } from 'moleculer'
 import { Packr } from 'msgpackr'
 import { Pool } from 'undici'
-import { bench, check, freePort, load, start, version } from './lib.mjs'
+import { bench, check, freePort, load, now, root, start, version } from './lib.mjs'
 
 const host = '127.0.0.1'
 const collect = (stream) =>
@@ -128,7 +128,12 @@ const echoProto = {
     bench: {
       nested: {
         Message: { fields: { id: { type: 'int32', id: 1 }, text: { type: 'string', id: 2 } } },
-        Echo: { methods: { echo: { requestType: 'Message', responseType: 'Message' } } },
+        Echo: {
+          methods: {
+            echo: { requestType: 'Message', responseType: 'Message' },
+            repeat: { requestType: 'Message', responseType: 'Message', responseStream: true },
+          },
+        },
       },
     },
   },
@@ -138,7 +143,16 @@ const EchoGrpc = grpc.loadPackageDefinition(fromJSON(echoProto)).bench.Echo
 const grpcJs = {
   serve: (port) => {
     const server = new grpc.Server()
-    server.addService(EchoGrpc.service, { echo: ({ request }, done) => done(null, request) })
+    server.addService(EchoGrpc.service, {
+      echo: ({ request }, done) => done(null, request),
+      repeat(call) {
+        const fill = () => {
+          while (!call.cancelled && call.write(call.request));
+        }
+        call.on('drain', fill)
+        fill()
+      },
+    })
     server.bindAsync(
       `${host}:${port}`,
       grpc.ServerCredentials.createInsecure(),
@@ -151,7 +165,15 @@ const grpcJs = {
       new Promise((resolve, reject) =>
         client.echo(message, (e, reply) => (e ? reject(e) : resolve(reply))),
       )
-    return { call, close: () => client.close() }
+    async function* stream(message) {
+      const items = client.repeat(message).on('error', () => {})
+      try {
+        yield* items
+      } finally {
+        items.cancel()
+      }
+    }
+    return { call, stream, close: () => client.close() }
   },
 }
 
@@ -220,34 +242,61 @@ const moleculer = {
   },
 }
 
-const echoService = service('echo', { version: 1, procedures: { echo: procedure() } })
-/** Where the two processes find each other. */
-const registry = (port) => ({ otherwise: sqlite(join(tmpdir(), `holdfast-rpc-${port}.db`)) })
-const holdfast = {
+const procedures = { echo: procedure(), repeat: procedure({ output: streamOf() }) }
+/** Where the two processes find each other: a server starts in the caller's `root`. */
+const registry = (folder, port) => ({ otherwise: sqlite(join(folder, `rpc-${port}.db`)) })
+const holdfast = (echoService) => ({
   serve: async (port) => {
-    const node = open({ namespace: 'bench', listen: `${host}:${port}`, ...registry(port) })
-    serve(node, echoService, { echo: (message) => message })
+    const node = open({
+      namespace: 'bench',
+      listen: `${host}:${port}`,
+      ...registry(process.cwd(), port),
+    })
+    serve(node, echoService, {
+      echo: (message) => message,
+      async *repeat(message) {
+        for (;;) yield message
+      },
+    })
     await node.start()
   },
   connect: async (port) => {
-    const node = open({ namespace: 'bench', ...registry(port) })
+    const node = open({ namespace: 'bench', ...registry(root, port) })
     const echoes = client(node, echoService, { timeoutMs: 5_000 })
-    return { call: (message) => echoes.echo(message), close: () => node.stop() }
+    return {
+      call: (message) => echoes.echo(message),
+      stream: echoes.repeat,
+      close: () => node.stop(),
+    }
   },
-}
+})
 
 const kinds = {
-  holdfast: { version: '0.2.0', kind: holdfast },
+  holdfast: { version: '0.2.0', streams: true, kind: holdfast(service('echo', { procedures })) },
+  'holdfast + msgpackr': {
+    version: '0.2.0',
+    streams: true,
+    kind: holdfast(
+      service('echo', { procedures, codec: msgpack(new Packr({ useRecords: false })) }),
+    ),
+  },
   'raw TCP + msgpackr': { version: version('msgpackr'), floor: true, kind: rawTcp },
-  'raw node:http2 + JSON': { version: process.version, floor: true, kind: rawHttp2 },
-  'raw node:http + undici + JSON': { version: version('undici'), floor: true, kind: rawHttp },
-  'grpc-js': { version: version('@grpc/grpc-js'), kind: grpcJs },
+  'raw node:http2 + JSON': { version: process.version, floor: true, extra: true, kind: rawHttp2 },
+  'raw node:http + undici + JSON': {
+    version: version('undici'),
+    floor: true,
+    extra: true,
+    kind: rawHttp,
+  },
+  'grpc-js': { version: version('@grpc/grpc-js'), streams: true, kind: grpcJs },
   'connect-node (Connect, h2, binary)': {
     version: version('@connectrpc/connect-node'),
+    extra: true,
     kind: connectWith(createConnectTransport, { httpVersion: '2', useBinaryFormat: true }),
   },
   'connect-node (gRPC)': {
     version: version('@connectrpc/connect-node'),
+    extra: true,
     kind: connectWith(createGrpcTransport),
   },
   moleculer: { version: version('moleculer'), kind: moleculer },
@@ -262,9 +311,21 @@ else {
       check(reply.id === i && reply.text.length === 190, 'the reply answers the question')
     })
   const servers = []
-  const contestants = Object.entries(kinds).map(([name, { kind, ...rest }]) => ({
+  const streamed = async (c, ms) => {
+    const from = now()
+    let items = 0
+    for await (const item of await c.stream({ id: 1, text })) {
+      check(item.text.length === 190, 'an item is whole')
+      if (++items % 100 === 0 && now() - from >= ms) break
+    }
+    return { value: (items / (now() - from)) * 1000 }
+  }
+  const all = process.argv.some((argument) => /^--(all|only)/.test(argument))
+  const chosen = Object.entries(kinds).filter(([, { extra }]) => all || !extra)
+  const contestants = chosen.map(([name, { kind, ...rest }]) => ({
     name,
     ...rest,
+    skip: rest.streams ? [] : ['stream'],
     open: async () => {
       const port = await freePort()
       servers.push(
@@ -276,12 +337,13 @@ else {
   const rate = { unit: 'calls/s', better: 'higher' }
   await bench({
     subject: 'rpc',
-    seconds: 1.5,
+    seconds: 0.7,
     rounds: 5,
     contestants,
     measures: [
       { metric: 'echo-1', ...rate, run: echo(1) },
       { metric: 'echo-64', ...rate, run: echo(64) },
+      { metric: 'stream', ...rate, unit: 'items/s', rounds: 3, run: streamed },
     ],
   })
   await Promise.all(servers.map((s) => s.stop()))

@@ -153,6 +153,10 @@ given up after 1 attempt: no such thing`,
 1.1 rolled-back
 1.2 committed
 ada is served by 1.2`,
+  'streaming.mjs': `
+delivered: 5
+soap changed by 2
+soap changed by 3`,
   'rpc.mjs': `
 left after two: 1
 refused: sold out
@@ -173,7 +177,7 @@ each once: true`,
   'search.mjs': `
 soap-1 [Kelp] [soap]
 soap-2 Dish [soap] with [kelp] and sea salt
-{ category: { bath: 1, kitchen: 1 } }
+{ bath: 1, kitchen: 1 }
 under 5 euros in the bath: soap-1
 in Chinese: soap-3`,
   'semaphore.mjs': `

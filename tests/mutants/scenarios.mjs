@@ -58,6 +58,7 @@ export const trials = {
   storeMvcc: store('with mvcc'),
   storeSnapshots: store('snapshots are whole'),
   badDay: scenario('src/testing/scenarios/rpc/rpc.sim.test.ts', 'nothing reported not-applied'),
+  streams: scenario('src/testing/scenarios/rpc/rpc.sim.test.ts', 'a part never passes'),
   rollingRestart: scenario(
     'src/testing/scenarios/rpc/rpc.sim.test.ts',
     'no call fails, without retries',

@@ -5,6 +5,7 @@
  */
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { CallTable } from './call-table.ts'
 
 export interface Expiring {
   /** On the monotonic clock. */
@@ -22,7 +23,7 @@ export function deadlines<Item extends Expiring>(
   { clock, timers }: Runtime,
   expire: (item: Item) => void,
 ): Deadlines<Item> {
-  const items = new Set<Item>()
+  const items = new CallTable<Item>()
   let timer: Timer | undefined
   let firesAtMs = Number.POSITIVE_INFINITY
 
@@ -39,7 +40,7 @@ export function deadlines<Item extends Expiring>(
     firesAtMs = Number.POSITIVE_INFINITY
     const nowMs = clock.monotonicMs()
     let next = Number.POSITIVE_INFINITY
-    for (const item of items) {
+    for (const item of items.values()) {
       if (item.deadlineMs > nowMs) next = Math.min(next, item.deadlineMs)
       else if (items.delete(item)) expire(item)
     }
@@ -48,7 +49,7 @@ export function deadlines<Item extends Expiring>(
 
   return {
     add(item) {
-      items.add(item)
+      items.set(item, item)
       if (item.deadlineMs < firesAtMs) arm(item.deadlineMs, clock.monotonicMs())
     },
     remove(item) {

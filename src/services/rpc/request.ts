@@ -67,6 +67,7 @@ export const callIdBytesMax = 255
 
 const fixedBytes = 8
 const keyedFlag = 1
+const notAscii = /[\u0080-\uffff]/
 const noHeaders: Headers = Object.freeze({})
 const encoder = new TextEncoder()
 const empty = new Uint8Array(0)
@@ -107,9 +108,10 @@ export interface RequestParts {
 
 export function encodeRequest(parts: RequestParts, remainingMs: number): Uint8Array {
   const { route, callId, headers, payload } = parts
-  // Three bytes per UTF-16 unit is the most UTF-8 needs; what is too much is cut off again below.
-  const room = fixedBytes + 4 + route.length + callId.length * 3 + headers.length + payload.length
-  const bytes = takeBytes(room)
+  // Ids are short and nearly always ASCII, for which a loop beats the encoder.
+  const encodedId = notAscii.test(callId) ? encoder.encode(callId) : undefined
+  const idBytes = (encodedId ?? callId).length
+  const bytes = takeBytes(fixedBytes + 4 + route.length + idBytes + headers.length + payload.length)
   writeU32(bytes, 0, Math.min(0xffff_ffff, Math.max(1, Math.ceil(remainingMs))))
   bytes[4] = (parts.keyed ? keyedFlag : 0) | (parts.flags ?? 0)
   bytes[5] = Math.min(255, parts.attempt)
@@ -118,46 +120,29 @@ export function encodeRequest(parts: RequestParts, remainingMs: number): Uint8Ar
   bytes[8] = route.length
   bytes.set(route, 9)
   let at = 9 + route.length
-  const idBytes = encodeId(callId, bytes, at + 1)
+  if (encodedId !== undefined) bytes.set(encodedId, at + 1)
+  else for (let i = 0; i < idBytes; i++) bytes[at + 1 + i] = callId.charCodeAt(i)
   bytes[at] = idBytes
   at += 1 + idBytes
   bytes[at] = headers.length >>> 8
   bytes[at + 1] = headers.length
-  bytes.set(headers, at + 2)
+  if (headers.length > 0) bytes.set(headers, at + 2)
   at += 2 + headers.length
   bytes.set(payload, at)
-  return bytes.subarray(0, at + payload.length)
-}
-
-/** Ids are short and nearly always ASCII, for which a loop beats the encoder. */
-function encodeId(id: string, bytes: Uint8Array, at: number): number {
-  for (let index = 0; index < id.length; index++) {
-    const unit = id.charCodeAt(index)
-    if (unit > 127) return encoder.encodeInto(id, bytes.subarray(at)).written
-    bytes[at + index] = unit
-  }
-  return id.length
+  return bytes
 }
 
 /** @throws {RpcProtocolError} cut short, or not what it says. */
 export function decodeRequest(bytes: Uint8Array): Request {
-  let at = fixedBytes
-  const take = (lengthBytes: 1 | 2): Uint8Array => {
-    if (at + lengthBytes > bytes.length) throw cutShort()
-    const high = bytes[at] ?? 0
-    const length = lengthBytes === 1 ? high : (high << 8) | (bytes[at + 1] ?? 0)
-    const start = at + lengthBytes
-    at = start + length
-    if (at > bytes.length) throw cutShort()
-    return bytes.subarray(start, at)
-  }
-  const route = shortText(take(1))
-  const callId = shortText(take(1))
-  const headers = decodeHeaders(take(2))
+  const routeEnd = fixedBytes + 1 + (bytes[fixedBytes] ?? 0)
+  const idEnd = routeEnd + 1 + (bytes[routeEnd] ?? 0)
+  const headersBytes = ((bytes[idEnd] ?? 0) << 8) | (bytes[idEnd + 1] ?? 0)
+  const at = idEnd + 2 + headersBytes
+  if (at > bytes.length) throw new RpcProtocolError('a request is cut short')
   return {
-    route,
-    callId,
-    headers,
+    route: shortText(bytes, fixedBytes + 1, routeEnd),
+    callId: shortText(bytes, routeEnd + 1, idEnd),
+    headers: headersBytes === 0 ? noHeaders : decodeHeaders(bytes.subarray(idEnd + 2, at)),
     remainingMs: readU32(bytes, 0),
     keyed: ((bytes[4] ?? 0) & keyedFlag) !== 0,
     flags: (bytes[4] ?? 0) & ~keyedFlag,
@@ -167,23 +152,18 @@ export function decodeRequest(bytes: Uint8Array): Request {
   }
 }
 
-function cutShort(): RpcProtocolError {
-  return new RpcProtocolError('a request is cut short')
-}
-
 /** @throws {RpcProtocolError} not valid UTF-8. */
-function shortText(bytes: Uint8Array): string {
-  let text = ''
-  for (let index = 0; index < bytes.length; index++) {
-    const byte = bytes[index] ?? 0
-    if (byte > 127) return decodeText(bytes)
-    text += String.fromCharCode(byte)
+function shortText(bytes: Uint8Array, from: number, to: number): string {
+  const units = new Array<number>(to - from)
+  for (let at = from; at < to; at++) {
+    const byte = bytes[at] ?? 0
+    if (byte > 127) return decodeText(bytes.subarray(from, to))
+    units[at - from] = byte
   }
-  return text
+  return String.fromCharCode.apply(undefined, units)
 }
 
 function decodeHeaders(bytes: Uint8Array): Headers {
-  if (bytes.length === 0) return noHeaders
   if (bytes.length > headersBytesMax) throw new RpcProtocolError('the headers are too long')
   let value: unknown
   try {

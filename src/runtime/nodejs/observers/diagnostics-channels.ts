@@ -16,9 +16,8 @@ export interface SpanMessage {
   result?: unknown
 }
 
-type SpanChannels = Readonly<Record<(typeof points)[number], Channel>>
+type SpanChannels = Readonly<Record<'start' | 'end' | 'asyncStart' | 'asyncEnd' | 'error', Channel>>
 
-const points = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const
 /** Names are for code. Should one hold data, memory stays bounded: Node itself forgets unused channels. */
 const channelsMax = 2_000
 const silent: Span = { traceparent: undefined, set() {} }
@@ -35,7 +34,12 @@ export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
     span(name, options, work) {
       const found = spans(name)
       // Not `TracingChannel.hasSubscribers`: early versions of Node 20 do not have it.
-      const isHeard = points.some((point) => found[point].hasSubscribers)
+      const isHeard =
+        found.start.hasSubscribers ||
+        found.end.hasSubscribers ||
+        found.asyncStart.hasSubscribers ||
+        found.asyncEnd.hasSubscribers ||
+        found.error.hasSubscribers
       return isHeard ? traced(found, name, options, work) : work(silent)
     },
   }

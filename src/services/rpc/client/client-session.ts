@@ -10,6 +10,7 @@ import {
 } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { CallTable } from '../call-table.ts'
 import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
 import { decodeError } from '../error-codec.ts'
 import { frameKind, noBytes } from '../framing/wire-format.ts'
@@ -54,7 +55,7 @@ export function clientSession(
   events: ClientSessionEvents,
 ): ClientSession {
   const { clock } = runtime
-  const calls = new Map<number, PendingCall>()
+  const calls = new CallTable<number, PendingCall>()
   let state: ClientSession['state'] = 'opening'
   let lastId = 0
   let peerMessageBytesMax = 0
@@ -115,9 +116,8 @@ export function clientSession(
       settled()
     },
     goneAway(lastProcessed) {
-      for (const [id, call] of calls) {
-        if (id <= lastProcessed) continue
-        calls.delete(id)
+      for (const call of calls.values()) {
+        if (call.id <= lastProcessed || !calls.delete(call.id)) continue
         if (call.outgoing !== undefined) connection.withdraw(call.outgoing)
         call.reject(new UnavailableError('the server is going away and did not take the call'))
       }
@@ -126,7 +126,7 @@ export function clientSession(
     },
     closed(error) {
       state = 'closed'
-      const lost = [...calls.values()]
+      const lost = calls.values()
       calls.clear()
       for (const call of lost) call.reject(connectionLost(call, error))
       events.closed(error)

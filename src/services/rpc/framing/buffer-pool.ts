@@ -7,8 +7,8 @@ const poolBytes = 65_536
 const pieceBytesMax = 8_192
 
 const encoder = new TextEncoder()
-let pool = new Uint8Array(0)
-let at = 0
+let pool = new ArrayBuffer(0)
+let at = poolBytes
 
 /** Content undefined: write all of it. */
 export function takeBytes(length: number): Uint8Array {
@@ -16,7 +16,7 @@ export function takeBytes(length: number): Uint8Array {
   reserve(length)
   const from = at
   at += length
-  return pool.subarray(from, at)
+  return new Uint8Array(pool, from, length)
 }
 
 /** UTF-8 after one byte of the caller's. */
@@ -29,13 +29,14 @@ export function encodeWithPrefix(prefix: number, text: string): Uint8Array {
   // Three bytes per UTF-16 unit is the most UTF-8 needs.
   reserve(1 + text.length * 3)
   const from = at
-  pool[from] = prefix
-  at += 1 + encoder.encodeInto(text, pool.subarray(from + 1)).written
-  return pool.subarray(from, at)
+  at += 1 + encoder.encodeInto(text, new Uint8Array(pool, from + 1)).written
+  const bytes = new Uint8Array(pool, from, at - from)
+  bytes[0] = prefix
+  return bytes
 }
 
 function reserve(length: number): void {
-  if (pool.length - at >= length) return
-  pool = new Uint8Array(poolBytes)
+  if (poolBytes - at > length) return
+  pool = new ArrayBuffer(poolBytes)
   at = 0
 }

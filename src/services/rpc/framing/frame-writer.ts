@@ -22,6 +22,8 @@ import {
 
 const slabBytes = 65_536
 const smallTurnBytes = 32_768
+/** So many small messages leave before the tick ends, so that the peer works while we make the next. */
+const batchMax = 32
 
 /** A message on its way. Only the writer changes it. */
 export interface Outgoing {
@@ -52,11 +54,11 @@ export interface FrameWriter {
 
 export function frameWriter(stream: ByteStream, initialCredit: number): FrameWriter {
   // Sets, because they keep order and forget a withdrawn message at once, body and all.
-  const small = new Set<Outgoing>()
+  let small = new Set<Outgoing>()
   const bulkWaiting = new Set<Outgoing>()
   /** Invariant: at most `bulkMax`; the first one has the next turn. */
   const bulkBegun: Outgoing[] = []
-  const streamed = new Set<Outgoing>()
+  let streamed = new Set<Outgoing>()
   let streamBytes = 0
   let window = initialCredit
   let waitingBytes = 0
@@ -99,7 +101,11 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
       bytes += frameHeadBytes + message.body.length
       frame(message.kind, 0, message.id, message.body)
     }
-    return bytes > 0
+    if (bytes === 0) return false
+    // A long-lived set would keep sent messages alive: see `call-table.ts`.
+    if (queue === small && queue.size === 0) small = new Set()
+    else if (queue.size === 0) streamed = new Set()
+    return true
   }
 
   /** One chunk of one large message. @returns whether anything left. */
@@ -169,7 +175,8 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
         if (body.length <= chunkBytes) small.add(message)
         else bulkWaiting.add(message)
       }
-      schedule()
+      if (small.size >= batchMax) flush()
+      else schedule()
       return message
     },
     withdraw(message) {

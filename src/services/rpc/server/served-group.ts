@@ -4,6 +4,7 @@
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'
+import { CallTable } from '../call-table.ts'
 import { streamFlags } from '../request.ts'
 import { type Admission, type AdmissionOptions, admission } from './admission.ts'
 import { abortCall, type ServerCall } from './server-call.ts'
@@ -27,7 +28,7 @@ export function servedGroup(
   options: AdmissionOptions<ServerCall> & { readonly streamsMax: number },
 ): ServedGroup {
   const queue = admission(options)
-  const calls = new Set<ServerCall>()
+  const calls = new CallTable<ServerCall>()
   const idle = notifier(timers)
   let closing = false
   let streams = 0
@@ -59,7 +60,7 @@ export function servedGroup(
     },
     hasRoomFor: (call) => !isStreaming(call) || streams < options.streamsMax,
     accepted(call) {
-      calls.add(call)
+      calls.set(call, call)
       if (isStreaming(call)) streams += 1
     },
     ended,
@@ -67,7 +68,7 @@ export function servedGroup(
       closing = true
       idle.clear()
       if (calls.size > 0) await idle.wait({ timeoutMs })
-      const left = [...calls]
+      const left = calls.values()
       for (const call of left) giveUp(call)
       return left.length
     },

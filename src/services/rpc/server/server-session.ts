@@ -5,6 +5,7 @@
 import { CancelledError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { CallTable } from '../call-table.ts'
 import type { Codec } from '../codec.ts'
 import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
 import { encodeError } from '../error-codec.ts'
@@ -60,14 +61,14 @@ export function serverSession(
   events: ServerSessionEvents,
 ): ServerSession {
   const { clock } = runtime
-  const calls = new Map<number, ServerCall>()
+  const calls = new CallTable<number, ServerCall>()
   let lastAccepted = 0
   let draining = false
   let peerMessageBytesMax = 0
 
   function arrived(kind: number, id: number, body: Uint8Array): void {
     if (kind !== frameKind.request) throw new RpcProtocolError('a client sent an answer')
-    if (calls.has(id)) throw new RpcProtocolError('a request id is used twice')
+    if (calls.get(id)) throw new RpcProtocolError('a request id is used twice')
     const nowMs = clock.monotonicMs()
     const request = decodeRequest(body)
     const call: ServerCall = {
@@ -212,7 +213,7 @@ export function serverSession(
     },
     closed(error) {
       const reason = new CancelledError('the connection to the caller is gone', { cause: error })
-      for (const call of [...calls.values()]) abandon(call, reason)
+      for (const call of calls.values()) abandon(call, reason)
       events.closed(error)
     },
   })

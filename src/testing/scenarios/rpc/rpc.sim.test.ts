@@ -4,6 +4,7 @@ import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { badDay, type Ledger, rollingRestart } from './rpc.sim.ts'
+import { brokenStreams } from './streams.sim.ts'
 
 const seeds = seedBudget({ short: 50, long: 200 })
 const faults: readonly FaultKind[] = [
@@ -65,6 +66,17 @@ describe('a bad day', () => {
       }),
     )
     expect(report.failures[0]?.name).toBe('executed, yet reported not-applied')
+  })
+})
+
+describe('streams under faults', () => {
+  it('RP-2, RP-7: items come once and in order, and a part never passes for the whole', async () => {
+    const options = { seeds: Math.ceil(seeds / 5), faults, durationMs: 10_000, faultsMax: 14 }
+    const report = await simulate(options, brokenStreams())
+    expectClean(report)
+    for (const label of ['ok', 'not-applied', 'unknown', 'broken after some items']) {
+      expect(report.reached[label], label).toBeGreaterThan(0)
+    }
   })
 })
 
