@@ -1,6 +1,7 @@
 // Unary echo of about 200 bytes: this process calls, one other process answers.
 // Instance: call({ id, text }) => Promise<{ id, text }>. `serve(port)` runs in the server process.
 // `stream(message)` gives that message without end. The slow HTTP contestants run with --all or --only.
+// In a profile Holdfast is bound by the caller: socket writes take a fifth, JSON and UTF-8 a sixth.
 import http from 'node:http'
 import http2 from 'node:http2'
 import net from 'node:net'
@@ -337,12 +338,12 @@ else {
   const rate = { unit: 'calls/s', better: 'higher' }
   await bench({
     subject: 'rpc',
-    seconds: 0.7,
+    seconds: 0.6,
     rounds: 5,
     contestants,
     measures: [
       { metric: 'echo-1', ...rate, run: echo(1) },
-      { metric: 'echo-64', ...rate, run: echo(64) },
+      { metric: 'echo-64', ...rate, warmMs: 1_000, run: echo(64) },
       { metric: 'stream', ...rate, unit: 'items/s', rounds: 3, run: streamed },
     ],
   })
