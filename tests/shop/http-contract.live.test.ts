@@ -102,6 +102,15 @@ describe('in good order', () => {
     }
   })
 
+  it('shows an article in its catalogue once it is delivered (CI-4)', async () => {
+    await refused(shop.get('/api/catalogue/kelp'), 404)
+    await shop.post('/api/admin/stock', { sku: 'kelp', quantity: 3 })
+    const shown = async () => (await shop.get('/api/catalogue/kelp')).body
+    await expect
+      .poll(shown, { timeout: 60_000 })
+      .toEqual({ sku: 'kelp', priceCents: 100, inStock: true })
+  })
+
   it('takes an order, carries it out, and answers the same for the same key (IK-1)', async () => {
     const [before, purse] = await Promise.all([
       shop.get<{ sold: number }>('/api/inventory/sku-007'),

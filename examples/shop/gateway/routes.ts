@@ -16,6 +16,10 @@ export function routes(api: ShopApi): ShopApp {
   app.post('/api/orders/:orderId/cancel', async (c) => {
     return c.json({ asked: await api.cancel(text(c.req.param('orderId'))) })
   })
+  app.get('/api/catalogue/:sku', async (c) => {
+    const sku = text(c.req.param('sku'))
+    return c.json(found(`sku "${sku}"`, await api.browse(sku)))
+  })
   app.get('/api/inventory/:sku', async (c) => {
     const sku = c.req.param('sku')
     return c.json(found(`sku "${sku}"`, await api.level(sku)))

@@ -2,6 +2,7 @@
  * What customers may ask of the shop, whatever door they come through: HTTP (`routes.ts`), or a call in
  * the simulator.
  */
+
 import type { Client, OutputOf } from 'holdfast/services'
 import type {
   account,
@@ -11,6 +12,7 @@ import type {
   OrderView,
   order,
 } from '../shared/contracts.ts'
+import type { Catalogue, CatalogueEntry } from './catalogue.ts'
 import type { InvariantReport } from './invariants.ts'
 import type { ProductSearch } from './product-search.ts'
 
@@ -26,6 +28,8 @@ export interface ShopApi {
   read(orderId: string, waitMs?: number): Promise<OrderView | null>
   /** Asks for the order to be turned back; `read` tells how it ended. `false`: too late, or unknown. */
   cancel(orderId: string): Promise<boolean>
+  /** From a cache: `inStock` may be about a minute old. */
+  browse(sku: string): Promise<CatalogueEntry | null>
   level(sku: string): Promise<Level>
   balance(userId: string): Promise<Balance>
   /** Once per key; without one every request is a new one. */
@@ -52,6 +56,7 @@ type Balance = OutputOf<Account['balance']>
 export interface ShopApiParts {
   readonly order: Client<(typeof order)['procedures']>
   readonly inventory: Client<Inventory>
+  readonly catalogue: Catalogue
   readonly account: Client<Account>
   /** Unique without coordination, at most 100 characters. */
   newId(): string
@@ -81,9 +86,14 @@ export function shopApi(parts: ShopApiParts): ShopApi {
       return order.read({ orderId, waitMs }, { key: orderId, timeoutMs: waitMs + answerMs })
     },
     cancel: (orderId) => order.cancel({ orderId }, { key: orderId }),
+    browse: (sku) => parts.catalogue.get(sku),
     level: (sku) => inventory.level({ sku }),
     balance: (userId) => account.balance({ userId }),
-    restock: (delivery, key) => inventory.restock({ ...delivery, requestId: requestId(key) }),
+    async restock(delivery, key) {
+      const level = await inventory.restock({ ...delivery, requestId: requestId(key) })
+      await parts.catalogue.delete(delivery.sku).catch(() => {}) // the cache repeats it by itself
+      return level
+    },
     deposit: (payment, key) => account.deposit({ ...payment, requestId: requestId(key) }),
     invariants: parts.invariants,
   }

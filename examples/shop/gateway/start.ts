@@ -2,12 +2,14 @@
  * One instance of the gateway, wherever it runs: everything but the door. Whoever opens it decides how
  * customers come in, then starts the node.
  */
+
 import type { HoldfastNode } from 'holdfast'
 import { client, consistentHash } from 'holdfast/services'
 import { account, inventory, order } from '../shared/contracts.ts'
 import { openDatabase } from '../shared/databases.ts'
 import { callOptions, type ShopContext, shopNode } from '../shared/shop-node.ts'
 import { audit } from './audit.ts'
+import { catalogue } from './catalogue.ts'
 import { productSearch } from './product-search.ts'
 import { type ShopApi, type ShopApiParts, shopApi } from './shop-api.ts'
 
@@ -30,9 +32,11 @@ export async function openGateway(
     stock: await openDatabase(node, 'inventory', context),
     ledger: await openDatabase(node, 'account', context),
   }
+  const stock = client(node, inventory, callOptions)
   const api = apiOf({
     order: client(node, order, { ...callOptions, balancer: consistentHash() }),
-    inventory: client(node, inventory, callOptions),
+    inventory: stock,
+    catalogue: catalogue(node, stock),
     account: client(node, account, callOptions),
     newId: () => random.id('request'),
     hash,

@@ -117,6 +117,8 @@ export async function customer(
   await insist('scarce', () => front.restock({ sku: scarce, quantity: 5, key: scarce }))
   await insist('deposit', () => front.deposit({ userId: poor, amountCents: poorCents, key: poor }))
   await Promise.all(Array.from({ length: orders }, (_, index) => order(index)))
+  const entry = await insist('browse', () => front.browse({ sku: scarce }))
+  if (entry === null) world.fail('stocked, yet unknown', `the catalogue lacks ${scarce}`)
 }
 
 function wishOf(

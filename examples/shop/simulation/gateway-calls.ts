@@ -10,6 +10,7 @@ const front = service('shop', {
     place: procedure<{ asked: OrderRequest; key: string }, Placed>(),
     read: procedure<{ orderId: string }, OrderView | null>({ idempotent: true }),
     cancel: procedure<{ orderId: string }, boolean>({ idempotent: true }),
+    browse: procedure<{ sku: string }, unknown>({ idempotent: true }),
     restock: procedure<{ sku: string; quantity: number; key: string }, unknown>(),
     deposit: procedure<{ userId: string; amountCents: number; key: string }, unknown>(),
   },
@@ -23,6 +24,7 @@ export function serveFront(node: HoldfastNode, api: ShopApi): void {
     place: ({ asked, key }) => api.place(asked, key),
     read: ({ orderId }) => api.read(orderId),
     cancel: ({ orderId }) => api.cancel(orderId),
+    browse: ({ sku }) => api.browse(sku),
     restock: ({ key, ...delivery }) => api.restock(delivery, key),
     deposit: ({ key, ...payment }) => api.deposit(payment, key),
   })

@@ -1,0 +1,33 @@
+/**
+ * The catalogue as a cache before the inventory: customers look far more often than they buy, and may go on looking while
+ * the inventory is away. Orders never ask it.
+ */
+import type { HoldfastNode } from 'holdfast'
+import { type Cache, cache, lru } from 'holdfast/data'
+import type { Client } from 'holdfast/services'
+import { priceCents } from '../shared/catalog.ts'
+import type { inventory } from '../shared/contracts.ts'
+
+export interface CatalogueEntry {
+  readonly sku: string
+  readonly priceCents: number
+  readonly inStock: boolean
+}
+
+export type Catalogue = Cache<CatalogueEntry | null, never>
+
+export function catalogue(
+  node: HoldfastNode,
+  stock: Client<(typeof inventory)['procedures']>,
+): Catalogue {
+  return cache(node, 'catalogue', {
+    freshMs: 5_000,
+    staleMs: 60_000,
+    near: lru({ entriesMax: 1_000 }),
+    outbox: false,
+    async load(sku, { signal }) {
+      const level = await stock.level({ sku }, { signal })
+      return level && { sku, priceCents: priceCents(sku), inStock: level.available > 0 }
+    },
+  })
+}
