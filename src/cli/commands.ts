@@ -9,6 +9,7 @@ import { type Command, command } from './command-line/command.ts'
 import { completionScript } from './command-line/completion.ts'
 import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
+import { reencrypt } from './reencrypt/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
 import { tables } from './tables/command-line.ts'
 import { transactionCommands } from './transactions/command-line.ts'
@@ -30,5 +31,6 @@ export const commands: readonly Command[] = [
   ...clusterCommands,
   ...transactionCommands,
   tables,
+  reencrypt,
   completion,
 ]

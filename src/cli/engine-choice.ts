@@ -1,12 +1,15 @@
 /**
  * The engine of a command that opens a node: `--file` or `--engine`.
  */
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
+import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { sqlite } from '../drivers/sqlite/index.ts'
 import { InvalidArgumentError } from '../errors.ts'
-import type { HoldfastOptions } from '../node/index.ts'
+import { type HoldfastOptions, holdfast } from '../node/index.ts'
 import { shownValue } from '../ports/arguments.ts'
+import type { HoldfastNode } from '../ports/node.ts'
 
 export interface EngineChoice {
   readonly file: string | undefined
@@ -26,4 +29,19 @@ export async function engineOf({
   throw new InvalidArgumentError(
     `"otherwise" of ${shownValue(engine)} is ${shownValue(otherwise)}; expected a driver`,
   )
+}
+
+/** Opens the stores of others, with the secrets in `HOLDFAST_SECRETS`. */
+export async function withNode(
+  place: EngineChoice & { readonly namespace: string },
+  work: (node: HoldfastNode) => Promise<number>,
+): Promise<number> {
+  const { namespace, file } = place
+  // A typing error would make an empty file, and report that all is well.
+  if (file !== undefined && !existsSync(file)) {
+    throw new InvalidArgumentError(`--file is ${shownValue(file)}; expected a file that exists`)
+  }
+  const secrets = (process.env.HOLDFAST_SECRETS || undefined)?.split(',')
+  const node = holdfast({ namespace, secrets, ...(await engineOf(place)) })
+  return work(node).finally(() => node.stop())
 }

@@ -22,3 +22,10 @@ export {
   type SealedCookieOptions,
   sealedCookie,
 } from './sessions/token-stores.ts'
+export {
+  type AuditEntry,
+  type AuditLog,
+  type AuditVerdict,
+  auditLog,
+} from './audit-log/audit-log.ts'
+export { auditLogTables } from './audit-log/audit-table.ts'

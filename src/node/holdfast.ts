@@ -2,6 +2,7 @@
  * The front door. `holdfast()` makes a node and opens nothing; features take it as their first argument. The node
  * starts and stops them, gives them their ports, and tells events.
  */
+
 import { ClosedError } from '../errors.ts'
 import { type Observer, tellAll } from '../observability/observer.ts'
 import { drainMsOf } from '../ports/arguments.ts'
@@ -12,6 +13,8 @@ import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../runtime/nodejs/observers/standard-error.ts'
 import { backgroundTasks } from './background-tasks.ts'
+import { keyring } from './encryption/keyring.ts'
+import { encryptedStores } from './encryption/stores.ts'
 import { nodeEvents } from './events.ts'
 import { checkOptions, type HoldfastOptions } from './options.ts'
 import { nodeParts, type Parts } from './parts.ts'
@@ -27,7 +30,9 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   const { namespace, listen = '127.0.0.1:0', advertise } = options
   const observer = observerOf(options)
   const { runtime, production, closeRuntime } = runtimeOf(options, observer)
-  const ports = portOpener({ runtime, namespace, observer }, { ...options, production })
+  const encryption = keyring(runtime, namespace, options.secrets)
+  const wrap = options.secrets && encryptedStores(encryption, observer)
+  const ports = portOpener({ runtime, namespace, observer }, { ...options, production, wrap })
   const events = nodeEvents<Events>(observer)
   const parts = nodeParts((part, error) => {
     observer.event('partStartFailed', { part, error: String(error) })
@@ -58,6 +63,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     release: options.release,
     runtime: tasks.runtime,
     observer,
+    encryption,
     endpoint: { listen, advertise, tls: hidden(options.tls) },
     signal: over.signal,
     port: ports.port,

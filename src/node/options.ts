@@ -1,12 +1,14 @@
 /**
  * The options of `holdfast()`, checked before anything is opened.
  */
+
 import { InvalidArgumentError } from '../errors.ts'
 import type { Observer } from '../observability/observer.ts'
 import { requireRuntime, requireText } from '../ports/arguments.ts'
 import type { Driver, Port, PortDrivers } from '../ports/driver.ts'
 import type { Runtime } from '../runtime/index.ts'
 import { type MutualTls, requireLoopback, requireTls } from '../runtime/tls/credentials.ts'
+import { requireSecrets } from './encryption/keyring.ts'
 
 export interface HoldfastOptions extends PortDrivers {
   /** Whose keys these are: prefixes every key on every engine. 1 to 100 characters. */
@@ -26,6 +28,11 @@ export interface HoldfastOptions extends PortDrivers {
    * service that it serves. Without it a node listens on this machine only; `false` listens anywhere, in the clear.
    */
   readonly tls?: MutualTls | false
+  /**
+   * Encrypts stored values. The first secret encrypts and all decrypt; each has 32 to 1_000 random characters. The word
+   * `unencrypted` among them stands for plain values, which are otherwise refused.
+   */
+  readonly secrets?: readonly string[] | undefined
   /**
    * Who hears what happens. Default: warnings and errors as lines on standard error. `[]` is silence. Each
    * may leave out the methods that it does not care for.
@@ -71,6 +78,7 @@ export function checkOptions(options: HoldfastOptions): void {
   if (options.observe !== undefined && !Array.isArray(options.observe)) {
     throw new InvalidArgumentError('observe is no list; expected [logger(pino)], or [] for silence')
   }
+  if (options.secrets !== undefined) requireSecrets(options.secrets)
   checkTls(options)
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../errors.ts'
 import { requireText } from '../ports/arguments.ts'
 import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/driver.ts'
+import type { WrapStore } from './encryption/stores.ts'
 
 export interface PortOpener {
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
@@ -22,6 +23,7 @@ export interface PortOpener {
 export interface PortOpenerOptions extends PortDrivers {
   readonly otherwise?: Driver<never>
   readonly production: boolean
+  readonly wrap: WrapStore | undefined
 }
 
 interface Opened extends Partial<Stores> {
@@ -86,10 +88,10 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
           { details: { driver: driver.name, port: name } },
         )
       }
-      const store = (await open(driver))[name]
+      const store = (await open(driver))[name] as Stores[typeof name] | undefined
       served[name] = driver.name
       withdraw ??= context.observer.snapshot('engines', () => served)
-      if (store !== undefined) return store as Stores[typeof name]
+      if (store !== undefined) return options.wrap?.(name, store) ?? store
       throw new CapabilityMissingError(`driver "${driver.name}" offers ${name}, but opened none`)
     },
     async close() {

@@ -33,6 +33,8 @@ const node: Section = {
     'a listener of node.on({event}) threw[: {error}]; the other listeners were called',
   ),
   observerFailed: error('an observer threw at {event}[: {error}]; the work it heard of goes on'),
+  decryptionFailed: error('a stored value cannot be read[: {error}]; no handler gets it'),
+  auditLogBroken: error('{name}: entry {brokenAt} of the audit log was changed or is missing'),
   taskFailed: error('the background task {task} failed[: {error}]'),
   attemptFailed: warn(
     '[{policy}: ]attempt {attempt}[ of {attemptsMax}] failed[: {error}][; {next}]',
@@ -102,7 +104,7 @@ const messages: Section = {
   ),
   settlementFailed: error('{queue}: message {id} could not be settled[: {error}]'),
   messageVersionUnknown: info(
-    '{queue}: message {id} has a version that this process does not know; left to others[; {next}]',
+    '{queue}: message {id} has a version or a secret that this process does not know; left to others[; {next}]',
   ),
   consumerDelayed: warn(
     '{queue}: its store cannot be opened, so nothing is consumed[: {error}][; {next}]',

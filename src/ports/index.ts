@@ -18,6 +18,7 @@ export type {
   CacheStore,
   FillRight,
 } from './data/cache-store.ts'
+export type { Encryption } from './data/encryption.ts'
 export type {
   Branch,
   BranchDatabase,

@@ -2,9 +2,11 @@
  * The node is what `holdfast()` returns and every feature takes first: it gives clocks, stores and events, and
  * starts and stops what belongs to it. Features of strangers stand on this contract on the same terms as ours.
  */
+
 import type { Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { MutualTls } from '../runtime/tls/credentials.ts'
+import type { Encryption } from './data/encryption.ts'
 import type { Port, Stores } from './driver.ts'
 
 /** Whatever lives. */
@@ -46,6 +48,8 @@ export interface HoldfastNode extends Running {
   readonly runtime: Runtime
   /** Tells all that `observe` names. */
   readonly observer: Observer
+  /** For values that a feature stores outside the ports. */
+  readonly encryption: Encryption
   /** Where services listen, the address that others are told, and the certificates between nodes. */
   readonly endpoint: {
     readonly listen: string

@@ -59,6 +59,7 @@ export interface RecordWrite {
   readonly expected: bigint | 'absent'
   /**
    * JSON text of at most `capabilities.valueMaxBytes` in UTF-8, without U+0000 (JSON writes it as `\u0000`).
+   * A driver must not parse it: under `secrets` it gets ciphertext.
    * Absent: stays as it is; a new record needs one.
    */
   readonly value?: string

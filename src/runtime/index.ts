@@ -13,7 +13,7 @@ export type {
 } from './network.ts'
 export { streamHighWaterBytes } from './network.ts'
 export type { RandomSource } from './random.ts'
-export type { Probe, ProcessIdentity, Runtime } from './runtime.ts'
+export type { Cryptography, Probe, ProcessIdentity, Runtime } from './runtime.ts'
 export { sleep } from './sleep.ts'
 export type {
   SqlBatch,

@@ -17,6 +17,7 @@ export interface Runtime {
   readonly clock: Clock
   readonly timers: Timers
   readonly random: RandomSource
+  readonly cryptography: Cryptography
   readonly network: Network
   readonly disk: Disk
   readonly sql: SqlEngine
@@ -31,6 +32,18 @@ export interface ProcessIdentity {
   readonly process: string
   /** Unique for every start of every process, never reused: 128 random bits in hex. */
   readonly incarnation: string
+}
+
+/** Symmetric cryptography of the platform. Synchronous and without chance of its own, so a seed repeats it. */
+export interface Cryptography {
+  /** 32 bytes by HKDF-SHA-256. */
+  deriveKey(secret: string, salt: string, purpose: string): Uint8Array
+  /** HMAC-SHA-256, in hex. */
+  hmac(key: Uint8Array, text: string): string
+  /** AES-256-GCM. @param nonce 24 hex digits, never twice with one key. @returns nonce, ciphertext and tag in Base64url. */
+  encrypt(key: Uint8Array, nonce: string, text: string, associated: string): string
+  /** @returns `undefined` if the key, the ciphertext or the associated data differ. */
+  decrypt(key: Uint8Array, encrypted: string, associated: string): string | undefined
 }
 
 /** Hooks for the simulator. In production both do nothing and cost one call. */

@@ -180,6 +180,11 @@ soap-2 Dish [soap] with [kelp] and sea salt
 { bath: 1, kitchen: 1 }
 under 5 euros in the bath: soap-1
 in Chinese: soap-3`,
+  'security.mjs': `
+after the rotation: DE02 1203
+the table shows who: false
+sound entries: 3
+{ entries: 1, brokenAt: 2 }`,
   'semaphore.mjs': `
 a third: undefined
 no writer beside a reader
@@ -345,7 +350,7 @@ for (const [engine, start] of [
   ['mariadb', mariadbServer],
 ] as const) {
   engineSuite(engine, `with its tables in ${engine}`, () => {
-    it.each(['isolation.mjs', 'cached-database.mjs'])('%s', async (name) => {
+    it.each(['isolation.mjs', 'cached-database.mjs', 'security.mjs'])('%s', async (name) => {
       await using server = await start()
       expectPrinted(name, server.url, '--database', server.url)
     })

@@ -25,6 +25,7 @@ import { rights } from './rights.mjs'
 import { rollouts } from './rollouts.mjs'
 import { search } from './search.mjs'
 import { logins } from './sessions.mjs'
+import { security } from './security.mjs'
 import { simulated } from './simulation.mjs'
 import { judges } from './verification.mjs'
 
@@ -55,6 +56,7 @@ export const mutants = [
   ...search,
   ...once,
   ...logins,
+  ...security,
   ...commits,
   ...concurrencyControl,
   ...simulated,

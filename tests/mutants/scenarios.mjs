@@ -22,6 +22,7 @@ export const trials = {
   node: scenario('src/testing/scenarios/node/node.sim.test.ts', 'nodes that come and go'),
   queue: scenario('src/testing/scenarios/queue/queue.sim.test.ts', 'no loss, no phantom'),
   composed: scenario('src/testing/scenarios/queue/composed.sim.test.ts', 'a broker without ids'),
+  rotation: scenario('src/testing/scenarios/outbox/outbox.sim.test.ts', 'a key rotation'),
   outbox: scenario('src/testing/scenarios/outbox/outbox.sim.test.ts', 'each committed message'),
   halfMessage: scenario(
     'src/testing/scenarios/transactional-message/transactional-message.sim.test.ts',

@@ -216,6 +216,7 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
         listen: optional(text()),
         advertise: optional(text()),
         tls: absent,
+        secrets: optional(only(['s'.repeat(32)])),
         leases: driver,
         otherwise: driver,
         observe: { good: [], legal: ['undefined', 'a list'] },

@@ -1,6 +1,7 @@
 /**
  * The table of what joins the user's own transaction, and of drivers that take the user's client, for `public-api.ts`.
  */
+import { auditLog, auditLogTables } from '../../src/data/index.ts'
 import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { memcached } from '../../src/drivers/memcached/index.ts'
 import { nats } from '../../src/drivers/nats/index.ts'
@@ -20,6 +21,8 @@ export interface Connection extends SyncTransaction {
 
 export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls' | 'objects'> {
   for (const table of [...inboxTables.sqlite, ...outboxTables.sqlite]) db.exec(table)
+  for (const table of auditLogTables.sqlite) db.exec(table)
+  const refunds = auditLog(node, 'refunds')
   const mail = outbox(node, 'mail')
   const billed = inbox(node, 'billing')
   const parcels = queue(node, 'parcels')
@@ -61,6 +64,12 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
       options({ id: { ...text(), either: ['NaN', '-1', '1e300'] }, version: only(1) }),
       only({ name: 'Soap' }),
     ]),
+    auditLog: row(auditLog, () => [only(node), name()]),
+    'auditLog().append': row(inTransaction(refunds.append), () => [only(db), only({ by: 'ada' })]),
+    'auditLog().list': row(refunds.list, () => [letters]),
+    'auditLog().verify': row(refunds.verify, () => [
+      options({ atLeast: optional(only(undefined)) }),
+    ]),
     outbox: row(outbox, () => [only(node), name()]),
     'outbox().send': row(inTransaction(mail.send), () => [
       only(db),
@@ -99,5 +108,8 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
       options({ confirmedBy: optional(only(1)) }),
     ]),
   }
-  return { calls, objects: { 'outbox()': mail, 'inbox()': billed, 'participant()': holds } }
+  return {
+    calls,
+    objects: { 'auditLog()': refunds, 'outbox()': mail, 'inbox()': billed, 'participant()': holds },
+  }
 }

@@ -4,6 +4,7 @@
 
 import { gaplessSequenceTables } from '../../coordination/ids/gapless-sequence.ts'
 import { fenceTables } from '../../coordination/lock/fence.ts'
+import { auditLogTables } from '../../data/audit-log/audit-table.ts'
 import { branchTables } from '../../drivers/shared/branches/branch-notes.ts'
 import { inboxTables } from '../../messaging/inbox/inbox.ts'
 import { outboxTables } from '../../messaging/outbox/outbox-table.ts'
@@ -19,6 +20,7 @@ const parts: Readonly<Record<string, PartTables>> = {
   'transactional messages': halfMessageTables,
   gaplessSequence: gaplessSequenceTables,
   'keep(tx) of idempotency': answerTables,
+  auditLog: auditLogTables,
   participant: participantTables,
   'two-phase and three-phase commit': branchTables,
 }

@@ -2,10 +2,15 @@
  * The command lines of `holdfast transactions …`.
  */
 import { type Command, command, type Operand } from '../command-line/command.ts'
-import { flag, optional, required, withDefault } from '../command-line/option.ts'
+import { flag, type Option, optional, required, withDefault } from '../command-line/option.ts'
 import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
 
-const place = {
+/** Where the records are. */
+export const place: {
+  readonly namespace: Option<string>
+  readonly file: Option<string | undefined>
+  readonly engine: Option<string | undefined>
+} = {
   namespace: required(text('NAME', 100), 'as in holdfast({ namespace })'),
   file: optional(
     text('FILE'),

@@ -1,12 +1,8 @@
 /**
  * `holdfast transactions`: a node that reads the records of others and leaves requests there. It runs no step.
  */
-import { existsSync } from 'node:fs'
 import process from 'node:process'
-import { InvalidArgumentError } from '../../errors.ts'
-import { holdfast } from '../../node/index.ts'
 import { shownValue } from '../../ports/arguments.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
 import { findTransactions } from '../../transactions/find-transactions/find-transactions.ts'
 import {
   type OperatorRequest,
@@ -14,7 +10,7 @@ import {
   storedTransactions,
   type TransactionView,
 } from '../../transactions/find-transactions/stored-transactions.ts'
-import { type EngineChoice, engineOf } from '../engine-choice.ts'
+import { type EngineChoice, withNode } from '../engine-choice.ts'
 
 interface Place extends EngineChoice {
   readonly namespace: string
@@ -62,19 +58,6 @@ export function act(request: Place & OperatorRequest): Promise<number> {
     print(`${name} ${id}: ${action} is requested; "holdfast transactions show" tells the result`)
     return 0
   })
-}
-
-async function withNode(
-  place: Place,
-  work: (node: HoldfastNode) => Promise<number>,
-): Promise<number> {
-  const { namespace, file } = place
-  // A typing error would make an empty file, and report that all is well.
-  if (file !== undefined && !existsSync(file)) {
-    throw new InvalidArgumentError(`--file is ${shownValue(file)}; expected a file that exists`)
-  }
-  const node = holdfast({ namespace, ...(await engineOf(place)) })
-  return work(node).finally(() => node.stop())
 }
 
 function headline({ name, id, status, end }: TransactionView): string {

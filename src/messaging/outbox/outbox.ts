@@ -18,6 +18,11 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import {
+  type Encryption,
+  encryptedBodyBytesMax,
+  requireEncryptable,
+} from '../../ports/data/encryption.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
@@ -72,7 +77,7 @@ export function outbox(node: HoldfastNode, name: string): Outbox {
 }
 
 function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
-  const { runtime, observer } = node
+  const { runtime, observer, encryption } = node
   const over = new AbortController()
   const path = `${node.namespace}/${name}`
   const wakes = commitWakes(runtime.timers, () => {
@@ -133,7 +138,8 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
       requireOptions('options', options)
       checkMessage(to.name, options)
       const { id = messageId(runtime), ...others } = options
-      const message = storedText({ payload, options: others })
+      const text = storedText({ payload, options: others }, encryption)
+      const message = encryption.encrypt(text, ['outbox', name, target, id])
       const at = Math.round(runtime.clock.wallMs())
       return join(tx, function* (): TransactionPart<void> {
         const known = identity
@@ -145,7 +151,11 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
     },
     async *deadLetters(page) {
       for await (const { id, target, reason } of deadLetters(page)) {
-        yield { id, to: target, reason: reason ?? '' }
+        yield {
+          id,
+          to: target,
+          reason: reason === null ? '' : encryption.decrypt(reason, ['reason', path]),
+        }
       }
     },
     async redrive(ids) {
@@ -193,7 +203,7 @@ function otherDatabase(name: string): ConfigurationError {
 }
 
 /** @throws {InvalidArgumentError} it is no JSON, or too long. */
-export function storedText(message: StoredMessage): string {
+export function storedText(message: StoredMessage, { isOn }: Encryption): string {
   const { payload } = message
   let text: string | undefined
   try {
@@ -205,5 +215,6 @@ export function storedText(message: StoredMessage): string {
     throw new InvalidArgumentError(`payload is ${typeof payload}; expected a JSON value`)
   }
   requireLength('payload, as JSON', text, messageLengthMax)
+  if (isOn) requireEncryptable('payload, as JSON', text, encryptedBodyBytesMax)
   return text
 }

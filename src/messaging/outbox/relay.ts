@@ -4,7 +4,7 @@
  * Order: of one key, a message leaves only after the one before it was stored by its queue. So two relays at once,
  * while an old one has not noticed that it is over, send the same in the same order, and the queue keeps each id once.
  */
-import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
+import { ConfigurationError, isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -38,7 +38,7 @@ export function outboxRelay(
   database: DatabaseStore,
 ): Relay {
   const { clock, random } = node.runtime
-  const { observer } = node
+  const { observer, encryption } = node
   const pauses = new Map<string, Pause>()
 
   function pause(target: string, error: unknown): void {
@@ -68,16 +68,40 @@ export function outboxRelay(
         pause(row.target, error)
         return 'blocked'
       }
-      const reason = String(error).slice(0, 4_096)
-      await database.run(moveRow(path, `${path}.dead`, row.seq, reason))
-      observer.event('outboxMessageParked', {
-        outbox: name,
-        to: row.target,
-        id: row.id,
-        error: reason,
-      })
+      await park(row, error)
       return 'parked'
     }
+  }
+
+  async function park({ seq, target, id }: OutboxRow, error: unknown): Promise<void> {
+    const reason = String(error).slice(0, 4_096)
+    const stored = encryption.encrypt(reason, ['reason', path])
+    await database.run(moveRow(path, `${path}.dead`, seq, stored))
+    observer.event('outboxMessageParked', { outbox: name, to: target, id, error: reason })
+  }
+
+  /** A row of an unknown secret hides its key, so all behind it to the same target wait. A forged one is parked. */
+  async function decrypted(rows: readonly OutboxRow[]): Promise<readonly OutboxRow[]> {
+    const readable: OutboxRow[] = []
+    const blocked = new Set<string>()
+    for (const row of rows) {
+      const { target, id, message } = row
+      if (blocked.has(target)) continue
+      try {
+        readable.push({
+          ...row,
+          message: encryption.decrypt(message, ['outbox', name, target, id]),
+        })
+      } catch (error) {
+        if (outcomeOf(error) === 'invalid') await park(row, error)
+        else {
+          blocked.add(target)
+          // As with a queue that is not defined here, another process may do better.
+          pause(target, new ConfigurationError((error as Error).message))
+        }
+      }
+    }
+    return readable
   }
 
   async function sendInOrder(
@@ -101,7 +125,7 @@ export function outboxRelay(
       const { rows: found } = await database.run(oldestRows(path, targets, { limit: batchMax }))
       const rows = found.map(rowOf)
       const sent: SqlValue[] = []
-      const groups = [...inOrder(rows).values()]
+      const groups = [...inOrder(await decrypted(rows)).values()]
       const ends = await Promise.allSettled(groups.map((group) => sendInOrder(group, isHeld, sent)))
       // If this fails they are sent again, under the same ids.
       if (sent.length > 0) await database.run(deleteRows(path, sent))

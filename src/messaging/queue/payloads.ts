@@ -2,8 +2,10 @@
  * Serialization of payloads, with schema and version: each message names the version of its payload in a header, and
  * a consumer gives back what it cannot read. So old and new processes run side by side during a rolling deploy.
  */
+
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { requireInteger, shownValue } from '../../ports/arguments.ts'
+import { isEncrypted } from '../../ports/data/encryption.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import { parseSoon, requireSchema, type Versioned } from '../../ports/schema.ts'
 
@@ -19,7 +21,7 @@ export interface Payloads<Payload> {
    * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or is no JSON.
    */
   encode(payload: Payload): string | Promise<string>
-  /** Is it of a version that this process can read? */
+  /** Is it of a version, and under a secret, that this process can read? */
   knows(message: QueueMessage): boolean
   /** @throws {SchemaMismatchError} it does not match now, and will not later. */
   decode(message: QueueMessage): Payload | Promise<Payload>
@@ -52,6 +54,7 @@ export function payloadsOf<Payload>(of: string, options: Versioned<Payload>): Pa
         : jsonOf(subject, payload)
     },
     knows: (message) => {
+      if (isEncrypted(message.body)) return false
       const stored = versionOf(message)
       return stored === present || upgrades.has(stored)
     },

@@ -238,7 +238,7 @@ function sender(
       const { id, ...others } = options
       requireText('id', id, 200)
       checkMessage(to.name, options)
-      const message = storedText({ payload, options: others })
+      const message = storedText({ payload, options: others }, node.encryption)
       if (over.signal.aborted) throw over.signal.reason
       const atMs = Math.round(runtime.clock.wallMs())
       const sent = open().then((opened) => run(opened, { id, message, atMs, failures: 0 }, work))

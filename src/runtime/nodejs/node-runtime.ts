@@ -1,10 +1,12 @@
 /**
  * The real world, behind the same door as the simulated one.
  */
+
 import { hostname } from 'node:os'
 import { ClosedError } from '../../errors.ts'
 import type { Runtime } from '../runtime.ts'
 import { nodeClock } from './clock.ts'
+import { nodeCryptography } from './crypto/cryptography.ts'
 import { nodeDisk } from './disk.ts'
 import { nodeRandom } from './random.ts'
 import type { SqliteLibraryName } from './sqlite-library.ts'
@@ -69,6 +71,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
     clock: nodeClock(),
     timers,
     random,
+    cryptography: nodeCryptography,
     network: {
       listen: async (address, accept, how) => (await network.load()).listen(address, accept, how),
       connect: async (address, how) => (await network.load()).connect(address, how),

@@ -2,7 +2,7 @@
  * What every part of a world shares: its time, its trace, the weather that faults make, and the few
  * things that only the surrounding platform can give.
  */
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Cryptography, Runtime } from '../../runtime/runtime.ts'
 import type { SyncDatabase } from '../../runtime/sqlite.ts'
 import type { Incarnation } from './incarnation.ts'
 import type { Weather } from './network-conditions.ts'
@@ -39,6 +39,8 @@ export interface Platform {
   ): Promise<void>
   /** A new, empty SQLite database in memory. */
   openDatabase(): SyncDatabase
+  /** Absent in a browser, whose own is asynchronous. */
+  readonly cryptography?: Cryptography
   /** Real milliseconds since some instant, for the limits of shrinking. Absent: only runs are counted. */
   elapsedMs?(): number
 }

@@ -2,6 +2,7 @@
  * The Runtime that a simulated process is given. Each part belongs to one incarnation: once that is
  * dead, calls do nothing and their promises never settle.
  */
+import { CapabilityMissingError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import type { RandomSource } from '../../runtime/random.ts'
 import type { Probe, Runtime } from '../../runtime/runtime.ts'
@@ -14,6 +15,11 @@ import { streamOf } from './network-conditions.ts'
 import { type Draws, drawId, drawsOf, hashText, mix } from './seeded-random.ts'
 
 const century = 100 * 366 * 86_400_000
+
+function missing(): never {
+  throw new CapabilityMissingError('this world has no cryptography; expected one that runs on Node')
+}
+const noCryptography = { deriveKey: missing, hmac: missing, encrypt: missing, decrypt: missing }
 
 export function processRuntime(
   core: Core,
@@ -31,6 +37,7 @@ export function processRuntime(
     clock: machine.clock.clock,
     timers: timersOf(core, machine.clock, owner),
     random: randomOf(owner),
+    cryptography: core.platform.cryptography ?? noCryptography,
     network: machine.network(owner),
     disk: machine.disk(owner),
     sql: machine.sql(owner),

@@ -51,7 +51,7 @@ export function answerKeeper({ node, name, keepMs, over }: AnswerKeeperOptions):
     const { answeredBefore, record } = attempt
     const forgetAtMs = clock.wallMs() + keepMs
     const place = { id: `${node.namespace}/${id}`, request: record.request, forgetAtMs }
-    const kept = keepAnswer(tx, { ...place, answeredBefore }, response)
+    const kept = keepAnswer(tx, { ...place, answeredBefore, encryption: node.encryption }, response)
     if (!isForgetting) tasks.spawn('answers-forget', forgetForever)
     isForgetting = true
     return kept

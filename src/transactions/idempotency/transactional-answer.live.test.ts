@@ -1,9 +1,11 @@
 /**
  * Answers kept in transactions of real databases: attempts at once, of which one commits.
  */
+
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { holdfast } from '../../node/index.ts'
 import type { AsyncTransaction } from '../../ports/transaction.ts'
 import {
   type EngineServer,
@@ -13,6 +15,7 @@ import {
 } from '../../testing/engines/index.ts'
 import { answerTables, keepAnswer } from './transactional-answer.ts'
 
+const { encryption } = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
 const engineSuite = engineSuiteWith(describe)
 
 interface Connection {
@@ -40,7 +43,7 @@ async function contend({ connect, effects }: Database, begin: string): Promise<v
             first = response
           }
           const place = { id, request: 'x', forgetAtMs: 1, answeredBefore }
-          const answer = await keepAnswer(connection, place, { number })
+          const answer = await keepAnswer(connection, { ...place, encryption }, { number })
           await connection.query('COMMIT')
           answers.get(id)?.add(JSON.stringify(answer))
           return

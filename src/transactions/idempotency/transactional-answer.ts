@@ -3,7 +3,9 @@
  * effect cannot happen twice, even if the process dies between the commit and its report: the next attempt finds the
  * answer when it wants to keep its own, is rolled back, and gives the first one.
  */
+
 import { InvalidArgumentError, LeaseLostError } from '../../errors.ts'
+import type { Encryption } from '../../ports/data/encryption.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type {
   Joined,
@@ -58,6 +60,7 @@ export interface AnswerPlace {
   /** Stands for what was asked: an answer to something else does not count. */
   readonly request: string
   readonly forgetAtMs: number
+  readonly encryption: Encryption
   /** Called with the response that an earlier attempt has committed, before `keepAnswer` throws. */
   answeredBefore(response: unknown): void
 }
@@ -74,8 +77,10 @@ export function keepAnswer<Tx extends Transaction, Response>(
   const kept = keptResponse(place.id, response)
   if (kept.kind === 'error') throw new InvalidArgumentError(kept.message)
   return join(tx, function* (dialect): TransactionPart<Response> {
-    const { id, request, forgetAtMs } = place
-    const values = [id, request, JSON.stringify(kept), Math.round(forgetAtMs)]
+    const { id, request, forgetAtMs, encryption } = place
+    const where = ['answer', id, request]
+    const answer = encryption.encrypt(JSON.stringify(kept), where)
+    const values = [id, request, answer, Math.round(forgetAtMs)]
     if (yield* insertFirst(dialect, values)) return kept.response as Response
     // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
     const lock = dialect === 'mysql' ? ' FOR UPDATE' : ''
@@ -84,7 +89,9 @@ export function keepAnswer<Tx extends Transaction, Response>(
       values: [id, request],
     }
     const [row] = rows
-    if (row !== undefined) place.answeredBefore(JSON.parse(String(row.answer)).response)
+    if (row !== undefined) {
+      place.answeredBefore(JSON.parse(encryption.decrypt(String(row.answer), where)).response)
+    }
     throw new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
   })
 }

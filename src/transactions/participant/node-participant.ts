@@ -90,7 +90,7 @@ function participantPart(
   retainMs: number,
   database: ParticipantOptions['database'],
 ): Participant & Part {
-  const { runtime, namespace, observer } = node
+  const { runtime, namespace, observer, encryption } = node
   const scope = `${namespace}/${name}`
   const over = new AbortController()
   const onDatabase = databaseParticipant(scope, { retainMs, wallMs: runtime.clock.wallMs })
@@ -101,14 +101,20 @@ function participantPart(
     const nowMs = Math.round(runtime.clock.wallMs())
     const every = dialect === 'sqlite' ? 1 : purgeEvery
     if (calls++ % every === 0) yield* purgeNotes(scope, nowMs - retainMs, 2 * every)
-    return yield* lockNote(dialect, { scope, id }, nowMs)
+    const note = yield* lockNote(dialect, { scope, id }, nowMs)
+    // New notes, and those of `databaseParticipant`, have no result.
+    if (note.result === 'null') return note
+    return { ...note, result: encryption.decrypt(String(note.result), ['effect', scope, id]) }
   }
 
   function inTransaction(verb: Verb, tx: Transaction, id: string, work: () => unknown): unknown {
     requireText('id', id, 400)
     requireFunction(`work of participant "${name}"`, work)
     const locked = () => join(tx, (dialect) => lock(dialect, id))
-    const change = (note: Note) => join(tx, () => changeNote({ scope, id }, note))
+    const change = ({ state, result }: Note) => {
+      const stored = result === 'null' ? result : encryption.encrypt(result, ['effect', scope, id])
+      return join(tx, () => changeNote({ scope, id }, { state, result: stored }))
+    }
     if (statementRunner(tx).sync) {
       const steps = verbs[verb](id, withTable(tx as SyncTransaction, locked) as Note, work, change)
       for (let step = steps.next(); ; step = steps.next(step.value)) {

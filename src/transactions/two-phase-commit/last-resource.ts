@@ -14,6 +14,7 @@ const resultLengthMax = 16_384
 export function lastResourceArbiter(resources: Resources, round: Round): Arbiter | undefined {
   if (resources.last === undefined) return undefined
   const { store, run } = resources.last
+  const { encryption } = round.node
   const index = resources.preparing.length
   const step = round.step(index)
   const key = (): string => resources.keyOf(round.state.xid)
@@ -28,7 +29,8 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
         result.catch(() => {}) // the error below stands for it
         throw new InvalidArgumentError('it returned a promise; expected synchronous work on SQLite')
       }
-      return canonicalJson('its result', result, resultLengthMax)
+      const text = canonicalJson('its result', result, resultLengthMax)
+      return encryption.encrypt(text, ['branch', key()])
     })
   }
 
@@ -44,7 +46,7 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
       // The note of a commit is the result as JSON, which this word is not.
       const note = await store.note(key(), 'rolled-back')
       if (note === 'rolled-back') return note
-      step.result = JSON.parse(note)
+      step.result = JSON.parse(encryption.decrypt(note, ['branch', key()]))
       step.status = 'done'
       return 'committed'
     },

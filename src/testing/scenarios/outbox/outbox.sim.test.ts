@@ -13,6 +13,11 @@ it('OB-1, OB-4, IB-1: each committed message takes effect once, in order by key'
   expect(report.reached['a rollback'] ?? 0).toBeGreaterThan(seeds / 2)
 })
 
+it('SC-5: a key rotation in the wrong order loses no message and keeps their order', async () => {
+  const seeds = seedBudget({ short: 2, long: 10 })
+  expectClean(await simulate({ ...options, seeds }, outboxTrial({ rotating: true })), seeds / 2)
+})
+
 it('IB-1: without the inbox a repeat is found', async () => {
   const report = await simulate({ ...options, seeds: 100 }, outboxTrial({ careless: true }))
   expect(report.failures[0]?.name).toBe('twice')

@@ -21,6 +21,8 @@ import { type UserDatabase, userDatabase } from '../user-database.sim.ts'
 export interface OutboxPlant {
   /** Consumers do not ask their inbox. */
   readonly careless?: boolean
+  /** All encrypt, each at another stage of a key rotation; one lacks the new secret. */
+  readonly rotating?: boolean
 }
 
 interface Change {
@@ -29,6 +31,8 @@ interface Change {
 }
 
 const keys = 4
+const [older, newer] = ['o'.repeat(32), 'n'.repeat(32)]
+const behind: Readonly<Record<string, readonly string[]>> = { a: [older], b: [older, newer] }
 const tables = [
   'CREATE TABLE counter (key INTEGER PRIMARY KEY, value INTEGER NOT NULL)',
   'CREATE TABLE effect (key INTEGER NOT NULL, value INTEGER NOT NULL)',
@@ -54,6 +58,7 @@ export function outboxTrial(plant: OutboxPlant = {}): (world: World) => void {
     const open = (runtime: Runtime, share: number) => {
       const node = world.node(runtime, {
         otherwise: engine,
+        secrets: plant.rotating ? (behind[runtime.identity.machine] ?? [newer, older]) : undefined,
         database: unreliable(sqlite(database as never), runtime, share),
       })
       const changes = queue<Change>(node, 'changes')
@@ -80,6 +85,8 @@ export function outboxTrial(plant: OutboxPlant = {}): (world: World) => void {
         const roll = (sides: number) => Math.floor(runtime.random.fraction('change') * sides)
         for (;;) {
           await sleep(runtime.timers, roll(200))
+          // The deploy ends: the process without the new secret leaves.
+          if (isOver && plant.rotating && name === 'a') await node.stop()
           if (isOver) continue
           const key = roll(keys)
           const isUndone = roll(5) === 0

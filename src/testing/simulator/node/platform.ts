@@ -2,6 +2,7 @@
  * What the simulator needs of Node: a SQLite in memory, and the certainty that after one event every
  * promise that can settle has settled before the next event begins.
  */
+import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite-library.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Platform } from '../core.ts'
@@ -26,6 +27,7 @@ export function nodePlatform(options: NodePlatformOptions = {}): Platform {
   let missing: unknown
   return {
     elapsedMs: realNow,
+    cryptography: nodeCryptography,
     openDatabase() {
       try {
         return library().open(':memory:')

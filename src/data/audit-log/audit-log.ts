@@ -1,0 +1,178 @@
+/**
+ * A tamper-evident audit log: entries are appended in the user's own transaction, and a hash chain shows later changes.
+ *
+ * Promised: `verify` finds changed, missing, added and reordered entries, unless their author had a secret of the node.
+ * Not promised without a checkpoint that is kept elsewhere: that it finds a log which was emptied or put back from a
+ * backup, or, on a node without `secrets`, a chain that was computed anew.
+ * The price: from `append` until your transaction ends, other writers of this log wait. So append last.
+ */
+import { tool } from '../../coordination/ids/tool.ts'
+import { CancelledError, InvalidArgumentError } from '../../errors.ts'
+import {
+  requireGiven,
+  requireInteger,
+  requireLength,
+  requireNode,
+  requireOptions,
+  requirePage,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Page, Waiting } from '../../ports/node.ts'
+import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { ensureTables } from '../../primitives/join/ensure-tables.ts'
+import { join } from '../../primitives/join/join.ts'
+import {
+  auditLogTables,
+  type Head,
+  insertRow,
+  lockHead,
+  readEnds,
+  readRows,
+  upsertHead,
+} from './audit-table.ts'
+import { hashChain } from './hash-chain.ts'
+
+export interface AuditLog {
+  /** Adds the entry if your transaction commits. It has 1 to 100 fields, and 65_536 characters as JSON. */
+  append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>): Joined<Tx, void>
+  /** The oldest first; `after` is a `number` in digits. It does not verify the chain. */
+  list(page?: Page): AsyncIterable<AuditEntry>
+  /** Reads the whole log. `atLeast` is the `checkpoint` of an earlier answer, which the log must still contain. */
+  verify(options?: Waiting & { readonly atLeast?: string | undefined }): Promise<AuditVerdict>
+}
+
+export interface AuditEntry {
+  /** From 1 on, without gaps. */
+  readonly number: number
+  readonly at: Date
+  readonly entry: Readonly<Record<string, string>>
+}
+
+export interface AuditVerdict {
+  /** How many entries follow each other from the first one on. */
+  readonly entries: number
+  /** The number of the first entry that is wrong or missing. */
+  readonly brokenAt?: number
+  /** Of a sound log with entries. Keep it outside this database. */
+  readonly checkpoint?: string
+}
+
+const entryLengthMax = 65_536
+
+/** Defines an audit log in your database. Opens nothing. */
+export function auditLog(node: HoldfastNode, name: string): AuditLog {
+  requireNode(node)
+  requireText('name of the audit log', name, 100)
+  const path = `${node.namespace}/${name}`
+  async function start(): Promise<void> {
+    const database = await node.port('database')
+    await ensureTables(database, 'holdfast_audit_head', auditLogTables)
+    // In MariaDB, writers that wait for a first insertion deadlock when it rolls back.
+    const { head } = await readEnds(database, path)
+    if (head.number === 0) await database.run(upsertHead(database.dialect, path))
+  }
+  return node.part('audit-log', name, {}, () =>
+    tool(`audit log "${name}"`, (requireOpen) => methods(node, name, path, requireOpen), start),
+  )
+}
+
+function methods(
+  node: HoldfastNode,
+  name: string,
+  path: string,
+  requireOpen: () => void,
+): AuditLog {
+  const chain = hashChain(node.encryption, path)
+  /** The lock on the head does not order the appends of one transaction. */
+  const appending = new WeakMap<Transaction, Promise<void>>()
+  return {
+    append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>) {
+      requireOpen()
+      const text = entryText(entry)
+      const write = () =>
+        join(tx, function* (dialect): TransactionPart<void> {
+          const head = yield* lockHead(dialect, path)
+          const { row, link } = chain.extend(head, Math.round(node.runtime.clock.wallMs()), text)
+          yield* insertRow(path, row, link)
+        })
+      // After a failure the caller rolls back, and what waits here must not run outside the transaction.
+      const written: unknown = appending.get(tx)?.then(write) ?? write()
+      if (written instanceof Promise) {
+        const forget = () => appending.get(tx) === written && appending.delete(tx)
+        appending.set(tx, written)
+        written.then(forget, forget)
+      }
+      return written as Joined<Tx, void>
+    },
+    async *list(page) {
+      requirePage(page)
+      const after = Number(page?.after ?? 0)
+      requireInteger('after', after, 0, Number.MAX_SAFE_INTEGER)
+      let left = page?.limit ?? Number.POSITIVE_INFINITY
+      for await (const row of readRows(await node.port('database'), path, after)) {
+        requireWanted(page?.signal)
+        yield { number: row.number, at: new Date(row.at), entry: JSON.parse(chain.textOf(row)) }
+        left -= 1
+        if (left === 0) return
+      }
+    },
+    async verify(options) {
+      requireOptions('options of verify', options)
+      const verdict = await verdictOf(node, path, options ?? {})
+      const { brokenAt } = verdict
+      if (brokenAt !== undefined) node.observer.event('auditLogBroken', { name, brokenAt })
+      return verdict
+    },
+  }
+}
+
+async function verdictOf(
+  node: HoldfastNode,
+  path: string,
+  { atLeast, signal }: NonNullable<Parameters<AuditLog['verify']>[0]>,
+): Promise<AuditVerdict> {
+  const required = atLeast === undefined ? 0 : checkpointNumber(atLeast)
+  const chain = hashChain(node.encryption, path)
+  const database = await node.port('database')
+  const { head, lowest, highest } = await readEnds(database, path)
+  let reached: Head = { number: 0, link: '' }
+  let checkpoint: string | undefined
+  const broken = (): AuditVerdict => ({ entries: reached.number, brokenAt: reached.number + 1 })
+  if (lowest !== 1) return broken()
+  for await (const row of readRows(database, path, 0)) {
+    requireWanted(signal)
+    if (row.number > highest) break // appended since the head was read
+    const next = chain.follow(reached, row)
+    checkpoint = `${row.number}.${row.proof}`
+    if (next === undefined || (row.number === required && checkpoint !== atLeast)) return broken()
+    reached = next
+  }
+  const endsAtHead = reached.number === head.number && reached.link === head.link
+  if (!endsAtHead || reached.number < required) return broken()
+  return { entries: reached.number, ...(checkpoint !== undefined && { checkpoint }) }
+}
+
+function checkpointNumber(checkpoint: string): number {
+  const found = typeof checkpoint === 'string' && /^([1-9]\d{0,14})\.[0-9a-f]{64}$/.exec(checkpoint)
+  if (found) return Number(found[1])
+  throw new InvalidArgumentError(
+    `atLeast is ${shownValue(checkpoint)}; expected the checkpoint of an earlier verify()`,
+  )
+}
+
+function entryText(entry: Readonly<Record<string, string>>): string {
+  requireGiven('entry', entry)
+  const fields = Object.entries(entry)
+  requireInteger('number of fields of the entry', fields.length, 1, 100)
+  for (const [field, value] of fields) {
+    requireLength(`field ${shownValue(field)} of the entry`, value, entryLengthMax)
+  }
+  const text = JSON.stringify(Object.fromEntries(fields))
+  requireLength('entry, as JSON', text, entryLengthMax)
+  return text
+}
+
+function requireWanted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw new CancelledError('reading was aborted', { cause: signal.reason })
+}

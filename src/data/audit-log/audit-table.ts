@@ -1,0 +1,114 @@
+/**
+ * The tables of audit logs, and their statements in each dialect: the entries, and for each log the head of its chain.
+ */
+import type { DatabaseStore } from '../../ports/database-store.ts'
+import type {
+  PartStatement,
+  PartTables,
+  SqlDialect,
+  TransactionPart,
+} from '../../ports/transaction.ts'
+
+const tablesOf = (name: string, text: string, engine = ''): readonly string[] => [
+  `
+CREATE TABLE IF NOT EXISTS holdfast_audit (
+  name ${name} NOT NULL,
+  number BIGINT NOT NULL,
+  at BIGINT NOT NULL,
+  entry ${text} NOT NULL,
+  proof VARCHAR(64) NOT NULL,
+  PRIMARY KEY (name, number)
+)${engine}`,
+  `
+CREATE TABLE IF NOT EXISTS holdfast_audit_head (
+  name ${name} NOT NULL PRIMARY KEY,
+  number BIGINT NOT NULL,
+  link VARCHAR(64) NOT NULL
+)${engine}`,
+]
+
+/** Holdfast only inserts into `holdfast_audit` and reads it, so its user needs no other right there. */
+export const auditLogTables: PartTables = {
+  postgres: tablesOf('TEXT COLLATE "C"', 'TEXT'),
+  mysql: tablesOf('VARBINARY(900)', 'MEDIUMTEXT', ' ENGINE=InnoDB CHARACTER SET utf8mb4'),
+  sqlite: tablesOf('TEXT', 'TEXT'),
+}
+
+export interface Head {
+  readonly number: number
+  readonly link: string
+}
+
+export interface Row {
+  readonly number: number
+  /** The writer's wall clock. */
+  readonly at: number
+  /** JSON, encrypted if the node has secrets. */
+  readonly entry: string
+  readonly proof: string
+}
+
+const pageMax = 500
+const headOf = (row: Readonly<Record<string, unknown>> | undefined): Head => ({
+  number: Number(row?.number ?? 0),
+  link: String(row?.link ?? ''),
+})
+
+/** Makes the head if there is none, and locks it. */
+export function upsertHead(dialect: SqlDialect, path: string): PartStatement {
+  const conflict =
+    dialect === 'mysql'
+      ? 'ON DUPLICATE KEY UPDATE number = number'
+      : 'ON CONFLICT (name) DO UPDATE SET number = holdfast_audit_head.number RETURNING number, link'
+  const text = `INSERT INTO holdfast_audit_head (name, number, link) VALUES (?, 0, '') ${conflict}`
+  return { text, values: [path] }
+}
+
+export function* lockHead(dialect: SqlDialect, path: string): TransactionPart<Head> {
+  const { rows } = yield upsertHead(dialect, path)
+  if (dialect !== 'mysql') return headOf(rows[0])
+  const text = 'SELECT number, link FROM holdfast_audit_head WHERE name = ? FOR UPDATE'
+  return headOf((yield { text, values: [path] }).rows[0])
+}
+
+export function* insertRow(path: string, row: Row, link: string): TransactionPart<void> {
+  yield {
+    text: 'INSERT INTO holdfast_audit (name, number, at, entry, proof) VALUES (?, ?, ?, ?, ?)',
+    values: [path, row.number, row.at, row.entry, row.proof],
+  }
+  yield {
+    text: 'UPDATE holdfast_audit_head SET number = ?, link = ? WHERE name = ?',
+    values: [row.number, link, path],
+  }
+}
+
+/** The head with the lowest and highest number of an entry. One statement, so all are of one moment. */
+export async function readEnds(
+  database: DatabaseStore,
+  path: string,
+): Promise<{ readonly head: Head; readonly lowest: number; readonly highest: number }> {
+  const text = `SELECT
+    (SELECT number FROM holdfast_audit_head WHERE name = ?) AS number,
+    (SELECT link FROM holdfast_audit_head WHERE name = ?) AS link,
+    (SELECT MIN(number) FROM holdfast_audit WHERE name = ?) AS lowest,
+    (SELECT MAX(number) FROM holdfast_audit WHERE name = ?) AS highest`
+  const [row] = (await database.run({ text, values: [path, path, path, path] })).rows
+  return { head: headOf(row), lowest: Number(row?.lowest ?? 1), highest: Number(row?.highest ?? 0) }
+}
+
+export async function* readRows(
+  database: DatabaseStore,
+  path: string,
+  after: number,
+): AsyncIterable<Row> {
+  const text = `SELECT number, at, entry, proof FROM holdfast_audit
+    WHERE name = ? AND number > ? ORDER BY number LIMIT ${pageMax}`
+  for (let last = after; ; ) {
+    const { rows } = await database.run({ text, values: [path, last] })
+    for (const { number, at, entry, proof } of rows) {
+      last = Number(number)
+      yield { number: last, at: Number(at), entry: String(entry), proof: String(proof) }
+    }
+    if (rows.length < pageMax) return
+  }
+}

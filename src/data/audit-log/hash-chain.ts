@@ -1,0 +1,49 @@
+/**
+ * The hash chain of an audit log. Each link is an HMAC over an entry and the link before it.
+ *
+ * Only the head holds a link; an entry holds a digest of its link, the proof. So somebody who deletes the newest entries
+ * finds nothing in the table from which to make a head that fits the rest.
+ */
+import { outcomeOf } from '../../errors.ts'
+import type { Encryption } from '../../ports/data/encryption.ts'
+import type { Head, Row } from './audit-table.ts'
+
+export interface HashChain {
+  extend(head: Head, at: number, text: string): { readonly row: Row; readonly link: string }
+  /** @returns the head after this row, or `undefined` if the row does not follow. */
+  follow(head: Head, row: Row): Head | undefined
+  textOf(row: Row): string
+}
+
+export function hashChain(encryption: Encryption, path: string): HashChain {
+  const placeOf = (number: number, at: number) => ['audit', path, String(number), String(at)]
+  const textOf = ({ entry, number, at }: Row): string =>
+    encryption.decrypt(entry, placeOf(number, at))
+
+  function next(head: Head, at: number, entry: string): ReturnType<HashChain['extend']> {
+    const number = head.number + 1
+    const link = encryption.digest(
+      JSON.stringify([...placeOf(number, at), head.link, entry]),
+      entry,
+    )
+    return { link, row: { number, at, entry, proof: encryption.digest(link, entry) } }
+  }
+
+  return {
+    textOf,
+    extend: (head, at, text) =>
+      next(head, at, encryption.encrypt(text, placeOf(head.number + 1, at))),
+    follow(head, row) {
+      try {
+        // This refuses a plain entry, whose link anybody could have made.
+        textOf(row)
+      } catch (error) {
+        if (outcomeOf(error) === 'invalid') return undefined
+        throw error
+      }
+      const { link, row: expected } = next(head, row.at, row.entry)
+      const follows = row.number === expected.number && row.proof === expected.proof
+      return follows ? { number: row.number, link } : undefined
+    },
+  }
+}

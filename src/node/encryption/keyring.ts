@@ -1,0 +1,107 @@
+/**
+ * The keyring of a node: encrypts with the first secret and decrypts with any.
+ *
+ * A value is `hf1.KEY_ID.SALT.CIPHERTEXT`. No secret encrypts by itself: each process derives a data key from it and a
+ * random salt, and takes a new salt long before random nonces could repeat. So processes need no shared counter.
+ */
+import { CorruptDataError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { type Encryption, encryptedPrefix, isEncrypted } from '../../ports/data/encryption.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+
+/** Stands among the secrets while a store still has plain values. */
+const unencrypted = 'unencrypted'
+const secretsMax = 100
+const secretLength = { min: 32, max: 1_000 }
+/** NIST SP 800-38D, section 8.3, allows 2^32 random nonces for one key. */
+const valuesPerKeyMax = 2 ** 24
+/** Beyond it all are forgotten, and derived again when they are needed. */
+const dataKeysMax = 4_096
+const header = /^hf1\.([0-9a-f]{8})\.([0-9a-f]{32})\./
+
+/** No message shows a value. @throws {InvalidArgumentError} */
+export function requireSecrets(secrets: readonly string[]): void {
+  if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax) {
+    const found = Array.isArray(secrets) ? `has ${secrets.length} entries` : 'is no list'
+    throw new InvalidArgumentError(`secrets ${found}; expected a list of 1 to ${secretsMax}`)
+  }
+  const { min, max } = secretLength
+  for (const [index, secret] of secrets.entries()) {
+    const isText = typeof secret === 'string'
+    if (secret === unencrypted || (isText && secret.length >= min && secret.length <= max)) continue
+    const found = isText ? `has ${secret.length} characters` : 'is no text'
+    throw new InvalidArgumentError(
+      `secrets[${index}] ${found}; expected ${min} to ${max} random characters, as from "openssl rand -hex 32"`,
+    )
+  }
+}
+
+export function keyring(
+  { cryptography, random }: Pick<Runtime, 'cryptography' | 'random'>,
+  namespace: string,
+  secrets: readonly string[] = [unencrypted],
+): Encryption {
+  const keys = secrets
+    .filter((secret) => secret !== unencrypted)
+    .map((secret) => {
+      const derive = (purpose: string, salt = ''): Uint8Array =>
+        cryptography.deriveKey(secret, salt, `holdfast storage 1 ${purpose} ${namespace}`)
+      const id = cryptography.hmac(derive('id'), '').slice(0, 8)
+      return { id, derive, digestKey: derive('digest') }
+    })
+  const first = secrets[0] === unencrypted ? undefined : keys[0]
+  const acceptsPlain = secrets.includes(unencrypted)
+  const dataKeys = new Map<string, Uint8Array>()
+  let writing: { readonly start: string; readonly key: Uint8Array; left: number } | undefined
+
+  function parse(stored: string, place: readonly string[]) {
+    const [start, id, salt] = header.exec(stored) ?? []
+    if (start === undefined) throw changed(place)
+    const secret = keys.find((key) => key.id === id)
+    if (secret !== undefined) return { start, secret, salt }
+    throw new UnavailableError(
+      `${shown(place)} is encrypted with key ${id}; expected its secret in holdfast({ secrets })`,
+    )
+  }
+
+  return {
+    isOn: first !== undefined,
+    encrypt(text, place) {
+      if (first === undefined) return text
+      if (writing === undefined || writing.left === 0) {
+        const salt = random.id('encryption-salt')
+        const start = `${encryptedPrefix}${first.id}.${salt}.`
+        writing = { start, key: first.derive('data', salt), left: valuesPerKeyMax }
+      }
+      writing.left -= 1
+      const nonce = random.id('encryption-nonce').slice(0, 24)
+      return writing.start + cryptography.encrypt(writing.key, nonce, text, JSON.stringify(place))
+    },
+    decrypt(stored, place) {
+      if (!isEncrypted(stored)) {
+        if (acceptsPlain) return stored
+        throw new CorruptDataError(
+          `${shown(place)} is not encrypted; expected '${unencrypted}' among the secrets if it is older than they are`,
+        )
+      }
+      const { start, secret, salt } = parse(stored, place)
+      const key = dataKeys.get(start) ?? secret.derive('data', salt)
+      const text = cryptography.decrypt(key, stored.slice(start.length), JSON.stringify(place))
+      if (text === undefined) throw changed(place)
+      if (dataKeys.size >= dataKeysMax) dataKeys.clear()
+      // A new text as the key: `start` is a slice, which would keep the whole value alive.
+      if (!dataKeys.has(start)) dataKeys.set([...start].join(''), key)
+      return text
+    },
+    isCurrent: (stored) =>
+      first === undefined ? !isEncrypted(stored) : stored.startsWith(encryptedPrefix + first.id),
+    digest(text, stored) {
+      const key = isEncrypted(stored) ? parse(stored, ['a value']).secret.digestKey : undefined
+      return cryptography.hmac(key ?? new Uint8Array(32), text)
+    },
+  }
+}
+
+const shown = (place: readonly string[]): string => place.join(' ').trim().slice(0, 300)
+
+const changed = (place: readonly string[]): CorruptDataError =>
+  new CorruptDataError(`${shown(place)} was changed in the store, or moved from another place`)

@@ -1,0 +1,154 @@
+/**
+ * Encryption of the messages of queues and logs: body and headers together, and the reasons of dead letters.
+ *
+ * A message of an unknown secret is passed on encrypted, and consumers leave it to other processes. A changed or forged
+ * one gets a body that is no JSON, so it becomes a dead letter without reaching a handler.
+ */
+import { outcomeOf } from '../../errors.ts'
+import type { Observer } from '../../observability/observer.ts'
+import {
+  type Encryption,
+  encryptedBodyBytesMax,
+  isEncrypted,
+  requireEncryptable,
+} from '../../ports/data/encryption.ts'
+import type { LogEntry, LogPage, LogStore } from '../../ports/log-store.ts'
+import { deadLetterHeaders, type QueueStore } from '../../ports/queue-store.ts'
+
+const forged = 'not authentic: '
+/** Engines and the composed store route by these headers. */
+const routing = /^(x-|holdfast-(?!version$))/
+/** Encrypted, so many characters of three bytes are within the 4_096 of a reason. */
+const reasonLengthMax = 980
+
+function headersOf({ headers = {} }: LogEntry, areRouting: boolean): Record<string, string> {
+  const chosen = Object.entries(headers).filter(([name]) => routing.test(name) === areRouting)
+  return Object.fromEntries(chosen)
+}
+
+function changed<Message extends LogEntry>(
+  { headers: _, ...message }: Message,
+  body: string,
+  headers: Record<string, string>,
+): Message {
+  return { ...message, body, ...(Object.keys(headers).length > 0 && { headers }) } as Message
+}
+
+function messageCipher(encryption: Encryption, observer: Observer, kind: 'queue' | 'log') {
+  const placeOf = (name: string, { id, key = '' }: LogEntry) => [kind, name, id, key]
+  return {
+    encrypt<Message extends LogEntry>(name: string, message: Message): Message {
+      const { body } = message
+      // What could not be read goes back as it came, when a long delay or a redrive publishes it again.
+      if (body.startsWith(forged)) return { ...message, body: body.slice(forged.length) }
+      if (!encryption.isOn || isEncrypted(body)) return message
+      requireEncryptable('body', body, encryptedBodyBytesMax)
+      const text = `${JSON.stringify(headersOf(message, false))}\n${body}`
+      const stored = encryption.encrypt(text, placeOf(name, message))
+      return changed(message, stored, headersOf(message, true))
+    },
+    decrypt<Message extends LogEntry>(name: string, message: Message): Message {
+      try {
+        const text = encryption.decrypt(message.body, placeOf(name, message))
+        if (!isEncrypted(message.body)) return message
+        const end = text.indexOf('\n')
+        const headers = { ...headersOf(message, true), ...JSON.parse(text.slice(0, end)) }
+        return changed(message, text.slice(end + 1), headers)
+      } catch (error) {
+        observer.event('decryptionFailed', { error: String(error) })
+        if (outcomeOf(error) !== 'invalid') return message
+        // The dead letter of a log is a copy, which must fit into a queue.
+        const body = kind === 'log' ? message.body.slice(0, 1_000) : message.body
+        return { ...message, body: forged + body }
+      }
+    },
+  }
+}
+
+/** Brokers move the dead letters of `orders` to `orders.dead`, so both are one place. */
+const homeOf = (queue: string): string => queue.replace(/(\.dead)+$/, '')
+
+export function encryptedQueues(
+  inner: QueueStore,
+  encryption: Encryption,
+  observer: Observer,
+): QueueStore {
+  const cipher = messageCipher(encryption, observer, 'queue')
+  const { capabilities, inspection } = inner
+  function reasonOf(queue: string, stored: string): string {
+    try {
+      return encryption.decrypt(stored, ['reason', homeOf(queue)])
+    } catch {
+      return stored // engines write plain reasons of their own
+    }
+  }
+  return {
+    capabilities,
+    declare: (queue, wanted) => inner.declare(queue, wanted),
+    stats: (queue) => inner.stats(queue),
+    cancel: (queue, id) => inner.cancel(queue, id),
+    publish: async (queue, message) => inner.publish(queue, cipher.encrypt(homeOf(queue), message)),
+    receive(queue, options, receiver) {
+      const home = homeOf(queue)
+      const inflow = inner.receive(queue, options, {
+        delivered(delivery) {
+          let message = cipher.decrypt(home, delivery.message)
+          const reason = message.headers?.[deadLetterHeaders.reason]
+          if (reason !== undefined) {
+            const plain = { [deadLetterHeaders.reason]: reasonOf(queue, reason) }
+            message = { ...message, headers: { ...message.headers, ...plain } }
+          }
+          receiver.delivered({ ...delivery, message })
+        },
+        lost: (receipt) => receiver.lost(receipt),
+      })
+      return {
+        settle(receipt, how) {
+          if (how.outcome !== 'dead' || !encryption.isOn) return inflow.settle(receipt, how)
+          const reason = encryption.encrypt(how.reason.slice(0, reasonLengthMax), ['reason', home])
+          return inflow.settle(receipt, { ...how, reason })
+        },
+        stop: () => inflow.stop(),
+      }
+    },
+    ...(inspection && {
+      inspection: {
+        deadLetters: async (queue, page) =>
+          (await inspection.deadLetters(queue, page)).map((letter) => ({
+            ...letter,
+            message: cipher.decrypt(homeOf(queue), letter.message),
+            reason: reasonOf(queue, letter.reason),
+          })),
+        redrive: (queue, ids) => inspection.redrive(queue, ids),
+      },
+    }),
+  }
+}
+
+export function encryptedLogs(
+  inner: LogStore,
+  encryption: Encryption,
+  observer: Observer,
+): LogStore {
+  const cipher = messageCipher(encryption, observer, 'log')
+  const decrypted = (log: string, page: LogPage): LogPage => ({
+    ...page,
+    entries: page.entries.map((entry) => cipher.decrypt(log, entry)),
+  })
+  return {
+    capabilities: inner.capabilities,
+    declare: (log, wanted) => inner.declare(log, wanted),
+    at: (log, partition, time) => inner.at(log, partition, time),
+    stats: (log, group) => inner.stats(log, group),
+    append: async (log, entry) => inner.append(log, cipher.encrypt(log, entry)),
+    read: async (log, ...where) => decrypted(log, await inner.read(log, ...where)),
+    join: (log, group, options, work) =>
+      inner.join(log, group, options, (part) =>
+        work({
+          ...{ number: part.number, revoked: part.revoked, lost: part.lost },
+          read: async (page) => decrypted(log, await part.read(page)),
+          commit: (position) => part.commit(position),
+        }),
+      ),
+  }
+}

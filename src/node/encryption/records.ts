@@ -1,0 +1,112 @@
+/**
+ * Encryption of the values of a record store, and their re-encryption after a key rotation. The numbers of `add` stay
+ * plain, because the engine calculates with them.
+ */
+import type { Observer } from '../../observability/observer.ts'
+import { type Encryption, plainBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
+import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+
+export interface EncryptedRecords extends RecordStore {
+  /** Writes each record of an older secret again. Safe to repeat, and beside other writers. @returns how many. */
+  reencrypt(): Promise<number>
+}
+
+/** No engine lists its spaces, so this one has a record for each that `reencrypt` must visit. */
+const spaceIndex = 'encrypted-spaces'
+/** Beyond it all are forgotten, and written to the index again. */
+const indexedMax = 10_000
+const pageMax = 100
+const isNumber = (value: string): boolean => /^-?\d{1,19}$/.test(value)
+
+export function encryptedRecords(
+  inner: RecordStore,
+  encryption: Encryption,
+  observer: Observer,
+): EncryptedRecords {
+  const valueMaxBytes = plainBytesMax(inner.capabilities.valueMaxBytes)
+  const index = spaceIndexer(inner)
+
+  function decrypted(space: string, record: StoredRecord): StoredRecord {
+    if (isNumber(record.value)) return record
+    // It may be older than the index. After a failure the next read tries again.
+    if (!encryption.isCurrent(record.value)) index(space).catch(() => {})
+    return { ...record, value: encryption.decrypt(record.value, ['record', space, record.key]) }
+  }
+
+  const store: EncryptedRecords = {
+    capabilities: { ...inner.capabilities, valueMaxBytes },
+    async get(space, key) {
+      const record = await inner.get(space, key)
+      return record && decrypted(space, record)
+    },
+    async put(write) {
+      const { space, key, value } = write
+      if (typeof value === 'string') requireEncryptable('value', value, valueMaxBytes)
+      await index(space)
+      if (typeof value !== 'string' || value === '') return inner.put(write)
+      return inner.put({ ...write, value: encryption.encrypt(value, ['record', space, key]) })
+    },
+    add: (space, key, addition) => inner.add(space, key, addition),
+    async take(space, options) {
+      const taken = await inner.take(space, options)
+      const records = taken.records.flatMap((record) => {
+        try {
+          return decrypted(space, record)
+        } catch (error) {
+          // It comes back after `holdMs`, and must not hold up those beside it.
+          observer.event('decryptionFailed', { error: String(error) })
+          return []
+        }
+      })
+      return { ...taken, records }
+    },
+    list: async (space, page) =>
+      (await inner.list(space, page)).map((one) => decrypted(space, one)),
+    watch: (space, wake) => inner.watch(space, wake),
+    async reencrypt() {
+      let count = 0
+      for await (const { key: space } of allRecords(inner, spaceIndex)) {
+        for await (const listed of allRecords(inner, space)) {
+          let record: StoredRecord | undefined = listed
+          while (record && !isNumber(record.value) && !encryption.isCurrent(record.value)) {
+            const { key, value, version } = decrypted(space, record)
+            const isWritten =
+              (await store.put({ space, key, value, expected: version })) !== undefined
+            if (isWritten) count += 1
+            record = isWritten ? undefined : await inner.get(space, key)
+          }
+        }
+      }
+      return count
+    },
+  }
+  return store
+}
+
+function spaceIndexer(inner: RecordStore): (space: string) => Promise<unknown> {
+  const indexed = new Map<string, Promise<unknown>>()
+  async function write(space: string): Promise<void> {
+    // The store refuses a wrong name here, before it is in the index.
+    await inner.get(space, spaceIndex)
+    await inner.put({ space: spaceIndex, key: space, value: '1', expected: 'absent' })
+  }
+  return (space) => {
+    const known = indexed.get(space)
+    if (known !== undefined) return known
+    if (indexed.size >= indexedMax) indexed.clear()
+    const writing = write(space)
+    indexed.set(space, writing)
+    writing.catch(() => indexed.delete(space))
+    return writing
+  }
+}
+
+async function* allRecords(store: RecordStore, space: string): AsyncIterable<StoredRecord> {
+  for (let from = {}; ; ) {
+    const page = await store.list(space, { ...from, limit: pageMax })
+    const last = page.at(-1)
+    if (last === undefined) return
+    yield* page
+    from = { after: last.key }
+  }
+}
