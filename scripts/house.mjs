@@ -121,6 +121,7 @@ export const packagesOf = {
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/data/cache/': /^lru-cache$/,
+  'src/services/access/': /^jose$/,
   'src/compute/schedule/': /^croner$/,
   'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,

@@ -9,6 +9,7 @@ import { type Command, command } from './command-line/command.ts'
 import { completionScript } from './command-line/completion.ts'
 import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
+import { policy } from './policy/command-line.ts'
 import { reencrypt } from './reencrypt/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
 import { tables } from './tables/command-line.ts'
@@ -32,5 +33,6 @@ export const commands: readonly Command[] = [
   ...transactionCommands,
   tables,
   reencrypt,
+  policy,
   completion,
 ]

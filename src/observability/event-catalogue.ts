@@ -226,7 +226,10 @@ const services: Section = {
   endpointsLost: warn(
     '{service}: its endpoints can no longer be followed[: {error}]; the next call tries anew',
   ),
-  callerRefused: warn('{service}: {caller} is not allowed to call {procedure}'),
+  callerRefused: warn('{service}: {caller} is not allowed to call {procedure}[ ({reason})]'),
+  callerRefusedOften: error(
+    '{caller} was refused ten times within a minute, last at {service}/{procedure}; find out why it calls',
+  ),
   tlsHandshakeFailed: warn('{remote} was not let in[: {error}]'),
   rpcProtocolViolated: warn('[{remote}: ]not our protocol[: {error}]; the connection was closed'),
   instanceRegistered: info('{service}: {instance} is registered'),

@@ -98,6 +98,8 @@ export interface Events {
     readonly procedure: string
     readonly caller: string
   }
+  /** Ten refusals of one caller within a minute; at most once a minute. It has the last of them. */
+  readonly callerRefusedOften: Events['callerRefused']
   readonly leaseLost: { readonly name: string; readonly key: string; readonly reason: string }
   readonly messageDeadLettered: {
     readonly queue: string

@@ -115,6 +115,8 @@ export interface ByteStream {
   readonly remote: string
   /** With TLS: the DNS and URI names in the other side's certificate, or the name of its key. Never empty. */
   readonly peerNames?: readonly string[] | undefined
+  /** On an accepted connection of a real network: when the other side's certificate expires, by the wall clock. */
+  readonly peerValidUntilMs?: number | undefined
   /**
    * Installs the receiver, once; bytes that came earlier are kept for it. Exactly one of `ended` and
    * `failed` is called last, unless this side called `destroy`.

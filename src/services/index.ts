@@ -1,3 +1,8 @@
+export {
+  type BearerTokens,
+  type BearerTokensOptions,
+  bearerTokens,
+} from './access/bearer-tokens.ts'
 export type { Balancer, ConsistentHashOptions } from './balancing/balancer.ts'
 export {
   consistentHash,

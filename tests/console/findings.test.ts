@@ -161,3 +161,10 @@ it('a search wants every word, in any case and order', () => {
   expect(matches('order 2', 'order-1')).toBe(false)
   expect(matches('', 'order-1')).toBe(true)
 })
+
+it('a caller that is refused often is an alert', () => {
+  const alert = { caller: 'search', service: 'bank', procedure: 'pay', atMs: nowMs }
+  expect(findingsOf(view({ 'bank-1': { 'refused-callers': [alert] } }))).toMatchObject([
+    { tone: 'bad', title: 'search is refused again and again', at: ['processes', 'bank-1'] },
+  ])
+})

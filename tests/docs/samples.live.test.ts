@@ -16,6 +16,7 @@ mkdirSync(join(folder, 'node_modules'))
 for (const [name, target] of [
   ['holdfast', root],
   ['hono', join(root, 'node_modules/hono')],
+  ['jose', join(root, 'node_modules/jose')],
   ['@opentelemetry', join(root, 'node_modules/@opentelemetry')],
   ['@photostructure', join(root, 'node_modules/@photostructure')],
 ] as const) {

@@ -13,6 +13,7 @@ import { holdfast } from '../../src/node/index.ts'
 import { logger, openTelemetry, span, tellAll } from '../../src/observability/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { policy, retry, timeout } from '../../src/resilience/index.ts'
+import { bearerTokens } from '../../src/services/index.ts'
 import * as transactions from '../../src/transactions/index.ts'
 import { ofCaches } from './public-caches.ts'
 import { ofCommits } from './public-commits.ts'
@@ -195,6 +196,9 @@ function ofPolicies(node: HoldfastNode): { calls: Calls; objects: Record<string,
     'policy().run': row(careful.run, () => [
       only(work),
       options({ signal, fallback: optional(only(work)) }),
+    ]),
+    bearerTokens: row(bearerTokens, () => [
+      options({ issuer: text(), audience: text(), keys: only({ keys: [{ kty: 'EC' }] }) }),
     ]),
     logger: row(logger, () => [only(console)]),
     openTelemetry: row(openTelemetry, () => [only({ trace: { getTracer: work } })]),

@@ -7,7 +7,10 @@ import { UnavailableError } from '../../errors.ts'
 import { type ByteStream, type StreamReceiver, streamHighWaterBytes } from '../network.ts'
 import { formatAddress } from './network-address.ts'
 
-export function byteStream(socket: Socket, peerNames?: readonly string[]): ByteStream {
+export function byteStream(
+  socket: Socket,
+  peer: Pick<ByteStream, 'peerNames' | 'peerValidUntilMs'> = {},
+): ByteStream {
   const remote = formatAddress(socket.remoteAddress, socket.remotePort)
   let receiver: StreamReceiver | undefined
   let failure: Error | undefined
@@ -29,7 +32,8 @@ export function byteStream(socket: Socket, peerNames?: readonly string[]): ByteS
 
   return {
     remote,
-    peerNames,
+    peerNames: peer.peerNames,
+    peerValidUntilMs: peer.peerValidUntilMs,
     receive(given) {
       if (receiver) throw new Error('a receiver is already installed')
       receiver = given

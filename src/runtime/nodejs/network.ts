@@ -29,9 +29,8 @@ export interface NodeNetwork extends Required<Omit<Network, 'resolve'>> {
   close(): Promise<void>
 }
 
-interface Connected {
+interface Connected extends Pick<ByteStream, 'peerNames' | 'peerValidUntilMs'> {
   readonly socket: Socket
-  readonly peerNames?: readonly string[]
 }
 
 export function nodeNetwork(): NodeNetwork {
@@ -43,10 +42,10 @@ export function nodeNetwork(): NodeNetwork {
     if (closed) throw new ClosedError('the runtime is closed')
   }
 
-  function stream({ socket, peerNames }: Connected): ByteStream {
+  function stream({ socket, ...peer }: Connected): ByteStream {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
-    return byteStream(socket, peerNames)
+    return byteStream(socket, peer)
   }
 
   function opened<Resource extends { close(): Promise<void> }>(resource: Resource): Resource {
@@ -201,7 +200,8 @@ async function bind(
           `a datagram of ${bytes.byteLength} bytes; expected at most ${datagramBytesMax}`,
         )
       }
-      if (!closing) socket.send(bytes, to.port, to.host, () => {})
+      // A stranger can forge source port 0, and Node throws at an answer to it.
+      if (!closing && to.port !== 0) socket.send(bytes, to.port, to.host, () => {})
     },
     close() {
       closing ??= new Promise((resolve) => socket.close(() => resolve()))

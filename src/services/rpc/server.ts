@@ -2,13 +2,13 @@
  * The answering side. A request is admitted, checked against its schema, and given to its procedure with
  * the caller's remaining time; what nobody waits for any more is not begun, and what was begun is told.
  */
+
 import {
   ClosedError,
   DeadlineExceededError,
   type HoldfastError,
   InvalidArgumentError,
   type Refusal,
-  refuse,
   UnavailableError,
 } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
@@ -21,6 +21,7 @@ import { type Keepalive, nameOf } from './connection.ts'
 import { deadlines } from './deadlines.ts'
 import { type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
+import { callAuthorizer, endWithCertificate } from './server/authorization.ts'
 import { type Drain, drainSessions } from './server/drain.ts'
 import { execute } from './server/execution.ts'
 import type { CallHistory } from './server/response-cache.ts'
@@ -106,6 +107,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   const context = { observer, idempotency, nowMs, liftDeadline }
   const served = new Map<string, Served>()
   const sessions = new Set<ServerSession>()
+  const authorized = callAuthorizer(nowMs, (call) => arrived(call, true))
   let currentDrain: Drain | undefined
   let draining = false
 
@@ -131,17 +133,14 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     return true
   }
 
-  function arrived(call: ServerCall): void {
+  function arrived(call: ServerCall, isAuthorized = false): void {
     const { request, session } = call
     const target = served.get(`${request.route}@${request.version}`)
     if (target === undefined || target.group.closing) {
       session.fail(call, notServed(request, target !== undefined), true)
       return
     }
-    if (!target.allows(session.caller)) {
-      session.fail(call, refuse(`"${session.caller}" is not allowed to call ${target.route}`), true)
-      return
-    }
+    if (!isAuthorized && !authorized(call, target)) return
     const mismatch = mismatchOf(target, request.flags)
     if (mismatch !== undefined) {
       session.fail(call, mismatch, true)
@@ -200,6 +199,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
         drained: () => currentDrain?.answered(session),
         closed(error) {
           sessions.delete(session)
+          expiry.cancel()
           if (error instanceof RpcProtocolError) {
             observer.event('rpcProtocolViolated', { remote: stream.remote, why: error.message })
           }
@@ -207,6 +207,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
         },
       },
     )
+    const expiry = endWithCertificate(runtime, session, stream.peerValidUntilMs)
     sessions.add(session)
   }
 

@@ -14,6 +14,9 @@ import {
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
+import { accessControl } from '../access/access-control.ts'
+import type { Allow } from '../access/allow-list.ts'
+import type { BearerTokens } from '../access/bearer-tokens.ts'
 import { advertisedAddress, requireAdvertised } from '../discovery/advertised-address.ts'
 import type { InstanceRegistration } from '../discovery/instance-registration.ts'
 import { registerOn } from '../discovery/registration.ts'
@@ -29,7 +32,6 @@ import {
   requireService,
   type Service,
 } from '../rpc/service.ts'
-import { type Allow, allowedCallers } from './allowed-callers.ts'
 import { reportLoads } from './load-report.ts'
 import { serviceHost } from './service-host.ts'
 
@@ -58,8 +60,13 @@ export interface ServeOptions<P extends Procedures = Procedures> {
   readonly ttlMs?: number
   /** Tells callers how busy this process is, for `leastLoad()`: at most one write a second. Default `false`. */
   readonly reportLoad?: boolean
-  /** Who may call what, by the first name in the certificate. Needs `tls`; with it the default is nobody. */
+  /**
+   * Who may call what: the first name in a certificate, `token:SUBJECT`, `token:*` or `scope:SCOPE`. Needs `tls` or
+   * `tokens`; with either the default is nobody.
+   */
   readonly allow?: Allow<P>
+  /** Verifies the header `authorization`. A call that has one is judged by its token alone. */
+  readonly tokens?: BearerTokens
   /** Around every handler, the first outermost; after `allow`, the queue and the schema. */
   readonly interceptors?: readonly Interceptor<Call>[]
   /** How many streaming calls at a time in this process? 1 to 100_000, default 1_024; others are refused. */
@@ -104,7 +111,13 @@ export function serve<P extends Procedures>(
     )
   }
   requireAdvertised(node.endpoint)
-  const authorize = allowedCallers(node, service, options.allow)
+  const authorize = accessControl(node, {
+    service: service.name,
+    procedures: Object.keys(service.procedures),
+    hasCertificates: node.endpoint.tls !== undefined,
+    allow: options.allow,
+    tokens: options.tokens,
+  })
   const serving = { authorize, interceptors, streamsMax, stallMaxMs }
   const definition = { service, handlers, ...options }
   return node.part('service', registeredName(service), definition, () =>

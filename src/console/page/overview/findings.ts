@@ -2,6 +2,7 @@
  * Findings: what needs somebody, deduced from what the processes publish. Causes come before what may follow from
  * them: a paused process before the queue that waits for it.
  */
+import { published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { clusterOf } from '../locks/lock-list.ts'
 import { counted, spoken, whole } from '../parts/quantity.tsx'
@@ -29,6 +30,7 @@ export function findingsOf(view: ConsoleView): readonly Finding[] {
     ...invariants(view),
     ...cluster(view),
     ...processesOf(view).flatMap((each) => process(each, view.nowMs)),
+    ...refusedCallers(view),
     ...transactions(view),
     ...queues(view),
   ]
@@ -93,6 +95,19 @@ function process(each: Process, nowMs: number): readonly Finding[] {
     return finding('warn', `${instance} is overloaded`, why)
   }
   return []
+}
+
+function refusedCallers(view: ConsoleView): readonly Finding[] {
+  type Alert = Record<'caller' | 'service' | 'procedure', string> & { readonly atMs: number }
+  return published<readonly Alert[]>(view, 'refused-callers').flatMap(({ instance, part }) =>
+    part.map(({ caller, service, procedure, atMs }) => ({
+      tone: 'bad',
+      hurt: ['10', 'refusals'],
+      title: `${caller} is refused again and again`,
+      why: `${instance} refused it ten times within a minute, ${spoken(view.nowMs - atMs)} ago at ${service}/${procedure}.`,
+      at: ['processes', instance],
+    })),
+  )
 }
 
 function transactions(view: ConsoleView): readonly Finding[] {

@@ -28,6 +28,7 @@ import { factsOf, peerFacts, requireValid, serverProblem } from './certificates.
 export interface Secured {
   readonly socket: TLSSocket
   readonly peerNames: readonly string[]
+  readonly peerValidUntilMs?: number | undefined
 }
 
 /** Also the version of this convention. */
@@ -126,11 +127,14 @@ export async function serverHandshake(
   tls: NetworkTls,
 ): Promise<Secured> {
   let keyName: string | undefined
+  // Derived once: a stranger can offer thousands of identities in one message.
+  let keys: ReturnType<typeof derivedKeys> | undefined
   const server = isPreShared(tls)
     ? createServer({
         ...preShared,
         pskCallback(_socket, offered) {
-          const key = derivedKeys(tls).find(({ identity }) => identity === offered)
+          keys ??= derivedKeys(tls)
+          const key = keys.find(({ identity }) => identity === offered)
           keyName = key?.name
           return key?.psk ?? null
         },
@@ -147,14 +151,15 @@ export async function serverHandshake(
     })
     server.on('secureConnection', (socket) => {
       socket.on('error', () => {}) // its stream reports them
-      const peerNames = keyName === undefined ? (peerFacts(socket)?.names ?? []) : [keyName]
+      const facts = peerFacts(socket)
+      const peerNames = keyName === undefined ? (facts?.names ?? []) : [keyName]
       if (peerNames.length === 0) {
         return reject(
           handshakeFailed(remote, 'its certificate has no name; expected a subjectAltName'),
         )
       }
       socket.write(Uint8Array.of(acceptedByte))
-      resolve({ socket, peerNames })
+      resolve({ socket, peerNames, peerValidUntilMs: facts?.validUntilMs })
     })
     server.emit('connection', raw)
   })

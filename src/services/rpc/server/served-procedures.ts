@@ -1,5 +1,7 @@
 /** The procedures of a service as a server keeps them, and whether a request fits one. */
+
 import { type HoldfastError, InvalidArgumentError } from '../../../errors.ts'
+import type { Authorize } from '../../access/access-control.ts'
 import type { Codec } from '../codec.ts'
 import { compressing } from '../compression.ts'
 import type { Interceptor } from '../interceptors.ts'
@@ -8,7 +10,7 @@ import { UnimplementedError } from '../rpc-error.ts'
 import type { Procedures, Service } from '../service.ts'
 import { messageSchema } from '../streaming/stream-schema.ts'
 import type { ServedGroup } from './served-group.ts'
-import type { Authorize, RpcCall, Served } from './server-call.ts'
+import type { RpcCall, Served } from './server-call.ts'
 
 export interface ServingOptions {
   readonly concurrencyMax?: number
@@ -48,7 +50,7 @@ export function servedProcedures(
       interceptors,
       stallMaxMs,
       codecOf,
-      allows: (caller) => authorize?.(name, caller) ?? true,
+      authorize,
       handle: handle as Served['handle'],
     }
   })

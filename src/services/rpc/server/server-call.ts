@@ -1,6 +1,7 @@
 /** One call on the server's side: what the procedure may know of it, and where its answer goes. */
 
 import type { Schema } from '../../../ports/schema.ts'
+import type { Authorize } from '../../access/access-control.ts'
 import type { Codec } from '../codec.ts'
 import type { Interceptor } from '../interceptors.ts'
 import type { Headers, Request } from '../request.ts'
@@ -22,14 +23,11 @@ export interface RpcCall {
   /** Time left to answer, 0 or more. `Infinity` in an open stream and in a one-way call. */
   remainingMs(): number
   readonly headers: Headers
-  /** The first name in the caller's certificate, or `undefined` without TLS. */
+  /** The first name in the caller's certificate, or `token:SUBJECT`; `undefined` without TLS and tokens. */
   readonly caller: string | undefined
   /** 1 for the first attempt. */
   readonly attempt: number
 }
-
-/** May this caller use this procedure? */
-export type Authorize = (procedure: string, caller: string | undefined) => boolean
 
 /** A procedure as it is served. */
 export interface Served {
@@ -44,7 +42,7 @@ export interface Served {
   readonly group: ServedGroup
   /** A caller is answered in the format in which it asks. */
   codecOf(flags: number): Codec
-  allows(caller: string | undefined): boolean
+  readonly authorize: Authorize | undefined
   handle(input: unknown, call: RpcCall): unknown
 }
 
@@ -58,6 +56,7 @@ export interface ServerCall {
   readonly startedMs: number
   /** `undefined` until it is known, and for procedures that are not served here. */
   served: Served | undefined
+  caller: string | undefined
   /** Nobody waits for the answer: it was sent, or the caller has gone. */
   over: boolean
   /** The handler was called, so no failure is `not-applied` any more. */
@@ -85,7 +84,7 @@ export class CallView implements RpcCall {
     this.#call = call
     this.id = call.request.callId
     this.headers = call.request.headers
-    this.caller = call.session.caller
+    this.caller = call.caller
     this.attempt = call.request.attempt
     this.remainingMs = () => Math.max(0, call.deadlineMs - nowMs())
   }

@@ -19,6 +19,7 @@ import type { ServerCall } from './server-call.ts'
 
 export interface ServerSession {
   readonly remote: string
+  readonly host: string
   readonly caller: string | undefined
   readonly active: number
   readonly waitingBytes: number
@@ -79,6 +80,7 @@ export function serverSession(
       startedMs: nowMs,
       deadlineMs: nowMs + request.remainingMs,
       served: undefined,
+      caller: session.caller,
       over: false,
       begun: false,
       reader: undefined,
@@ -140,6 +142,7 @@ export function serverSession(
 
   const session: ServerSession = {
     remote: stream.remote,
+    host: stream.remote.replace(/:\d+$/, ''),
     caller: stream.peerNames?.[0],
     get active() {
       return calls.size

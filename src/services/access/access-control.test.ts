@@ -5,8 +5,8 @@ import { sleep } from '../../runtime/sleep.ts'
 import { simulatedCertificate } from '../../testing/simulator/index.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { procedure, service } from '../rpc/service.ts'
-import { client } from './client.ts'
-import { type Call, serve } from './serve.ts'
+import { client } from '../service/client.ts'
+import { type Call, serve } from '../service/serve.ts'
 
 const named = procedure<void, string | undefined>()
 const bank = service('bank', { procedures: { read: named, pay: named, wipe: named } })
@@ -37,6 +37,39 @@ describe('calls over TLS', () => {
         { service: 'bank', procedure: 'wipe', caller: 'order' },
       ])
     }, as('bank')),
+  )
+
+  it(
+    'ten refusals of one caller within a minute raise one event and an alert',
+    withNode(async ({ node, another }) => {
+      const sections = new Map<string, () => unknown>()
+      const snapshot = (name: string, read: () => unknown) => {
+        sections.set(name, read)
+        return () => {}
+      }
+      await using server = another({ ...as('bank'), observe: [{ snapshot }] })
+      await using search = another(as('search'))
+      const raised: string[] = []
+      server.on('callerRefusedOften', ({ caller }) => raised.push(caller))
+      serve(server, bank, handlers, { allow })
+      await server.start()
+      async function wipe(caller: typeof node, count: number, everyMs: number) {
+        for (let done = 0; done < count; done++) {
+          await expect(client(caller, bank, times).wipe()).rejects.toThrow('not allowed')
+          await sleep(node.runtime.timers, everyMs)
+        }
+      }
+      await wipe(search, 12, 7_000)
+      await wipe(node, 9, 0)
+      expect(raised).toEqual([])
+      await wipe(node, 1, 0)
+      expect(raised).toEqual(['order'])
+      await wipe(node, 20, 0)
+      expect(raised).toEqual(['order'])
+      expect(sections.get('refused-callers')?.()).toMatchObject([
+        { caller: 'order', procedure: 'wipe' },
+      ])
+    }, as('order')),
   )
 
   it(

@@ -1,0 +1,80 @@
+/**
+ * Kubernetes NetworkPolicies from the `allow` of services: the pods of a service accept connections only from the pods of
+ * its callers. A network knows no procedures, so `allow` still decides about each call.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireGiven, requireInteger, requireOptions, shownValue } from '../../ports/arguments.ts'
+import { type Allow, allowList, isTokenEntry } from '../../services/access/allow-list.ts'
+import type { Procedures } from '../../services/rpc/service.ts'
+
+/** What the user's module exports. */
+export interface AccessModule {
+  /** For each service, what `serve` gets as `allow`. */
+  readonly allow: Readonly<Record<string, Allow<Procedures>>>
+  /** The label of the pods of a service or caller, where that is not its name. */
+  readonly pods?: Readonly<Record<string, string>>
+}
+
+export interface PolicyOptions {
+  readonly port: number
+  readonly label: string
+  /** The pods whose calls carry tokens. */
+  readonly tokensFrom?: readonly string[] | undefined
+}
+
+const labelKey = /^([a-z0-9.-]{1,253}\/)?[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?$/
+/** Valid both as the value of a label and in the name of a policy. */
+const podName = /^(?=.{1,63}$)[a-z0-9]+((-+|\.)[a-z0-9]+)*$/
+
+/** @returns YAML. @throws {InvalidArgumentError} */
+export function networkPolicies(
+  { allow, pods = {} }: AccessModule,
+  options: PolicyOptions,
+): string {
+  requireGiven('the export "allow"', allow)
+  requireInteger('number of services in "allow"', Object.keys(allow).length, 1, 10_000)
+  requireOptions('the export "pods"', pods)
+  requireInteger('--port', options.port, 1, 65_535)
+  if (!labelKey.test(options.label)) {
+    throw new InvalidArgumentError(`--label is ${shownValue(options.label)}; expected a label key`)
+  }
+  function podOf(name: string): string {
+    const pod = Object.hasOwn(pods, name) ? pods[name] : name
+    if (typeof pod === 'string' && podName.test(pod)) return pod
+    throw new InvalidArgumentError(
+      `${shownValue(pod)} cannot label a pod; expected a DNS name for it in the export "pods"`,
+    )
+  }
+  function sourcesOf(entry: string): readonly string[] {
+    if (!isTokenEntry(entry)) return [entry]
+    if (options.tokensFrom !== undefined) return options.tokensFrom
+    throw new InvalidArgumentError(`${shownValue(entry)} names no pod; expected --tokens-from`)
+  }
+  const sources = new Map<string, readonly string[]>()
+  for (const [service, own] of Object.entries(allow)) {
+    const lists = allowList(`allow of "${service}"`, own, Object.keys(own ?? {}))
+    const callers = [...lists.values()].flatMap((entries) => [...entries]).flatMap(sourcesOf)
+    const pod = podOf(service)
+    sources.set(pod, [...(sources.get(pod) ?? []), ...callers.map(podOf)])
+  }
+  return [...sources]
+    .map(([pod, from]) => policyOf(pod, [...new Set(from)].sort(), options))
+    .join('---\n')
+}
+
+function policyOf(pod: string, from: readonly string[], { label, port }: PolicyOptions): string {
+  const selector = (name: string) => `podSelector: { matchLabels: { "${label}": "${name}" } }`
+  const rule = `
+    - ports: [{ protocol: TCP, port: ${port} }]
+      from:${from.map((name) => `\n        - ${selector(name)}`).join('')}`
+  // A rule with an empty `from` would let everybody in.
+  return `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast-${pod}
+spec:
+  ${selector(pod)}
+  policyTypes: [Ingress]
+  ingress:${from.length === 0 ? ' []' : rule}
+`
+}

@@ -1,0 +1,92 @@
+/**
+ * Authorization of calls, for services and for the doors of a gateway: by a token if the call has one, else by the
+ * certificate of its connection.
+ */
+import { ConfigurationError } from '../../errors.ts'
+import { requireFunction } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Procedures } from '../rpc/service.ts'
+import { type Allow, allowList, isTokenEntry } from './allow-list.ts'
+import type { BearerTokens } from './bearer-tokens.ts'
+import { refusalsOf } from './refusals.ts'
+
+export interface AccessOptions {
+  readonly service: string
+  readonly procedures: readonly string[]
+  readonly hasCertificates: boolean
+  readonly allow: Allow<Procedures> | undefined
+  readonly tokens: BearerTokens | undefined
+}
+
+export interface Peer {
+  /** The first name in its certificate. */
+  readonly caller?: string | undefined
+  /** Without a port. Its refusals count under this if it has no name. */
+  readonly host: string
+}
+
+export type Access =
+  | { readonly status: 'allowed' | 'forbidden'; readonly caller: string }
+  | { readonly status: 'unauthenticated' }
+
+/** A promise only if there is a token to verify; it rejects as `BearerTokens.verify` does. */
+export type Authorize = (
+  procedure: string,
+  peer: Peer,
+  authorization: string | undefined,
+) => Access | Promise<Access>
+
+/** @returns the checked list. @throws {InvalidArgumentError | ConfigurationError} */
+export function requireAccess(options: AccessOptions): ReturnType<typeof allowList> {
+  const { service, procedures, hasCertificates, allow, tokens } = options
+  const subject = `allow of "${service}"`
+  const allowed = allowList(subject, allow, procedures)
+  if (tokens !== undefined) requireFunction(`tokens.verify of "${service}"`, tokens?.verify)
+  if (allow !== undefined && !hasCertificates && tokens === undefined) {
+    throw new ConfigurationError(
+      `${subject} names callers, but nothing proves who calls; expected holdfast({ tls }) or tokens`,
+    )
+  }
+  for (const entry of [...allowed.values()].flatMap((entries) => [...entries])) {
+    if (isTokenEntry(entry) ? tokens !== undefined : hasCertificates) continue
+    const expected = isTokenEntry(entry) ? 'tokens: bearerTokens(…)' : `"token:${entry}"`
+    throw new ConfigurationError(
+      `${subject} names "${entry}", which nothing proves here; expected ${expected}`,
+    )
+  }
+  return allowed
+}
+
+/** @returns `undefined` if nothing proves who calls. @throws as `requireAccess`. */
+export function accessControl(node: HoldfastNode, options: AccessOptions): Authorize | undefined {
+  const allowed = requireAccess(options)
+  const { service, hasCertificates, tokens } = options
+  if (!hasCertificates && tokens === undefined) return undefined
+  const refused = refusalsOf(node)
+
+  function decide(procedure: string, caller: string, entries: readonly string[]): Access {
+    const list = allowed.get(procedure)
+    if (entries.some((entry) => list?.has(entry))) return { status: 'allowed', caller }
+    refused({ service, procedure, caller })
+    return { status: 'forbidden', caller }
+  }
+
+  function unauthenticated(procedure: string, { caller, host }: Peer, reason: string): Access {
+    refused({ service, procedure, caller: caller ?? `address:${host}` }, reason)
+    return { status: 'unauthenticated' }
+  }
+
+  return (procedure, peer, authorization) => {
+    if (tokens === undefined || authorization === undefined) {
+      if (peer.caller === undefined) return unauthenticated(procedure, peer, 'no token')
+      return decide(procedure, peer.caller, isTokenEntry(peer.caller) ? [] : [peer.caller])
+    }
+    // The certificate adds nothing: a gateway must not lend its own rights to a user.
+    return tokens.verify(authorization, node.runtime.clock.wallMs()).then((found) => {
+      if ('reason' in found) return unauthenticated(procedure, peer, found.reason)
+      const caller = `token:${found.subject}`
+      const scopes = found.scopes.map((scope) => `scope:${scope}`)
+      return decide(procedure, caller, [caller, 'token:*', ...scopes])
+    })
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Bearer tokens: the identity of a caller from a signed JWT (RFC 7519, with the rules of RFC 8725), verified by jose.
+ *
+ * Not promised: anybody who has a token can use it until it expires. jose works by Web Crypto, outside the simulator's
+ * order of events, so tokens need real time.
+ */
+import type { JSONWebKeySet, JWTPayload, JWTVerifyGetKey } from 'jose'
+import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { requireGiven, requireNumber, requireText } from '../../ports/arguments.ts'
+
+export interface BearerTokensOptions {
+  /** The `iss` that a token must have. */
+  readonly issuer: string
+  /** The `aud` that a token must have, so that one for another service is of no use here. */
+  readonly audience: string
+  /** The issuer's public keys: a JWK Set, or jose's `createRemoteJWKSet(url)`, which follows their rotation. */
+  readonly keys: { readonly keys: readonly object[] } | ((header: never, token: never) => unknown)
+}
+
+export interface BearerTokens {
+  /**
+   * @param authorization the header: `Bearer …`.
+   * @returns the identity, or why there is none. A reason never quotes the token.
+   * @throws {UnavailableError} the keys could not be loaded.
+   */
+  verify(
+    authorization: string,
+    wallMs: number,
+  ): Promise<TokenIdentity | { readonly reason: string }>
+}
+
+export interface TokenIdentity {
+  readonly subject: string
+  readonly scopes: readonly string[]
+}
+
+/** Only signatures by a private key: a service that can verify must not be able to issue. */
+const algorithms = ['RS', 'PS', 'ES']
+  .flatMap((family) => [256, 384, 512].map((bits) => family + bits))
+  .concat('EdDSA', 'Ed25519')
+const clockToleranceSeconds = 30
+/** With a trace beside it, so long a header fits into a call. */
+const headerLengthMax = 8_000
+const bearer = /^Bearer ([\w-]+\.[\w-]+\.[\w-]+)$/i
+/** Faults of the token. Any other failure to find a key is one of the key set. */
+const noSuchKey = /^ERR_(JWKS_(NO|MULTIPLE)_MATCHING_KEY|JOSE_NOT_SUPPORTED)/
+const codeOf = (error: unknown): string => String((error as { code?: unknown } | undefined)?.code)
+
+/** For `tokens` of `serve` and of a gateway's service route. */
+export function bearerTokens(options: BearerTokensOptions): BearerTokens {
+  requireGiven('options of bearerTokens', options)
+  const { issuer, audience, keys } = options
+  requireText('issuer of bearerTokens', issuer, 1_000)
+  requireText('audience of bearerTokens', audience, 1_000)
+  requirePublicKeys(keys)
+  let loading: Promise<typeof import('jose')> | undefined
+  let find = typeof keys === 'function' ? (keys as JWTVerifyGetKey) : undefined
+
+  return {
+    async verify(authorization, wallMs) {
+      requireNumber('wallMs', wallMs, 0, 8.64e15)
+      const token = authorization?.length <= headerLengthMax && bearer.exec(authorization)?.[1]
+      if (!token) return { reason: 'no bearer token' }
+      loading ??= import('jose')
+      const { createLocalJWKSet, jwtVerify } = await loading
+      const keyOf: JWTVerifyGetKey = async (...asked) => {
+        try {
+          find ??= createLocalJWKSet(keys as JSONWebKeySet)
+          return await find(...asked)
+        } catch (cause) {
+          if (noSuchKey.test(codeOf(cause))) throw cause
+          throw new UnavailableError('the keys for tokens could not be loaded', { cause })
+        }
+      }
+      try {
+        const { payload } = await jwtVerify(token, keyOf, {
+          ...{ issuer, audience, algorithms, requiredClaims: ['exp'] },
+          ...{ currentDate: new Date(wallMs), clockTolerance: clockToleranceSeconds },
+        })
+        return identityOf(payload)
+      } catch (error) {
+        if (error instanceof UnavailableError) throw error
+        const { code = 'a malformed token', claim } = error as { code?: string; claim?: string }
+        return { reason: claim === undefined ? code : `${code}: ${claim}` }
+      }
+    },
+  }
+}
+
+function identityOf({ sub, scope }: JWTPayload): TokenIdentity | { readonly reason: string } {
+  if (typeof sub !== 'string' || !/^\P{C}{1,255}$/u.test(sub)) return { reason: 'no usable sub' }
+  return { subject: sub, scopes: typeof scope === 'string' ? scope.split(' ') : [] }
+}
+
+function requirePublicKeys(set: BearerTokensOptions['keys']): void {
+  if (typeof set === 'function') return
+  const keys: readonly Record<string, unknown>[] = Array.isArray(set?.keys) ? set.keys : []
+  const arePublic = keys.every((key) => typeof key?.kty === 'string' && !('d' in key || 'k' in key))
+  if (keys.length > 0 && arePublic) return
+  throw new InvalidArgumentError(
+    'keys of bearerTokens are no public keys; expected { keys: [jwk] } or createRemoteJWKSet(url)',
+  )
+}

@@ -1,0 +1,67 @@
+/**
+ * Intrusion detection by a threshold: each refusal is an event, and ten of one caller within a minute are an alert.
+ * Each node counts by itself, over all its services and doors. It blocks nobody.
+ */
+import type { Events, HoldfastNode } from '../../ports/node.ts'
+
+export type ReportRefusal = (refusal: Events['callerRefused'], reason?: string) => void
+
+const refusals = 10
+const windowMs = 60_000
+/** In each of two generations. A caller that was not refused during a whole generation is forgotten. */
+const callersMax = 10_000
+/** The console shows the newest alerts, for this long. */
+const shown = { alertsMax: 20, forMs: 600_000 }
+
+interface History {
+  /** Of its last refusals, by the monotonic clock. */
+  readonly timesMs: number[]
+  alertedMs: number
+}
+
+const reporters = new WeakMap<HoldfastNode, ReportRefusal>()
+
+export function refusalsOf(node: HoldfastNode): ReportRefusal {
+  const report = reporters.get(node) ?? refusalReporter(node)
+  reporters.set(node, report)
+  return report
+}
+
+function refusalReporter({
+  runtime: { clock },
+  observer,
+  emit,
+  signal,
+}: HoldfastNode): ReportRefusal {
+  let young = new Map<string, History>()
+  let old = new Map<string, History>()
+  let alerts: readonly (Events['callerRefused'] & { readonly atMs: number })[] = []
+  const withdraw = observer.snapshot('refused-callers', () =>
+    alerts.filter(({ atMs }) => clock.wallMs() - atMs < shown.forMs),
+  )
+  signal.addEventListener('abort', withdraw, { once: true })
+
+  function historyOf(caller: string): History {
+    const history = young.get(caller) ?? old.get(caller) ?? { timesMs: [], alertedMs: -Infinity }
+    if (young.size >= callersMax) [old, young] = [young, new Map()]
+    young.set(caller, history)
+    return history
+  }
+
+  return (refusal, reason) => {
+    const { service, procedure, caller } = refusal
+    observer.count('callsRefused', { service, procedure })
+    observer.event('callerRefused', { ...refusal, ...(reason !== undefined && { reason }) })
+    emit('callerRefused', refusal)
+    const nowMs = clock.monotonicMs()
+    const history = historyOf(caller)
+    if (history.timesMs.push(nowMs) < refusals) return
+    const firstMs = history.timesMs.shift() ?? nowMs
+    if (nowMs - firstMs > windowMs || nowMs - history.alertedMs < windowMs) return
+    history.alertedMs = nowMs
+    const others = alerts.filter((alert) => alert.caller !== caller)
+    alerts = [{ ...refusal, atMs: clock.wallMs() }, ...others].slice(0, shown.alertsMax)
+    observer.event('callerRefusedOften', { service, procedure, caller })
+    emit('callerRefusedOften', refusal)
+  }
+}
