@@ -25,7 +25,7 @@ async function holding() {
 
 describe('DS-2: forwarding', () => {
   it('drops hop-by-hop headers and the claims of the client, and keeps the rest', async () => {
-    const { url } = await front([await backend(echo)])
+    const { url } = await front([await backend(echo)], {}, { hosts: ['shop.example'] })
     const headers = {
       ...{ host: 'shop.example', kept: '1', connection: 'secret, content-length', secret: '1' },
       ...{ te: 'trailers', forwarded: 'for=a', 'x-forwarded-for': '6.6.6.6', x_real_ip: '6.6.6.6' },

@@ -66,8 +66,11 @@ it('SC-2, SC-9: neither side accepts a damaged certificate', async () => {
   const { raw } = new X509Certificate(stock.cert)
   // The signed part only: the envelope has other encodings that mean the same.
   const end = 8 + raw.readUInt16BE(6)
+  const good = raw.subarray(8, end)
+  // Found by this test: a list of names that cannot be parsed ended the client's process.
+  const brokenNames = good.with(good.indexOf('stock') - 1, 99)
   let shown = 0
-  for (const signed of damagedCopies(raw.subarray(8, end), 300)) {
+  for (const signed of [brokenNames, ...damagedCopies(good, 300)]) {
     const text = Buffer.concat([raw.subarray(0, 8), signed, raw.subarray(end)]).toString('base64')
     const cert = `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----\n`
     const damaged = { ...stock, cert }

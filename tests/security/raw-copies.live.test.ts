@@ -124,23 +124,27 @@ engineSuite('redis', 'on Redis', () => {
 })
 
 engineSuite('rabbitmq', 'on RabbitMQ', () => {
-  it('a dead letter that the broker has moved is read, and comes back whole', async () => {
-    await using server = await rabbitmqServer()
-    await using own = await ownSqlite()
-    const engines = { ...own.engines, queues: rabbitmq(server.url) }
-    await using node = holdfast({ namespace: 'shop', secrets: [older], observe: [], ...engines })
-    const orders = queue(node, 'orders')
-    const seen: unknown[] = []
-    orders.consume((payload) => (seen.push(payload) === 1 ? refuse('<reason>') : undefined), {
-      concurrency: 1,
-    })
-    await node.start()
-    await orders.send('<body>', { id: 'a', headers: { card: '<header>' } })
-    const letter = await first(() => orders.deadLetters())
-    expect(marksIn(JSON.stringify(letter))).toEqual(['body', 'header', 'reason'])
-    await until('it is back', 60_000, async () => (await orders.redrive('all')) === 0 && seen[1])
-    expect(seen[1]).toBe('<body>')
-  })
+  // Its server is slow to start.
+  it.runIf(process.env.HOLDFAST_TEST_ENGINES === 'all')(
+    'a dead letter that the broker has moved is read, and comes back whole',
+    async () => {
+      await using server = await rabbitmqServer()
+      await using own = await ownSqlite()
+      const engines = { ...own.engines, queues: rabbitmq(server.url) }
+      await using node = holdfast({ namespace: 'shop', secrets: [older], observe: [], ...engines })
+      const orders = queue(node, 'orders')
+      const seen: unknown[] = []
+      orders.consume((payload) => (seen.push(payload) === 1 ? refuse('<reason>') : undefined), {
+        concurrency: 1,
+      })
+      await node.start()
+      await orders.send('<body>', { id: 'a', headers: { card: '<header>' } })
+      const letter = await first(() => orders.deadLetters())
+      expect(marksIn(JSON.stringify(letter))).toEqual(['body', 'header', 'reason'])
+      await until('it is back', 60_000, async () => (await orders.redrive('all')) === 0 && seen[1])
+      expect(seen[1]).toBe('<body>')
+    },
+  )
 })
 
 it('SC-5: after "holdfast reencrypt" a node needs only the new secret', async () => {

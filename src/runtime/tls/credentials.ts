@@ -78,10 +78,15 @@ export async function loadTls(tls: Reloadable<Tls>, kind: Authentication): Promi
   }
 }
 
+/** Is `host:port` on the loopback interface? */
+export function isLoopback(address: string): boolean {
+  const host = address.slice(0, Math.max(0, address.lastIndexOf(':'))).replace(/^\[|\]$/g, '')
+  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
+}
+
 /** @throws {ConfigurationError} `host:port` is not on the loopback interface. */
 export function requireLoopback(subject: string, address: string, missing: string): void {
-  const host = address.slice(0, Math.max(0, address.lastIndexOf(':'))).replace(/^\[|\]$/g, '')
-  if (host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)) return
+  if (isLoopback(address)) return
   throw new ConfigurationError(
     `${subject} is "${address}": without ${missing} only loopback addresses are allowed`,
   )

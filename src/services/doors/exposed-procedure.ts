@@ -1,6 +1,7 @@
 /**
  * An exposed procedure: what all doors do alike. It checks the caller and the input, then calls the service.
  */
+
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { ConfigurationError, isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
@@ -8,12 +9,16 @@ import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
+import { accessControl } from '../access/access-control.ts'
+import { strangePage } from '../access/cross-site.ts'
+import { networkOf } from '../balancing/keyed.ts'
+import { originOf } from '../gateway/forwarding.ts'
 import { type Problem, problem, problemOf } from '../http/problem.ts'
 import { type Procedures, registeredName } from '../rpc/service.ts'
 import { isStream, messageSchema } from '../rpc/streaming/stream-schema.ts'
 import { type Client, client } from '../service/client.ts'
 import { type JsonSchema, jsonSchemaOf } from './json-schema.ts'
-import type { Door, ServiceRoute } from './service-route.ts'
+import { accessOf, type Door, type ServiceRoute } from './service-route.ts'
 
 export interface ExposedProcedure {
   readonly route: ServiceRoute
@@ -47,17 +52,50 @@ export class Rejected extends Error {
 
 export function doorProblem(error: unknown): Problem {
   if (error instanceof Rejected) return error.problem
+  // The service's own refusal names certificates, which are nobody's business outside.
+  const access = isHoldfastError(error) && error.code === 'refused' && error.details.access
+  if (access === 'forbidden') return forbidden
+  if (access === 'unauthenticated') return unauthenticated
   // The input has passed its schema here, so this may be about the output of a call that was applied.
   const isMismatch = isHoldfastError(error) && error.code === 'schema-mismatch'
   return problemOf(isMismatch ? new OutcomeUnknownError(error.message) : error)
 }
 
-const strangePage = problem(403, 'forbidden', 'not-applied', 'Pages of this origin may not call.')
+const forbidden = problem(403, 'forbidden', 'not-applied', 'The caller may not do this.')
+const noToken = problem(401, 'unauthenticated', 'not-applied', 'A valid bearer token is needed.')
+const unauthenticated = {
+  ...noToken,
+  headers: { ...noToken.headers, 'www-authenticate': 'Bearer' },
+}
+
+/** @throws {Rejected} */
+type Admit = (
+  procedure: string,
+  exchange: HttpExchange,
+) => Promise<{ readonly caller: string; readonly authorization: string }>
+
+/** @returns `undefined` if the route is open to everybody. */
+export function admission(
+  node: HoldfastNode,
+  route: ServiceRoute,
+  proxyHops: number,
+): Admit | undefined {
+  const authorize = accessControl(node, accessOf(route))
+  if (authorize === undefined) return undefined
+  return async (procedure, exchange) => {
+    const authorization = exchange.header('authorization') ?? ''
+    const host = networkOf(originOf(exchange, proxyHops).address)
+    const access = await authorize(procedure, { host }, authorization)
+    if (access.status === 'allowed') return { caller: access.caller, authorization }
+    throw new Rejected(access.status === 'forbidden' ? forbidden : unauthenticated)
+  }
+}
 
 export function exposedProcedure(
   node: HoldfastNode,
   route: ServiceRoute & { readonly timeoutMs: number },
   name: string,
+  admit: Admit | undefined,
 ): ExposedProcedure {
   const { service, doors = ['http'], timeoutMs } = route
   const { input, output } = service.procedures[name] ?? {}
@@ -79,6 +117,7 @@ export function exposedProcedure(
       // Browsers name the page in every POST, also one whose host was made to point here.
       const origin = exchange.header('origin')
       if (origin !== undefined && !origins.has(origin)) throw new Rejected(strangePage)
+      const admitted = admit && (await admit(name, exchange))
       const key = exchange.header('idempotency-key')
       if (key !== undefined) requireText('Idempotency-Key', key, 200)
       const sent = await read()
@@ -89,7 +128,8 @@ export function exposedProcedure(
       return method(value, {
         signal,
         timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(askedMs))),
-        ...(key !== undefined && { id: idOf([key]) }),
+        ...(key !== undefined && { id: idOf([key, admitted?.caller]) }),
+        ...(admitted && { headers: { authorization: admitted.authorization } }),
       })
     },
   }

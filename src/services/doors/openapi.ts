@@ -49,6 +49,7 @@ export function openApiDocument(title: string, procedures: readonly ExposedProce
     const post = {
       operationId,
       tags: [route.service.name],
+      ...(route.tokens && { security: [{ bearer: [] }] }),
       parameters: [idempotencyKey],
       requestBody: { required: true, content: { 'application/json': { schema } } },
       responses: {
@@ -68,7 +69,7 @@ export function openApiDocument(title: string, procedures: readonly ExposedProce
     openapi: '3.1.0',
     info: { title, version: [...versions].join(', ') },
     paths: Object.fromEntries(paths),
-    components: { schemas },
+    components: { schemas, securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } } },
   }
 }
 

@@ -6,7 +6,12 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { type Problem, problem } from '../http/problem.ts'
 import { registeredName } from '../rpc/service.ts'
-import { doorProblem, type ExposedProcedure, exposedProcedure } from './exposed-procedure.ts'
+import {
+  admission,
+  doorProblem,
+  type ExposedProcedure,
+  exposedProcedure,
+} from './exposed-procedure.ts'
 import { answerHttp, httpPath } from './http-door.ts'
 import { openApiDocument, openApiPage } from './openapi.ts'
 import { protoFile, protoText } from './proto-file.ts'
@@ -16,6 +21,7 @@ export interface DoorOptions {
   /** Of the gateway. */
   readonly name: string
   readonly bodyBytesMax: number
+  readonly proxyHops: number
   /** For routes that name none. */
   readonly timeoutMs: number
   fail(exchange: HttpExchange, problem: Problem): void
@@ -38,13 +44,14 @@ const policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors '
 export async function serviceDoors(
   node: HoldfastNode,
   routes: readonly ServiceRoute[],
-  { name, bodyBytesMax, timeoutMs, fail }: DoorOptions,
+  { name, bodyBytesMax, proxyHops, timeoutMs, fail }: DoorOptions,
 ): Promise<readonly DoorHandler[]> {
   const bytesMax = Math.min(bodyBytesMax, inputBytesMax)
   const handlers: DoorHandler[] = []
   const exposed = routes.flatMap((route) => {
     const timed = { ...route, timeoutMs: route.timeoutMs ?? timeoutMs }
-    return route.procedures.map((procedure) => exposedProcedure(node, timed, procedure))
+    const admit = admission(node, route, proxyHops)
+    return route.procedures.map((procedure) => exposedProcedure(node, timed, procedure, admit))
   })
 
   function addDoor(path: string, procedure: ExposedProcedure, answer: Answer): void {

@@ -2,9 +2,13 @@
  * A service route: the procedures of a service that a gateway opens to clients without Holdfast. A door is one protocol
  * by which they come in. What no route names cannot be called and appears in no description.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
+import { type AccessOptions, requireAccess } from '../access/access-control.ts'
+import type { Allow } from '../access/allow-list.ts'
+import type { BearerTokens } from '../access/bearer-tokens.ts'
 import { type Procedures, requireService, type Service } from '../rpc/service.ts'
 import { isStream } from '../rpc/streaming/stream-schema.ts'
 
@@ -16,12 +20,20 @@ export interface ServiceRoute {
   readonly procedures: readonly string[]
   /** Default `['http']`. The others need the packages `@connectrpc/connect` and `@bufbuild/protobuf`. */
   readonly doors?: readonly Door[]
+  /** Callers need a token, which goes on to the service. Without this, everybody may call, with the gateway's rights. */
+  readonly tokens?: BearerTokens
+  /** Who may call what: `token:SUBJECT`, `token:*` or `scope:SCOPE`. With `tokens` the default is nobody. */
+  readonly allow?: Allow<Procedures>
   /** The web pages that may call, served by this gateway: `https://shop.example`. Default: none. */
   readonly origins?: readonly string[]
   /** For a call with all its attempts, or a whole stream. Callers may ask for less. 1 to 3_600_000, default 30_000. */
   readonly timeoutMs?: number
   /** Each call takes one under the address of its client (of IPv6, the network), or gets 429. */
   readonly limiter?: Limiter
+}
+
+export function accessOf({ service, procedures, allow, tokens }: ServiceRoute): AccessOptions {
+  return { service: service.name, procedures, allow, tokens, hasCertificates: false }
 }
 
 /** @throws {InvalidArgumentError} */
@@ -34,6 +46,7 @@ export function requireServiceRoute(subject: string, route: ServiceRoute): void 
     if (!isStream(service.procedures[name]?.input)) continue
     throw new InvalidArgumentError(`"${name}" of ${subject} takes a stream; expected one input`)
   }
+  requireAccess(accessOf(route))
   requireList(`doors of ${subject}`, doors, 3)
   for (const door of doors) requireOneOf(`a door of ${subject}`, door, ['http', 'connect', 'grpc'])
   if (origins !== undefined) requireList(`origins of ${subject}`, origins, 1_000)

@@ -1,6 +1,7 @@
 /**
  * The options of a gateway and of its routes, and their checks.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
@@ -13,6 +14,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
+import { requireOrigins } from '../access/cross-site.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
 import { requireServiceRoute, type ServiceRoute } from '../doors/service-route.ts'
@@ -33,6 +35,8 @@ export interface Route {
   readonly attemptsMax?: number
   /** Every request is safe to repeat, even at the same time. Default: only GET, HEAD and OPTIONS are. */
   readonly idempotent?: boolean
+  /** Pages of other origins that may write and open WebSockets; `*` leaves that to the endpoints. Default: none. */
+  readonly origins?: readonly string[]
   /** Each request takes one under the address of its client (of IPv6, the network), or gets 429. */
   readonly limiter?: Limiter
 }
@@ -48,7 +52,10 @@ export interface GatewayOptions {
   readonly slowStartMs?: number
   /** For clients, in PEM. It is read once. */
   readonly tls?: { readonly cert: string; readonly key: string }
-  /** The names that clients may use, without a port; others get 403. It stops DNS rebinding. Default: any. */
+  /**
+   * The names that clients may use, without a port; others get 403. It stops DNS rebinding. Default: any, but no public
+   * name if the gateway listens on loopback without `tls` and `proxyHops`.
+   */
   readonly hosts?: readonly string[]
   /** How many proxies of yours every request has passed: so much of `X-Forwarded-For` counts. 0 (default) to 10. */
   readonly proxyHops?: number
@@ -114,6 +121,7 @@ function requireRoute(subject: string, route: Route | ServiceRoute): void {
   if (!/^\/[\w/.~:@+=,-]*(?:(?<=\/)\*)?$/.test(path) || pathOf(path) !== path) {
     throw unexpected(`path of ${subject}`, path, '/login or /images/*')
   }
+  requireOrigins(subject, route.origins)
   requireSegment(`to of ${subject}`, to)
   if (balancer !== undefined && typeof balancer?.picker !== 'function') {
     throw unexpected(`balancer of ${subject}`, balancer, 'powerOfTwo()')

@@ -1,19 +1,22 @@
 /**
  * The server of a gateway: it admits each request, hands it to its route, and drains when it stops.
  */
+
 import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
+import { isLoopback } from '../../runtime/tls/credentials.ts'
+import { isForged, isLocalName, strangePage } from '../access/cross-site.ts'
 import { networkOf } from '../balancing/keyed.ts'
 import { type Problem, problem, problemOf } from '../http/problem.ts'
 import { discoveredPools } from './discovered-pools.ts'
 import { type Origin, originOf } from './forwarding.ts'
 import { defaultTimeoutMs, type GatewayOptions, type Route } from './gateway-options.ts'
 import { reverseProxy } from './reverse-proxy.ts'
-import { pathOf, routeTable } from './route-table.ts'
+import { loosePath, pathOf, routeTable } from './route-table.ts'
 
 export interface GatewayServer {
   readonly address: string
@@ -47,9 +50,10 @@ export async function gatewayServer(
   const over = new AbortController()
   const poolOf = discoveredPools(node, options, over.signal)
   const requests = inFlight(runtime.timers)
-  const hosts = options.hosts && new Set(options.hosts.map((host) => host.toLowerCase()))
+  const isServed = hostCheck(options)
   const tooLarge = problem(413, 'too-large', 'invalid', `The body is over ${bodyBytesMax} bytes.`)
   let find = routeTable<Handler>([])
+  const findLoosely = looseRoutes(routes)
 
   function fail(exchange: HttpExchange, { status, headers, body }: Problem): void {
     observer.count('gatewayProblems', { gateway: name, status: String(status) })
@@ -66,7 +70,11 @@ export async function gatewayServer(
     } = route
     const pool = await poolOf(route)
     const rules = { timeoutMs, attemptsMax, idempotent, isSticky: route.sticky !== undefined }
-    const handle = reverseProxy({ runtime, observer, route: path, pool, fail, ...rules })
+    const pass = reverseProxy({ runtime, observer, route: path, pool, fail, ...rules })
+    const handle: Handler['handle'] = (exchange, origin) =>
+      isForged(exchange, exchange.host, route.origins)
+        ? fail(exchange, strangePage)
+        : pass(exchange, origin)
     return { path, limiter, handle, pool }
   }
 
@@ -74,15 +82,26 @@ export async function gatewayServer(
     const exposed = routes.filter((route) => 'service' in route)
     if (exposed.length === 0) return []
     const { serviceDoors } = await import('../doors/service-doors.ts')
-    return serviceDoors(node, exposed, { name, bodyBytesMax, timeoutMs: defaultTimeoutMs, fail })
+    return serviceDoors(node, exposed, {
+      name,
+      bodyBytesMax,
+      proxyHops,
+      timeoutMs: defaultTimeoutMs,
+      fail,
+    })
   }
 
   function admit(exchange: HttpExchange): Handler | Problem {
-    if (hosts?.has(exchange.host.replace(/:\d*$/, '').toLowerCase()) === false) return strangeHost
+    if (isServed?.(exchange.host.replace(/:\d*$/, '').toLowerCase()) === false) return strangeHost
     if (requests.count > requestsMax) return overloaded
     if (Number(exchange.header('content-length')) > bodyBytesMax) return tooLarge
     const path = pathOf(exchange.target)
-    return path === undefined ? ambiguous : (find(path) ?? notFound)
+    if (path === undefined) return ambiguous
+    const found = find(path)
+    if (found === undefined) return notFound
+    const meant = findLoosely?.(loosePath(path))
+    const isStricter = meant?.limiter !== undefined && found.path.endsWith('*')
+    return isStricter ? { ...found, limiter: meant.limiter } : found
   }
 
   async function accept(exchange: HttpExchange): Promise<void> {
@@ -128,6 +147,30 @@ export async function gatewayServer(
     over.abort()
     throw error
   }
+}
+
+function hostCheck({
+  hosts,
+  listen,
+  tls,
+  proxyHops,
+}: GatewayOptions): ((host: string) => boolean) | undefined {
+  if (hosts === undefined) return isLoopback(listen) && !tls && !proxyHops ? isLocalName : undefined
+  const served = new Set(hosts.map((host) => host.toLowerCase()))
+  return (host) => served.has(host)
+}
+
+/** Finds the route that an endpoint may take a path for, so that its limit holds. `undefined`: none has a limit. */
+function looseRoutes(
+  routes: GatewayOptions['routes'],
+): ((path: string) => Route | undefined) | undefined {
+  const proxied = routes.flatMap((route) => ('service' in route ? [] : route))
+  const limited = proxied.filter(({ limiter }) => limiter !== undefined)
+  if (limited.length === 0) return undefined
+  // Of two routes with one loose path, the later one stays.
+  return routeTable(
+    new Map([...proxied, ...limited].map((route) => [loosePath(route.path), route])),
+  )
 }
 
 async function refusalOf(limiter: Limiter, { address }: Origin): Promise<Problem | undefined> {

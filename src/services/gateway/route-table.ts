@@ -41,3 +41,12 @@ export function pathOf(target: string): string | undefined {
     .replace(/[/\\]+/g, '/')
   return /\/\.\.?(?:[/;?#]|$)/.test(path) || path.includes('\0') ? undefined : path
 }
+
+/** Express serves `/LOGIN` and `/login/` as `/login`, and Tomcat does so with `/login;a`. */
+export function loosePath(path: string): string {
+  const segments = path
+    .toLowerCase()
+    .replace(/;[^/]*/g, '')
+    .split('/')
+  return `/${segments.filter((segment) => segment !== '').join('/')}`
+}

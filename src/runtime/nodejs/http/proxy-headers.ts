@@ -9,9 +9,12 @@ const hopByHop: ReadonlySet<string> = new Set([
   ...['http2-settings', 'proxy-authenticate', 'proxy-authorization', 'proxy-connection'],
 ])
 
-/** Also with underscores, which CGI and its heirs read as hyphens. They read `proxy` as their own proxy's address. */
+/**
+ * Also with underscores, which CGI and its heirs read as hyphens. They read `proxy` as their own proxy's address. Some
+ * frameworks take `x-original-url` for the path, which would lead past all routes.
+ */
 const statedAnew =
-  /^(?::|x[-_]forwarded[-_]|(?:host|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip)$)/
+  /^(?::|x[-_]forwarded[-_]|(?:host|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip|x[-_](?:original|rewrite)[-_]url)$)/
 
 function namedByConnection({ connection }: IncomingHttpHeaders): ReadonlySet<string> | undefined {
   if (connection === undefined || connection === 'keep-alive') return undefined

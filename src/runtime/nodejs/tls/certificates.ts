@@ -8,18 +8,23 @@ import type { Tls } from '../../tls/credentials.ts'
 import { authorityProblem, type CertificateFacts, validityProblem } from '../../tls/refusals.ts'
 
 export function factsOf(encoded: string | Uint8Array): CertificateFacts {
-  const { subjectAltName = '', validFrom, validTo } = new X509Certificate(encoded)
+  const { subjectAltName, validFrom, validTo } = new X509Certificate(encoded)
   // Node quotes a name that holds a comma, and escapes the comma. Such a name does not count.
-  const names = subjectAltName
+  // It gives `null` for a damaged list.
+  const names = (subjectAltName ?? '')
     .split(', ')
     .flatMap((entry) => /^(?:DNS|URI):([^"]+)$/.exec(entry)?.[1] ?? [])
   return { names, validFromMs: Date.parse(validFrom), validUntilMs: Date.parse(validTo) }
 }
 
-/** `undefined`: the other side has shown no certificate. */
+/** `undefined`: the other side has shown no readable certificate. Never throws: it runs in events, on a stranger's bytes. */
 export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
-  const raw: Uint8Array | undefined = socket.getPeerCertificate()?.raw
-  return raw && factsOf(raw)
+  try {
+    const raw: Uint8Array | undefined = socket.getPeerCertificate()?.raw
+    return raw && factsOf(raw)
+  } catch {
+    return undefined
+  }
 }
 
 /**
