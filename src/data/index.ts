@@ -1,3 +1,10 @@
+export {
+  type AuditEntry,
+  type AuditLog,
+  type AuditVerdict,
+  auditLog,
+} from './audit-log/audit-log.ts'
+export { auditLogTables } from './audit-log/audit-table.ts'
 export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
 export type { CacheOptions, SaveOptions } from './cache/options.ts'
@@ -22,10 +29,3 @@ export {
   type SealedCookieOptions,
   sealedCookie,
 } from './sessions/token-stores.ts'
-export {
-  type AuditEntry,
-  type AuditLog,
-  type AuditVerdict,
-  auditLog,
-} from './audit-log/audit-log.ts'
-export { auditLogTables } from './audit-log/audit-table.ts'

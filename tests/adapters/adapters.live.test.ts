@@ -291,6 +291,19 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     },
   )
 
+  it('SC-1: a page of another origin cannot write with the cookie', async () => {
+    const cookie = await login('ann')
+    for (const page of [
+      { origin: 'null' },
+      { origin: 'https://blog.example', 'sec-fetch-site': 'same-site' },
+    ]) {
+      expect(await post('plain', { ...cookie, ...page })).toMatchObject(problem(403, 'forbidden'))
+    }
+    expect(calls).toEqual([])
+    await post('plain', { ...cookie, origin: url })
+    expect(calls).toHaveLength(1)
+  })
+
   it('a new id reaches the client though the handler fails afterwards', async () => {
     handler = ({ session }) => session.renew().then(() => Promise.reject(refuse('no')))
     expect(await post('plain', await login('ann'))).toMatchObject({

@@ -76,7 +76,7 @@ describe('DS-2: forwarding', () => {
     const trust = { ca: tls.ca, servername: 'shop.example' }
     const secure = (await front([address], {}, { tls })).url.replace('http', 'https')
     const body = 'x'.repeat(200_000)
-    for (const url of [(await front([address])).url, secure]) {
+    for (const url of [(await front([address], {}, { hosts: ['shop.example'] })).url, secure]) {
       const stream = http2To(url, trust).request({ ':method': 'POST' }).end(body)
       const headers = {
         'x-forwarded-proto': url.split(':')[0],

@@ -2,6 +2,7 @@
  * Session cookies: reads the session of a request, and sends a cookie when its id changes. Each change is stored
  * when the handler asks for it. Nothing is saved at the end of a request, so a slow one overwrites nothing.
  */
+
 import type { Session, Sessions } from '../../data/sessions/sessions.ts'
 import { HoldfastError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import {
@@ -11,7 +12,8 @@ import {
   requireOptions,
   shownValue,
 } from '../../ports/arguments.ts'
-import type { Step } from './exchange.ts'
+import { isForged, requireOrigins, strangePage } from '../../services/access/cross-site.ts'
+import { jsonReply, type Step } from './exchange.ts'
 
 export interface SessionCookieOptions {
   /** 1 to 100 letters, digits, dots, dashes and underscores. Default: `__Host-` and the name of the sessions. */
@@ -20,6 +22,8 @@ export interface SessionCookieOptions {
   readonly secure?: boolean
   /** Default `Lax`. */
   readonly sameSite?: 'Strict' | 'Lax' | 'None'
+  /** Pages of other origins that may write; the rest get 403. `*` leaves that to you. Default: none. */
+  readonly origins?: readonly string[]
 }
 
 /** Change it before the response begins: the cookie is a header. `problems` answers 401 to the codes `session-…`. */
@@ -44,7 +48,12 @@ export function sessionStep<Data>(sessions: Sessions<Data>, options?: SessionCoo
   requireFunction('renew of the sessions', sessions?.renew)
   const { name, attributes } = cookieOf(sessions.name, options)
   const pattern = new RegExp(`(?:^|;) *${name.replaceAll('.', '\\.')}=([^; ]+)`)
+  requireOrigins('withSession', options?.origins)
   return async (exchange) => {
+    // SameSite stops neither a sibling subdomain nor a forged login.
+    if (isForged(exchange, exchange.header('host'), options?.origins)) {
+      return exchange.answer(jsonReply(strangePage))
+    }
     const id = pattern.exec(exchange.header('cookie') ?? '')?.[1]
     const session = await requestSession(sessions, id, (next) => {
       const seconds = next === undefined ? 0 : Math.ceil(sessions.ageMaxMs / 1_000)
