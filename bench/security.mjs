@@ -4,6 +4,7 @@
 //
 // One process, 32 callers at once, values of 1 KiB, SQLite in a temporary folder (the audit log in
 // memory, so no disk hides its cost). Medians of alternating rounds; one JSON line per contestant.
+// By a profile, encryption is bound by Node's cipher objects and an append by its three statements.
 import { createCipheriv, createDecipheriv, KeyObject, randomBytes, verify } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

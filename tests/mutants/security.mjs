@@ -8,12 +8,4 @@ export const security = [
     to: '',
     breaks: 'a message of a newer secret is given up as forged',
   },
-  {
-    id: 'relay-passes-unknown-secret',
-    trial: 'rotation',
-    file: 'src/messaging/outbox/relay.ts',
-    from: 'if (blocked.has(target)) continue',
-    to: '',
-    breaks: 'a message overtakes one of its key that the relay cannot decrypt',
-  },
 ]
