@@ -4,8 +4,10 @@
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { sqlite } from '../../drivers/sqlite/index.ts'
+import { mariadb } from '../../drivers/mariadb/index.ts'
+import { postgres } from '../../drivers/postgres/index.ts'
 import { holdfast } from '../../node/index.ts'
+import type { Driver } from '../../ports/driver.ts'
 import type { AsyncTransaction } from '../../ports/transaction.ts'
 import {
   type EngineServer,
@@ -20,9 +22,10 @@ type Connect = () => Promise<
   AsyncTransaction & { query(text: string): Promise<unknown>; release(): void }
 >
 
-async function without(connect: Connect): Promise<void> {
-  await using node = holdfast({ namespace: 'shop', otherwise: sqlite(':unused:'), observe: [] })
+async function without(database: Driver<'database'>, connect: Connect): Promise<void> {
+  await using node = holdfast({ namespace: 'shop', database, observe: [] })
   const invoices = gaplessSequence(node, 'invoice')
+  await node.start()
   const taken: bigint[] = []
   async function issue(index: number): Promise<void> {
     const connection = await connect()
@@ -53,7 +56,8 @@ engineSuite('postgres', 'gapless numbers on Postgres', () => {
     await pool.end()
     await server.stop()
   })
-  test('SQ-1: 100 invoices have the numbers 1 to 100', () => without(() => pool.connect()))
+  test('SQ-1: 100 invoices have the numbers 1 to 100', () =>
+    without(postgres(pool), () => pool.connect()))
 })
 
 engineSuite('mariadb', 'gapless numbers on MariaDB', () => {
@@ -68,5 +72,6 @@ engineSuite('mariadb', 'gapless numbers on MariaDB', () => {
     await pool.end()
     await server.stop()
   })
-  test('SQ-1: 100 invoices have the numbers 1 to 100', () => without(() => pool.getConnection()))
+  test('SQ-1: 100 invoices have the numbers 1 to 100', () =>
+    without(mariadb(pool), () => pool.getConnection()))
 })

@@ -37,8 +37,22 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
   requireNode(node)
   requireText('name of the gapless sequence', name, 100)
   const path = `${node.namespace}/${name}`
-  const makeTable = async (): Promise<void> =>
-    ensureTables(await node.port('database'), 'holdfast_sequence', gaplessSequenceTables)
+  async function makeTable(): Promise<void> {
+    const database = await node.port('database')
+    await ensureTables(database, 'holdfast_sequence', gaplessSequenceTables)
+    // In InnoDB, those who wait for a new row deadlock when its insert is rolled back. So the row is there before.
+    if (database.dialect !== 'mysql') return
+    const values = [path]
+    const { rows } = await database.run({
+      text: 'SELECT 1 FROM holdfast_sequence WHERE name = ?',
+      values,
+    })
+    if (rows.length > 0) return
+    await database.run({
+      text: 'INSERT IGNORE INTO holdfast_sequence (name, number) VALUES (?, 0)',
+      values,
+    })
+  }
   const make = (): GaplessSequence & Part =>
     tool(
       `gapless sequence "${name}"`,
