@@ -1,7 +1,11 @@
-// Sessions on one Redis, beside express-session's store, and then among a million others.
+// Sessions on one Redis, beside express-session's store, and then among many others.
 // An instance has: create(userId) → id, request(id) → data, add(id, item), logout(userId).
 //
-//   node bench/peers/sessions.mjs [--sessions=1000000]
+// A request is two reads in a row. In a profile of the whole run, socket writes and garbage
+// collection take the most time, an eighth each.
+//
+//   node bench/peers/sessions.mjs                      200,000 sessions
+//   node bench/peers/sessions.mjs --sessions=1000000   creating them takes minutes
 import { randomUUID } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { RedisStore } from 'connect-redis'
@@ -12,7 +16,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { bench, check, load, now, redisServer, version } from './lib.mjs'
 
-const total = Number(parseArgs({ strict: false }).values.sessions ?? 1_000_000)
+const total = Number(parseArgs({ strict: false }).values.sessions ?? 200_000)
 const server = await redisServer()
 const client = new Redis(server.port)
 const peerClient = await createClient({
