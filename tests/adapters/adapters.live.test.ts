@@ -259,6 +259,8 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
 
   it('a wait that the deadline cancels is unknown, not "not applied"', async () => {
     handler = ({ signal }) => sleep(node.runtime.timers, 600_000, { signal }).then(() => ({}))
+    expect(await post('hurried', key)).toMatchObject(problem(504, 'deadline-exceeded'))
+    await expect.poll(() => calls.length, patiently).toBe(1)
     expect(await post('hurried-once', key)).toMatchObject(problem(504, 'deadline-exceeded'))
   })
 

@@ -3,11 +3,8 @@
  */
 import { createConnection } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type OrderView, type RunningShop, shops, until } from './running-shop.ts'
-
-interface Failure {
-  readonly error: { readonly code: string; readonly message: string; readonly outcome: string }
-}
+import { type Failure, type OrderView, type RunningShop, shops, until } from './running-shop.ts'
+import { visitor } from './visitor.ts'
 
 const house = shops()
 let shop: RunningShop
@@ -56,6 +53,16 @@ async function stillThere(): Promise<void> {
   const processes = await shop.processes()
   expect(processes.filter(({ restarts, state }) => restarts > 0 || state !== 'ready')).toEqual([])
 }
+
+it('a cart loses no item, survives the login, and ends with a logout on another device', async () => {
+  const [laptop, phone] = [visitor(shop.url), visitor(shop.url)]
+  await Promise.all([laptop(''), phone('').then(() => phone('/login', { userId: 'u1' }))])
+  const cart = Array(5).fill(order.items[0])
+  await Promise.all(cart.map((item) => laptop('/cart', item)))
+  expect((await laptop('/login', { userId: 'u1' })).body).toEqual({ userId: 'u1', cart })
+  await phone('/logout?everywhere')
+  await refused(laptop('/cart', cart[0]), 401, 'not-applied')
+})
 
 describe('in good order', () => {
   it('products are found by their words', async () => {

@@ -207,3 +207,8 @@ export function isAlive(pid: number): boolean {
     return false
   }
 }
+
+/** The body of every refusal. */
+export interface Failure {
+  readonly error: { readonly code: string; readonly message: string; readonly outcome: string }
+}

@@ -87,7 +87,7 @@ export function headerOf({ env }: ShopRequest, name: string): string | undefined
  * The body as JSON, with a limit and without the web streams that `req.json` builds. It is read to its end even if it
  * is too long: leaving early would break the connection, unanswered.
  */
-export async function bodyOf({ env: { incoming } }: ShopRequest): Promise<unknown> {
+export async function bodyOf({ env: { incoming } }: Pick<ShopRequest, 'env'>): Promise<unknown> {
   const chunks: Buffer[] = []
   let size = 0
   await new Promise((resolve, reject) => {
@@ -122,6 +122,7 @@ function describe(error: unknown): Pick<HttpError, 'status' | 'code' | 'outcome'
   const outcome = outcomeOf(error)
   if (!isHoldfastError(error)) return { status: 500, code: 'internal', outcome, message }
   const { code } = error
+  if (code.startsWith('session-')) return { status: 401, code, outcome, message }
   if (code === 'id-reused') return { status: 422, code, outcome, message }
   if (code === 'limit-exceeded') return { status: 429, code, outcome, message }
   return { status: outcome === 'invalid' ? 400 : 503, code, outcome, message }

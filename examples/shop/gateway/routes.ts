@@ -88,7 +88,7 @@ function text(value: string): string {
   throw new HttpError(404, 'not-found', 'invalid', 'no id is that long')
 }
 
-function parse<Output>(schema: z.ZodType<Output>, body: unknown): Output {
+export function parse<Output>(schema: z.ZodType<Output>, body: unknown): Output {
   const result = schema.safeParse(body)
   if (result.success) return result.data
   const [issue] = result.error.issues

@@ -24,9 +24,12 @@ export function deadlineStep(options: DeadlineOptions): Step {
     if ((await within(timeoutMs, handled)) !== 'timeout' || exchange.hasBegun()) return handled
     const late = new DeadlineExceededError('unknown', `no response within ${timeoutMs} ms`)
     // Without the handler's own response, a repeat of an idempotent request would do the work again.
-    const { isCaptured } = exchange.state
-    if (!isCaptured) exchange.answer(jsonReply(problemOf(late)))
-    over.abort(late)
-    if (isCaptured) await handled
+    if (exchange.state.isCaptured) {
+      over.abort(late)
+      return handled
+    }
+    exchange.answer(jsonReply(problemOf(late)))
+    // The answer leaves first: in Hono an error of the aborted handler would replace it.
+    setImmediate(() => over.abort(late))
   }
 }

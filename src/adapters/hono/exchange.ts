@@ -19,6 +19,8 @@ export function middleware(step: Step<Context>): MiddlewareHandler {
     // They are set last, because a handler that returns a `Response` of its own drops earlier headers.
     const headers = new Map<string, string>()
     await step(honoExchange(context, next, headers))
+    // A deadline has answered long ago.
+    if (states.get(context)?.isAnswered && context.res.bodyUsed) return
     for (const [name, value] of headers)
       context.header(name, value, { append: name === 'set-cookie' })
   }
