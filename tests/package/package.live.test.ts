@@ -52,7 +52,6 @@ it('installs itself and the packages that it stands on, no more', () => {
     '@photostructure/sqlite',
     'croner',
     'dns-packet',
-    'httpxy',
     'jose',
     'lru-cache',
     'standardwebhooks',

@@ -1,0 +1,187 @@
+/** The expected output of each example, on any engine. */
+export const printed: Readonly<Record<string, string>> = {
+  'balancing.mjs': `
+in turn, six calls reach 3 hosts
+with one key they reach 1
+ada is on cache-1 and then on cache-2`,
+  'barrier.mjs': `
+soap counted
+glass counted
+rope counted
+all are counted
+open`,
+  'cache.mjs': `
+1000 answers from 1 load: { sku: 'kelp-soap', cents: 499 }
+no such thing: null
+the copy: 499
+after delete: 549`,
+  'cached-database.mjs': `
+written through: { name: 'Sea soap' }
+a moment after the commit: { name: 'Kelp soap' }`,
+  'configuration.mjs': `
+at first 19
+a watcher saw 20
+{ vatPercent: 20, changes: 10 }`,
+  'counter.mjs': `
+of 64 buyers 3 got one
+asked again: 2n and there are 0n`,
+  'delayed-message.mjs': `
+paid in time: true
+to reindex: 1
+given up: order-8 no mail server
+put back: 1
+reminded of 8`,
+  'discovery.mjs': `
+resizer-1 at 10.0.0.5:7000 in zone b
+known without waiting: []`,
+  'dns.mjs': `
+web.shop.internal is at [ '10.0.0.5' ]
+its service record names port 8080 with priority 0
+example.com: EREFUSED`,
+  'doors.mjs': `
+HTTP: 200 { sku: 'soap', left: 7 }
+Connect: 200 { left: '7', sku: 'soap' }
+refused: 409 sold out
+not named: 404
+[ '/inventory/v1/reserve' ]
+rpc Reserve(ReserveRequest) returns (ReserveResponse);`,
+  'election.mjs': `
+leading: true
+others see the same token: true`,
+  'events.mjs': `
+error messageFailed | mails: message mail-1 failed on attempt 1 of 10: no address; next: dead letter
+act on it: { queue: 'mails', id: 'mail-1', reason: 'no address' }`,
+  'fence.mjs': `
+invoice 1n
+invoice 2n
+the late holder: lease-lost
+invoice 3n`,
+  'gateway.mjs': `
+the browser stays: true
+after a crash it moves: true
+no route: 404`,
+  'idempotency.mjs': `
+the bank gets an id of its own: true
+in-progress
+executed number 7
+replayed number 7
+id-reused`,
+  'ids.mjs': `
+ids grow with time: true
+customers 1n 2n`,
+  'isolation.mjs': `
+paid 2 of 3
+two-phase locking: 1 on call
+timestamp ordering: 1 on call
+optimistic: 1 on call
+mvcc, serializable: 1 on call
+mvcc, snapshot: 0 on call`,
+  'limiter.mjs': `
+ann true, ann true, bob true, ann true, bob false
+bob has 2 left: he was not charged
+{
+  'RateLimit-Policy': '"user";q=3;w=60',
+  RateLimit: '"user";r=0;t=20',
+  'Retry-After': '20'
+}
+three mails were spaced out: true`,
+  'lock.mjs': `
+held: true
+a second holder: undefined
+another invoice is free: true
+the token grew: true
+the first holder still had it: false`,
+  'membership.mjs': `
+before anybody joins: []
+till-1 is alive at the harbour
+after it has left: []`,
+  'ordered-requests.mjs': `
+stock { soap: 0, glass: 0 }
+-1 sold out
+5 sold out
+put back in their order: 2
+stock { soap: 5, glass: 0 }`,
+  'outbox.mjs': `
+sold out
+it came again, and nothing changed
+invoice for soap`,
+  'permit.mjs': `
+rendering: true
+a second renderer: undefined
+free again: true`,
+  'policy.mjs': `
+attempt 1
+attempt 2
+too slow
+attempt 3
+rates: { usd: 1.1 }
+without a bank: { usd: 1 }
+outcome-unknown after 3 attempts`,
+  'queue.mjs': `
+packed soap at attempt 1
+packed glass at attempt 2
+given up after 1 attempt: no such thing`,
+  'rollout.mjs': `
+1.1 rolled-back
+1.2 committed
+ada is served by 1.2`,
+  'streaming.mjs': `
+delivered: 5
+soap changed by 2
+soap changed by 3`,
+  'rpc.mjs': `
+left after two: 1
+refused: sold out
+still left: 1`,
+  'saga.mjs': `
+reserve soap
+ship soap { receipt: 'r-1' }
+committed
+reserve boat
+give back boat
+rolled-back because: card declined
+stock undone, payment failed, parcel waiting
+parked at post
+committed`,
+  'schedule.mjs': `
+a second apart: 1000 1000
+each once: true`,
+  'search.mjs': `
+soap-1 [Kelp] [soap]
+soap-2 Dish [soap] with [kelp] and sea salt
+{ bath: 1, kitchen: 1 }
+under 5 euros in the bath: soap-1
+in Chinese: soap-3`,
+  'security.mjs': `
+after the rotation: DE02 1203
+the table shows who: false
+sound entries: 3
+{ entries: 1, brokenAt: 2 }`,
+  'semaphore.mjs': `
+a third: undefined
+no writer beside a reader
+held after the inner release: true`,
+  'sessions.mjs': `
+central: 3 in the cart, then undefined
+sealedCookie: 3 in the cart, then undefined
+jwt: 3 in the cart, then undefined`,
+  'simulation.mjs': `
+without a lock, sales are lost: true
+with a lock, failures of 20 seeds: 0`,
+  'tls.mjs': `
+reserved for order
+"order" is not allowed to call inventory/wipe`,
+  'topic.mjs': `
+billing got placed, paid
+search got placed, paid`,
+  'transactional-message.mjs': `
+sold out
+paid and told: soap
+in the books: soap`,
+  'webhook.mjs': `
+order-7 came { parcel: 7 }
+order-8 is given-up after 410
+put back: 1
+order-8 came { parcel: 8 }
+invalid-argument`,
+}
