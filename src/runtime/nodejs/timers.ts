@@ -52,7 +52,8 @@ export function nodeTimers(): NodeTimers {
   return {
     schedule,
     defer(callback) {
-      if (!closed) setImmediate(callback)
+      // Also after `close`: a call that waits for its batch must hear that its store is closed.
+      setImmediate(callback)
     },
     close() {
       closed = true
