@@ -76,6 +76,30 @@ describe('outbox', () => {
     }),
   )
 
+  it('OB-4, SC-5: no message overtakes one whose secret the relay lacks', async () => {
+    const database = userDatabase()
+    const options = { database: sqlite(database as never), secrets: ['a'.repeat(32)] }
+    await withNode(async ({ node }) => {
+      const mail = outbox(node, 'mail')
+      const { payloads } = received(node)
+      await node.start()
+      const store = (message: string) =>
+        database
+          .prepare(`UPDATE holdfast_outbox SET message = '${message}' WHERE id = 'first'`)
+          .all()
+      for (const id of ['first', 'second']) {
+        database.transact((tx) => mail.send(tx, queue(node, 'orders'), id, { id, key: 'a' }))
+      }
+      const readable = String(rowsOf(database)[0]?.message)
+      store(readable.replace(/^hf1\.\w+/, 'hf1.00000000'))
+      await sleep(node.runtime.timers, 1_000)
+      expect(payloads).toEqual([])
+      store(readable)
+      await sleep(node.runtime.timers, 60_000)
+      expect(payloads).toEqual(['first', 'second'])
+    }, options)()
+  })
+
   it(
     'OB-5: what a queue will never take becomes a dead letter, and the rest goes on',
     withDatabase(async ({ node, database }) => {
