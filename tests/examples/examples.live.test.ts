@@ -76,7 +76,7 @@ function expectRefused(name: string, otherwise: string, reason: string): void {
 }
 
 it('each has at most 40 lines and is expected here', () => {
-  expect(programs).toEqual(Object.keys(printed))
+  expect(programs.toSorted()).toEqual(Object.keys(printed).toSorted())
   for (const name of programs) {
     const { length } = readFileSync(join(source, name), 'utf8').trimEnd().split('\n')
     expect(length, name).toBeLessThanOrEqual(40)

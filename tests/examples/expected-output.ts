@@ -149,7 +149,7 @@ each once: true`,
   'search.mjs': `
 soap-1 [Kelp] [soap]
 soap-2 Dish [soap] with [kelp] and sea salt
-{ bath: 1, kitchen: 1 }
+{ category: { bath: 1, kitchen: 1 } }
 under 5 euros in the bath: soap-1
 in Chinese: soap-3`,
   'security.mjs': `

@@ -39,6 +39,9 @@ export interface QueueTrialOptions {
   readonly noNote?: boolean
 }
 
+/** Longer than the wall clock may be set forward: across a reboot a step counts as time, and an id would be stored again. */
+const retainMs = 7 * 86_400_000
+
 interface Numbered {
   readonly key: string
   readonly number: number
@@ -114,7 +117,7 @@ interface Production {
 async function produce(runtime: Runtime, production: Production): Promise<void> {
   const { key, sent, tried, progress, breakStore = (store) => store } = production
   const answersLost = (store: QueueStore): QueueStore => losingAnswers(breakStore(store), runtime)
-  const orders = queue<Numbered>(await startNode(runtime, answersLost), 'orders')
+  const orders = queue<Numbered>(await startNode(runtime, answersLost), 'orders', { retainMs })
   for (;;) {
     // Kept outside the process: a restarted producer goes on with the same number and the same id.
     const number = progress.get(key) ?? 0
