@@ -6,6 +6,7 @@
 import process from 'node:process'
 import { ConfigurationError, isHoldfastError, outcomeOf, refuse } from '../errors.ts'
 import { type Observer, silentObserver } from '../observability/index.ts'
+import { type Publications, publications } from '../observability/publications.ts'
 import type { HoldfastNode } from '../ports/node.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'
 import { processUsage } from './process-usage.ts'
@@ -44,7 +45,8 @@ export async function serviceProcess(
   start: (context: ServiceContext) => Promise<ServiceReady | undefined>,
 ): Promise<void> {
   const closers: (() => Promise<void> | void)[] = []
-  const sections = new Map<string, () => unknown | Promise<unknown>>([['process', processUsage()]])
+  const published = publications()
+  published.snapshot('process', processUsage())
   let operable: HoldfastNode | undefined
   const leave = leaving(closers)
   process.once('SIGTERM', () => leave('SIGTERM'))
@@ -55,7 +57,7 @@ export async function serviceProcess(
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   process.on('message', (message: ToChild) => {
     const { type, request } = message
-    if (type !== 'operate') void answer(message, sections)
+    if (type !== 'operate') void answer(message, published)
     else
       void operated(operable, message).then((result) => send({ type: 'operated', request, result }))
   })
@@ -71,7 +73,12 @@ export async function serviceProcess(
       queues: variable('HOLDFAST_QUEUES', defaultDriver),
       otherwise: variable('HOLDFAST_OTHERWISE', defaultDriver),
     },
-    observer: publishing(sections),
+    observer: {
+      ...silentObserver,
+      event: standardErrorEvents().event,
+      snapshot: published.snapshot,
+      command: published.command,
+    },
     allowOperator(node) {
       operable = node
     },
@@ -99,33 +106,14 @@ function leaving(closers: readonly (() => Promise<void> | void)[]): (why: string
   }
 }
 
-function publishing(sections: Map<string, () => unknown | Promise<unknown>>): Observer {
-  return {
-    event: standardErrorEvents().event,
-    count() {},
-    measure() {},
-    span: silentObserver.span,
-    snapshot(section, read) {
-      sections.set(section, read)
-      return () => {
-        if (sections.get(section) === read) sections.delete(section)
-      }
-    },
+async function answer(question: ToChild, published: Publications): Promise<void> {
+  const { request } = question
+  if (question.type === 'snapshot') {
+    send({ type: 'snapshots', request, sections: await published.read() })
+  } else if (question.type === 'command') {
+    const result = await published.run(question, AbortSignal.timeout(question.timeoutMs))
+    send({ type: 'commanded', request, result })
   }
-}
-
-async function answer(
-  { type, request }: ToChild,
-  sections: ReadonlyMap<string, () => unknown | Promise<unknown>>,
-): Promise<void> {
-  if (type !== 'snapshot') return
-  const read = [...sections].map(async ([section, view]) => {
-    const value = await Promise.resolve()
-      .then(view)
-      .catch((error: unknown) => ({ error: String(error) }))
-    return [section, value] as const
-  })
-  send({ type: 'snapshots', request, sections: Object.fromEntries(await Promise.all(read)) })
 }
 
 async function operated(

@@ -5,6 +5,7 @@
 
 import { ClosedError } from '../errors.ts'
 import { type Observer, tellAll } from '../observability/observer.ts'
+import { type Publications, publications } from '../observability/publications.ts'
 import { drainMsOf } from '../ports/arguments.ts'
 import type { Events, HoldfastNode } from '../ports/node.ts'
 import type { Runtime, Timer } from '../runtime/index.ts'
@@ -12,6 +13,7 @@ import { isProduction } from '../runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../runtime/nodejs/observers/standard-error.ts'
+import { ask } from './ask.ts'
 import { backgroundTasks } from './background-tasks.ts'
 import { keyring } from './encryption/keyring.ts'
 import { encryptedStores } from './encryption/stores.ts'
@@ -28,7 +30,8 @@ const hourMs = 3_600_000
 export function holdfast(options: HoldfastOptions): HoldfastNode {
   checkOptions(options)
   const { namespace, listen = '127.0.0.1:0', advertise } = options
-  const observer = observerOf(options)
+  const published = publications()
+  const observer = observerOf(options, published)
   const { runtime, production, closeRuntime } = runtimeOf(options, observer)
   const encryption = keyring(runtime, namespace, options.secrets)
   const wrap = options.secrets && encryptedStores(encryption, observer)
@@ -63,6 +66,8 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     release: options.release,
     runtime: tasks.runtime,
     observer,
+    publications: published,
+    ask: (...request) => ask(node, ...request),
     encryption,
     endpoint: { listen, advertise, tls: hidden(options.tls) },
     signal: over.signal,
@@ -101,9 +106,9 @@ function hidden(tls: HoldfastOptions['tls']): HoldfastNode['endpoint']['tls'] {
 }
 
 /** In a simulated world nobody reads standard error, and channels are of this process, not of that world. */
-function observerOf({ observe, runtime }: HoldfastOptions): Observer {
-  if (runtime !== undefined) return tellAll(observe ?? [])
-  return tellAll([...(observe ?? [standardErrorEvents()]), diagnosticsChannels()])
+function observerOf({ observe, runtime }: HoldfastOptions, published: Publications): Observer {
+  if (runtime !== undefined) return tellAll([...(observe ?? []), published])
+  return tellAll([...(observe ?? [standardErrorEvents()]), diagnosticsChannels(), published])
 }
 
 function runtimeOf(

@@ -30,7 +30,18 @@ export interface Observer {
    * @returns withdraws the view.
    */
   snapshot(section: string, read: () => unknown | Promise<unknown>): () => void
+  /**
+   * Offers something that is done on request only, named like a section: `traces/find`. Input and output are JSON, within
+   * `commandLimits`. The input comes from outside, unchecked.
+   * @returns withdraws the offer.
+   */
+  command(name: string, options: { readonly access: CommandAccess }, run: Command): () => void
 }
+
+/** `act`: it changes something, or shows bodies, inputs or heaps. */
+export type CommandAccess = 'view' | 'act'
+/** `signal` aborts when the caller's time is over. */
+export type Command = (input: unknown, context: { readonly signal: AbortSignal }) => unknown
 
 export type Labels = Readonly<Record<string, string>>
 export type Fields = Readonly<Record<string, unknown>>
@@ -58,6 +69,7 @@ export const silentObserver: Observer = {
   measure() {},
   span: (_name, _options, work) => work(noSpan),
   snapshot: () => () => {},
+  command: () => () => {},
 }
 
 /**
@@ -99,12 +111,15 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
       next.measure(name, value, labels)
     },
     span: spansOf(first, next),
-    snapshot(section, read) {
-      const withdrawals = [first.snapshot?.(section, read), next.snapshot(section, read)]
-      return () => {
-        for (const withdraw of withdrawals) withdraw?.()
-      }
-    },
+    snapshot: (...offer) => withdrawBoth(first.snapshot?.(...offer), next.snapshot(...offer)),
+    command: (...offer) => withdrawBoth(first.command?.(...offer), next.command(...offer)),
+  }
+}
+
+function withdrawBoth(one: (() => void) | undefined, other: () => void): () => void {
+  return () => {
+    one?.()
+    other()
   }
 }
 

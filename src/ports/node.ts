@@ -4,6 +4,7 @@
  */
 
 import type { Observer } from '../observability/observer.ts'
+import type { Publications } from '../observability/publications.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { MutualTls } from '../runtime/tls/credentials.ts'
 import type { Encryption } from './data/encryption.ts'
@@ -56,6 +57,19 @@ export interface HoldfastNode extends Running {
     readonly advertise: string | undefined
     readonly tls?: MutualTls | undefined
   }
+  /** The snapshots and commands that were offered to `observer`. */
+  readonly publications: Publications
+  /**
+   * Runs a command of `observer.command` in this process, or in another of the namespace if both have called `inspectable(node)`.
+   * @param options `timeoutMs` is 1 to 600_000, default 2_000.
+   * @throws {UnavailableError} no such process is registered.
+   */
+  ask(
+    process: string,
+    command: string,
+    input?: unknown,
+    options?: Waiting & { readonly timeoutMs?: number },
+  ): Promise<unknown>
   /** Calls the listeners of `on`. Add your own events to `Events`. */
   emit<Name extends keyof Events>(name: Name, event: Events[Name]): void
   /** The store behind a port, opened when first asked for. */

@@ -140,5 +140,6 @@ function named(observer: Observer, policy: string): Observer {
     measure: (name, value, labels) => observer.measure(name, value, { policy, ...labels }),
     span: (name, options, work) => observer.span(name, options, work),
     snapshot: (section, read) => observer.snapshot(section, read),
+    command: (name, options, run) => observer.command(name, options, run),
   }
 }

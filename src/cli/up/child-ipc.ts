@@ -3,6 +3,7 @@
  * every question ends with an answer or, if the child is dead or slow, with nothing.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 import type { FromChild, Operated, Operation, Question, Sections } from './ipc-messages.ts'
 
 export interface ChildIpc {
@@ -11,6 +12,7 @@ export interface ChildIpc {
   /** What the process publishes now; `undefined` if it does not answer within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections | undefined>
   operate(operation: Operation, timeoutMs: number): Promise<Operated | undefined>
+  command(request: CommandRequest): Promise<CommandResult | undefined>
   readonly gone: Promise<void>
 }
 
@@ -59,6 +61,8 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
     kill: (signal) => child.kill(signal),
     gone,
     snapshots: (timeoutMs) => ask(child, waiting, nextRequest++, timeoutMs, { type: 'snapshot' }),
+    command: (request) =>
+      ask(child, waiting, nextRequest++, request.timeoutMs, { type: 'command', ...request }),
     operate: (operation, timeoutMs) =>
       ask(child, waiting, nextRequest++, timeoutMs, { type: 'operate', ...operation }),
   }

@@ -4,13 +4,18 @@
  * leaves.
  */
 import type { Outcome } from '../../errors.ts'
+import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 
 export type FromChild =
   | { readonly type: 'ready'; readonly httpAddress?: string }
   | { readonly type: 'snapshots'; readonly request: number; readonly sections: Sections }
   | { readonly type: 'operated'; readonly request: number; readonly result: Operated }
+  | { readonly type: 'commanded'; readonly request: number; readonly result: CommandResult }
 
-export type Question = { readonly type: 'snapshot' } | ({ readonly type: 'operate' } & Operation)
+export type Question =
+  | { readonly type: 'snapshot' }
+  | ({ readonly type: 'operate' } & Operation)
+  | ({ readonly type: 'command' } & CommandRequest)
 
 /** An operator's request, unchecked. */
 export interface Operation {

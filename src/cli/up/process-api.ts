@@ -4,7 +4,9 @@
  * sends, or however it leaves, is answered or dropped here: nothing of it may reach the supervisor.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { answerCommand } from '../../console/server/commands.ts'
 import type { Access } from '../../console/server/index.ts'
+import { commandLimits } from '../../observability/publications.ts'
 import { readJson, respondError, respondJson } from './http-responses.ts'
 import type { Operation } from './ipc-messages.ts'
 import type { Supervisor } from './supervisor.ts'
@@ -38,6 +40,14 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
       answer(_, response) {
         const ready = supervisor.allReady()
         respondJson(response, ready ? 200 : 503, { ready }, ready ? {} : { 'retry-after': '1' })
+      },
+    },
+    {
+      path: /^\/api\/console\/ask$/,
+      method: 'POST',
+      async answer(request, response) {
+        const body = await readJson(request, commandLimits.inputBytesMax)
+        respondJson(response, 200, JSON.parse(await answerCommand(supervisor.ask, body, 'act')))
       },
     },
     {

@@ -50,6 +50,7 @@ export interface Instance {
   stop(drainMs: number): Promise<void>
   /** What the process publishes, or did when it last answered within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections>
+  readonly command: ChildIpc['command']
   readonly operate: ChildIpc['operate']
 }
 
@@ -155,5 +156,13 @@ export function supervisedInstance(options: InstanceOptions): Instance {
     return last.sections
   }
   const operate: Instance['operate'] = async (...values) => child?.operate(...values)
-  return { start, stop, status, signal, snapshots, operate }
+  return {
+    start,
+    stop,
+    status,
+    signal,
+    snapshots,
+    operate,
+    command: async (request) => child?.command(request),
+  }
 }

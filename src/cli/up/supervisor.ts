@@ -2,6 +2,8 @@
  * The supervisor keeps every instance of a plan alive and knows how each is doing.
  */
 import { resolve } from 'node:path'
+import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Sections } from './ipc-messages.ts'
 import type { DriverNames, Plan } from './plan.ts'
@@ -21,6 +23,8 @@ export interface Supervisor {
   whenReady(timeoutMs: number): Promise<void>
   /** What every instance published when it last answered, by instance. Waits `timeoutMs` at most. */
   snapshots(timeoutMs: number): Promise<Readonly<Record<string, Sections>>>
+  /** Runs a command in one instance. */
+  ask(instance: string, request: CommandRequest): Promise<CommandResult>
   subscribe(changed: () => void): () => void
   /** Stops services in reverse order, the instances of one together. */
   stop(drainMs: number): Promise<void>
@@ -55,6 +59,7 @@ export function supervisor(options: SupervisorOptions): Supervisor {
   const all = groups.flat()
 
   const statuses = (): InstanceStatus[] => all.map((instance) => instance.status())
+  const find = (name: string) => all.find((instance) => instance.status().instance === name)
   const allReady = (): boolean => statuses().every(({ state }) => state === 'ready')
 
   return {
@@ -64,7 +69,8 @@ export function supervisor(options: SupervisorOptions): Supervisor {
     statuses,
     allReady,
     subscribe: changes.add,
-    find: (name) => all.find((instance) => instance.status().instance === name),
+    find,
+    ask: (name, request) => ask(find(name), name, request),
     whenReady: (timeoutMs) =>
       new Promise((resolve, reject) => {
         const end = (): void => {
@@ -105,4 +111,15 @@ export function supervisor(options: SupervisorOptions): Supervisor {
       }
     },
   }
+}
+
+async function ask(
+  instance: Instance | undefined,
+  name: string,
+  request: CommandRequest,
+): Promise<CommandResult> {
+  if (!instance?.status().pid) throw new UnavailableError(`instance "${name}" is not running`)
+  const result = await instance.command(request)
+  if (result !== undefined) return result
+  throw new OutcomeUnknownError(`instance "${name}" did not answer within ${request.timeoutMs} ms`)
 }

@@ -78,6 +78,7 @@ export function startMember(world: World, id: MemberId, options: StartOptions): 
           measure() {},
           span: silentObserver.span,
           snapshot: () => () => {},
+          command: () => () => {},
         },
         ...rest,
       }

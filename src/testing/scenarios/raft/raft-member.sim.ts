@@ -274,5 +274,6 @@ function reaching(world: World): Observer {
     measure() {},
     span: silentObserver.span,
     snapshot: () => () => {},
+    command: () => () => {},
   }
 }

@@ -101,6 +101,7 @@ export function tally(): Tally {
     count: (name, labels = {}, by = 1) => void counts.push({ name, labels, by }),
     measure() {},
     span: silentObserver.span,
+    command: silentObserver.command,
     snapshot(section, read) {
       const view = { section, read }
       views.add(view)

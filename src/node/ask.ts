@@ -1,0 +1,76 @@
+/**
+ * `node.ask`: runs a command in this process, or passes it to the part that `inspectable(node)` gave the node.
+ */
+import {
+  CancelledError,
+  DeadlineExceededError,
+  HoldfastError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../errors.ts'
+import {
+  type CommandRequest,
+  type CommandResult,
+  commandFailure,
+  commandLimits,
+} from '../observability/publications.ts'
+import { requireInteger, requireOptions, requireText } from '../ports/arguments.ts'
+import type { HoldfastNode, Part } from '../ports/node.ts'
+
+/** The part of the kind `inspectable`, under the name of its process. */
+export interface CommandTransport extends Part {
+  ask(process: string, request: CommandRequest, signal?: AbortSignal): Promise<CommandResult>
+}
+
+export async function ask(
+  node: HoldfastNode,
+  ...[process, name, input = null, options]: Parameters<HoldfastNode['ask']>
+): Promise<unknown> {
+  requireText('process', process, 200)
+  requireText('command', name, 1_000)
+  requireOptions(`options of "${name}"`, options)
+  const { timeoutMs = commandLimits.timeoutMs, signal } = options ?? {}
+  requireInteger(`timeoutMs of "${name}"`, timeoutMs, 1, commandLimits.timeoutMsMax)
+  if (signal?.aborted) throw new CancelledError(`"${name}" was cancelled`)
+  const request = { name, input, access: 'act', timeoutMs } as const
+  const own = node.runtime.identity.process
+  const transport = node.findPart('inspectable', own) as CommandTransport | undefined
+  const result = await (process === own
+    ? runHere(node, request, signal)
+    : transport?.ask(process, request, signal))
+  if (result === undefined) {
+    throw new UnavailableError(
+      `"${own}" cannot reach "${process}"; both need inspectable(node) of holdfast/console`,
+    )
+  }
+  if ('json' in result) return JSON.parse(result.json)
+  throw new HoldfastError(result.error.code, result.error.outcome, result.error.message)
+}
+
+/** Ends in time even if the command ignores its signal. */
+export function runHere(
+  node: HoldfastNode,
+  request: CommandRequest,
+  signal?: AbortSignal,
+): Promise<CommandResult> {
+  const { name, timeoutMs } = request
+  const over = new AbortController()
+  return new Promise((resolve) => {
+    const finish = (result: CommandResult): void => {
+      timer.cancel()
+      signal?.removeEventListener('abort', cancel)
+      resolve(result)
+    }
+    const abort = (error: Error): void => {
+      finish(commandFailure(error))
+      over.abort(error)
+    }
+    const cancel = (): void =>
+      abort(new OutcomeUnknownError(`"${name}" was cancelled while it ran`))
+    const timer = node.runtime.timers.schedule(timeoutMs, () =>
+      abort(new DeadlineExceededError('unknown', `"${name}" took more than ${timeoutMs} ms`)),
+    )
+    signal?.addEventListener('abort', cancel)
+    void node.publications.run(request, over.signal).then(finish)
+  })
+}

@@ -1,0 +1,108 @@
+/**
+ * Publications: the snapshot sections and the commands that one process offers. They cost an entry in a map until
+ * somebody asks.
+ */
+import {
+  HoldfastError,
+  InvalidArgumentError,
+  isHoldfastError,
+  LimitExceededError,
+  type Outcome,
+  outcomeOf,
+} from '../errors.ts'
+import type { Command, CommandAccess, Observer } from './observer.ts'
+
+/** Snapshots by section. The section `commands` gives the access that each command needs. */
+export type Sections = Readonly<Record<string, unknown>>
+
+export interface CommandRequest {
+  readonly name: string
+  readonly input: unknown
+  /** What the caller may do. */
+  readonly access: CommandAccess
+  readonly timeoutMs: number
+}
+
+export interface CommandFailure {
+  readonly code: string
+  readonly message: string
+  readonly outcome: Outcome
+}
+
+/** The output travels as JSON text, so that those who pass it on need not parse it. */
+export type CommandResult = { readonly json: string } | { readonly error: CommandFailure }
+
+export interface Publications extends Pick<Observer, 'snapshot' | 'command'> {
+  /** A section that fails is `{ error }`. */
+  read(): Promise<Sections>
+  /** Never rejects. The caller aborts `signal` when the time is over. */
+  run(request: CommandRequest, signal: AbortSignal): Promise<CommandResult>
+}
+
+export const commandLimits = {
+  inputBytesMax: 65_536,
+  outputCharactersMax: 8_000_000,
+  runningMax: 32,
+  timeoutMs: 2_000,
+  timeoutMsMax: 600_000,
+} as const
+
+export function publications(): Publications {
+  const sections = new Map<string, { readonly read: () => unknown }>()
+  const commands = new Map<string, { readonly access: CommandAccess; readonly run: Command }>()
+  let running = 0
+
+  async function run({ name, input, access }: CommandRequest, signal: AbortSignal) {
+    const { runningMax, outputCharactersMax } = commandLimits
+    const command = commands.get(name)
+    if (command === undefined) {
+      throw new InvalidArgumentError(`this process offers no command "${name}"`)
+    }
+    if (command.access !== 'view' && access !== 'act') {
+      throw new HoldfastError('forbidden', 'invalid', `"${name}" is only for those who may act`)
+    }
+    if (running > runningMax) throw new LimitExceededError(`${runningMax} commands run already`)
+    const json = JSON.stringify(await command.run(input, { signal })) ?? 'null'
+    if (json.length <= outputCharactersMax) return { json }
+    const message = `the output of "${name}" has ${json.length} characters; expected at most ${outputCharactersMax}`
+    throw new HoldfastError('limit-exceeded', 'unknown', message)
+  }
+
+  return {
+    snapshot: (section, read) => offer(sections, section, { read }),
+    command: (name, { access }, run) => offer(commands, name, { access, run }),
+    async read() {
+      const read = [...sections].map(async ([section, { read }]) => {
+        const value = await Promise.resolve()
+          .then(read)
+          .catch((error: unknown) => ({ error: String(error) }))
+        return [section, value] as const
+      })
+      return {
+        ...Object.fromEntries(await Promise.all(read)),
+        commands: Object.fromEntries([...commands].map(([name, { access }]) => [name, access])),
+      }
+    },
+    async run(request, signal) {
+      running += 1
+      const result = await run(request, signal).catch(commandFailure)
+      running -= 1
+      return result
+    },
+  }
+}
+
+export function commandFailure(error: unknown): { readonly error: CommandFailure } {
+  const { code, message } = isHoldfastError(error)
+    ? error
+    : { code: 'error', message: String(error) }
+  return { error: { code, message, outcome: outcomeOf(error) } }
+}
+
+/** The latest offer of a name counts. */
+function offer<Entry>(offers: Map<string, Entry>, name: string, entry: Entry): () => void {
+  offers.set(name, entry)
+  return () => {
+    if (offers.get(name) === entry) offers.delete(name)
+  }
+}
