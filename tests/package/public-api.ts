@@ -212,6 +212,7 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
   const driver = optional(only(sqlite('/other.db')))
   const runtime = node.runtime
   const part = { signal: signal.good, stop: work }
+  node.observer.command('a', { access: 'view' }, work)
   const calls = {
     holdfast: row(holdfast, () => [
       options({
@@ -231,6 +232,12 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
     'node.on': row(node.on, () => [text(), only(work)]),
     'node.emit': row(node.emit, () => [any('a'), any({})]),
     'node.findPart': row(node.findPart, () => [any('queue'), any('orders')]),
+    'node.ask': row(node.ask, () => [
+      notYet(text(runtime.identity.process)),
+      notYet(text()),
+      any(null),
+      options({ signal, timeoutMs: optional(only(50)) }),
+    ]),
     'node.port': row(node.port, () => [only('leases')]),
     'node.part': row(node.part, () => [
       text(),
