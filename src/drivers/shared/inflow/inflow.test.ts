@@ -26,7 +26,10 @@ const bring = (...receipts: readonly string[]): ExchangeAnswer => ({
 })
 
 /** A consumer whose engine answers as `answer` says; `told` is what it and its receiver heard. */
-function consuming(runtime: Runtime, answer: (request: ExchangeRequest) => ExchangeAnswer) {
+function consuming(
+  runtime: Runtime,
+  answer: (request: ExchangeRequest) => ExchangeAnswer | Promise<ExchangeAnswer>,
+) {
   const told: string[] = []
   const asked: { atMs: number; take: number; settled: readonly string[] }[] = []
   const startedMs = runtime.clock.monotonicMs()
@@ -100,6 +103,15 @@ it('out of reach it says what is lost before others may have it, and lets nobody
     expect(await settled).toBe('lost')
     expect(told).toContain('abandoned')
     expect(await consumer.settle('b', done)).toBe('lost')
+  }))
+
+it('gives back unseen what comes after its time to live: others may have finished it', () =>
+  inVirtualTime(async (_, runtime) => {
+    const answers = [sleep(runtime.timers, ttlMs).then(() => bring('a')), bring('b')]
+    const { told, asked } = consuming(runtime, () => answers.shift() ?? bring())
+    await sleep(runtime.timers, ttlMs + 100)
+    expect(told).toEqual(['got b'])
+    expect(asked[1]?.settled).toEqual(['a retry'])
   }))
 
 it('taken for dead, it has lost all, and goes on with what comes next', () =>

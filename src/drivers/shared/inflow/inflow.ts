@@ -116,15 +116,17 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   }
 
   function accept(deliveries: readonly Delivery[]): void {
+    // A process that stood still may read an answer whose messages others have finished since.
+    const isLate = isStopping || clock.monotonicMs() >= sureUntilMs
     for (const delivery of deliveries) {
-      inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isStopping })
-      if (!isStopping) continue
-      // The answer to an earlier request came late: nobody began to work on it.
+      inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isLate })
+      if (!isLate) continue
+      // Nobody began to work on it.
       const how = { outcome: 'retry', delayMs: 0, counts: false } as const
       pending.push({ delivery, how, resolve() {} })
     }
     watchDeadline()
-    if (isStopping) return
+    if (isLate) return
     for (const delivery of deliveries) receiver.delivered(delivery)
   }
 
