@@ -4,6 +4,7 @@
  */
 import type { StreamReceiver } from '../../runtime/network.ts'
 import type { Death, Incarnation } from './incarnation.ts'
+import type { Message } from './recorder.ts'
 import type { Draws } from './seeded-random.ts'
 
 /** Bytes, or the word that no more will come. */
@@ -33,6 +34,8 @@ export interface StreamEnd {
   bufferedBytes: number
   readonly waiters: (() => void)[]
   lastArrivalUs: number
+  /** On the wire, the oldest first. Each arrival takes the first, so that nothing overtakes. */
+  travelling: { readonly segment: Segment; readonly record: Message | undefined }[]
   /** Sent into a cut link; sent again when it is whole. */
   stalled: Segment[]
   /** Which stall this is, so that an old give-up timer does not end a new one; 0 when there is none. */
@@ -67,6 +70,7 @@ export function streamEnd(
     bufferedBytes: 0,
     waiters: [],
     lastArrivalUs: 0,
+    travelling: [],
     stalled: [],
     stall: 0,
     stalls: 0,

@@ -4,7 +4,6 @@
  */
 import { UnavailableError } from '../../errors.ts'
 import type { Core } from './core.ts'
-import type { Message } from './recorder.ts'
 import { hashBytes } from './seeded-random.ts'
 import type { Delivery } from './stream-delivery.ts'
 import type { Segment, StreamEnd } from './stream-end.ts'
@@ -41,7 +40,8 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
       target: to.owner.name,
       sizeBytes: segment === 'end' ? 0 : segment.length,
     })
-    onWire(from, delayUs, from.kind, () => arrive(from, to, segment, record), digest)
+    from.travelling.push({ segment, record })
+    onWire(from, delayUs, from.kind, () => arrive(from, to), digest)
   }
 
   function stallNow(from: StreamEnd): void {
@@ -55,7 +55,10 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
     })
   }
 
-  function arrive(from: StreamEnd, to: StreamEnd, segment: Segment, record?: Message): void {
+  function arrive(from: StreamEnd, to: StreamEnd): void {
+    const first = from.travelling.shift()
+    if (first === undefined) return
+    const { segment, record } = first
     if (from.stalled.length > 0 || from.silenced || !reachable(from, to)) {
       from.stalled.push(segment)
       if (record !== undefined) record.dropped = 'stalled'
@@ -99,7 +102,9 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
       end.stall = 0
       troubled.delete(end)
       end.lastArrivalUs = scheduler.nowUs() + end.draws.below(retransmitUs)
+      const younger = end.travelling.splice(0)
       for (const segment of waiting) send(end, peer, segment)
+      end.travelling = end.travelling.concat(younger)
     }
   }
   weather.onMended.add(goOn)

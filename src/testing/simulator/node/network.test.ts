@@ -101,6 +101,22 @@ describe('streams', () => {
     })
   })
 
+  it('keep their order when a partition ends while bytes are on their way', async () => {
+    await inVirtualTime(async (world, runtime) => {
+      const server = listening(world, 'server')
+      await sleep(runtime.timers, 1)
+      const { stream } = await connected(runtime, 'server:80')
+      world.faults.partition('machine', 'server')
+      stream.write(Uint8Array.of(0))
+      await sleep(runtime.timers, 1_000)
+      stream.write(Uint8Array.of(1))
+      await sleep(runtime.timers, 0.05)
+      world.faults.heal()
+      await sleep(runtime.timers, 5_000)
+      expect(server.got).toEqual([0, 1])
+    })
+  })
+
   it('stall in a partition and go on after a short one', async () => {
     await inVirtualTime(async (world, runtime) => {
       const server = listening(world, 'server')
