@@ -136,7 +136,7 @@ await bench({
     contestant('hashring (cache 1)', version('hashring'), hashringNoCache),
   ],
   measures: [
-    ...[10, 100, 1000].map((n) => ({
+    ...[10, 100, 999].map((n) => ({
       metric: `${n}-nodes-100k-keys`,
       ...rate,
       run: lookups(n, 100_000),

@@ -185,7 +185,7 @@ const ours = { unit: 'ops/s', better: 'higher' }
 await bench({
   subject: 'locks',
   env: server,
-  seconds: 1.5,
+  seconds: 0.5,
   rounds: 5,
   contestants: [
     { name: 'raw SQLite', floor: true, group: 'sqlite', open: sqliteLocks('normal') },
