@@ -160,7 +160,8 @@ export const { values } = parseArgs({
 const [name, address] = (values.leases ?? values.otherwise).split(/:(.*)/)
 if (!Object.hasOwn(engines, name)) throw new Error(`--otherwise is one of ${Object.keys(engines)}`)
 
-const named = await engines[name](address)
+/** The engine alone. */
+export const named = await engines[name](address)
 
 /** For `holdfast({ namespace, otherwise })`. */
 export const otherwise = values.leases ? besideFile(named) : named

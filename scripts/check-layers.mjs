@@ -43,6 +43,7 @@ function inside(path, where, area, { target, typeOnly }) {
   }
   if (imports.includes('*') || imports.includes(targetArea)) return []
   if (imports.some((name) => target.startsWith(`src/${name}/`) && name.includes('/'))) return []
+  if (imports.some((name) => target === `src/${name}.ts`)) return []
   if (imports.includes(`${targetArea}:types`)) {
     if (typeOnly) return []
     return [`${where}: ${area} may import only types of ${targetArea}; use "import type"`]

@@ -49,7 +49,14 @@ export const areas = {
   drivers: {
     about: 'keep a port with an engine',
     floor: 'engines',
-    imports: [...foundation, 'resilience', 'protocol-hosts', 'runtime/nodejs/tls'],
+    imports: [
+      ...foundation,
+      'resilience',
+      'protocol-hosts',
+      'runtime/nodejs/tls',
+      'runtime/nodejs/sqlite-library',
+      'runtime/nodejs/sqlite-open',
+    ],
   },
   ...Object.fromEntries(
     features.map((name, index) => [
@@ -99,12 +106,15 @@ export const machineFolders = [
   'src/runtime/nodejs/',
   'src/testing/simulator/node/',
   'src/testing/engines/',
+  'src/drivers/shared/backup/',
+  'src/drivers/sqlite/backup/',
   'src/cli/',
   'src/adapters/',
   'src/console/server/',
 ]
-/** Single files of the same kind: they meet a test runner or a browser. */
+/** Single files of the same kind: they meet a test runner, a browser or zlib. */
 export const machineFiles = [
+  'src/data/backup/object-format.ts',
   'src/testing/simulation-test.ts',
   'src/testing/scenarios/seed-budget.sim.ts',
 ]
@@ -161,6 +171,7 @@ export const entryPoints = [
   'data',
   'drivers/cluster',
   'drivers/etcd',
+  'drivers/files',
   'drivers/kafka',
   'drivers/mariadb',
   'drivers/memcached',

@@ -295,6 +295,15 @@ const sessions: Section = {
   },
 }
 
+const backups: Section = {
+  backupTaken: info('{name}: base backup {generation} is complete[ and restores from {since} on]'),
+  backupVerified: info('{name}: a drill has restored the backup[ to {reached}]'),
+  backupRestored: info('{name}: the backup was restored[ to {reached}]'),
+  backupExpired: info('{name}: base backup {generation} and its log were deleted'),
+  backupInterrupted: warn('{name}: no moment between {after} and {before} can be restored'),
+  backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; tried again'),
+}
+
 const caches: Section = {
   cacheLost: warn('{cache}: its store does not answer[: {error}]; each process loads for itself'),
   cacheFound: info('{cache}: its store answers again'),
@@ -330,6 +339,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'Sagas and idempotency': sagas,
   'TCC, two-phase and three-phase commit': commits,
   'Services and discovery': services,
+  Backups: backups,
   Caches: caches,
   Engines: engines,
   Sessions: sessions,

@@ -11,6 +11,7 @@ export {
   StoreBusyError,
   UnavailableError,
 } from '../errors.ts'
+export type { BackupEngine, BackupSource } from './data/backup-engine.ts'
 export type {
   CacheAnswer,
   CacheCapabilities,
@@ -19,6 +20,7 @@ export type {
   FillRight,
 } from './data/cache-store.ts'
 export type { Encryption } from './data/encryption.ts'
+export type { ObjectStorage, ObjectStore } from './data/object-store.ts'
 export type {
   Branch,
   BranchDatabase,

@@ -1,5 +1,6 @@
 /** Bugs in the drivers of Redis and Postgres, before their cases on real servers: `node scripts/mutate.mjs --live`. */
 /* biome-ignore-all lint/suspicious/noTemplateCurlyInString: mutants are source text. */
+import { backups } from './backups.mjs'
 import { blindDrivers } from './blind-drivers.mjs'
 
 const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
@@ -210,4 +211,4 @@ const postgres = [
   ),
 ]
 
-export const live = [...redis, ...postgres, ...blindDrivers]
+export const live = [...redis, ...postgres, ...backups, ...blindDrivers]

@@ -92,6 +92,7 @@ export const trials = {
   checks: test('src/verification/checks', ''),
   determinism: test('src/testing/simulator/node/determinism.test.ts', ''),
   // On real servers: see `live.mjs`.
+  backups: test('tests/backup/postgres.live.test.ts', 'keeps its log'),
   redisLeases: test('src/drivers/redis/leases.live.test.ts', 'over ioredis'),
   redisRecords: test('src/drivers/redis/records.live.test.ts', 'over ioredis'),
   redisRegistry: test('src/drivers/redis/registry.live.test.ts', 'over ioredis'),

@@ -15,6 +15,7 @@ import type { HoldfastNode } from '../../src/ports/node.ts'
 import { policy, retry, timeout } from '../../src/resilience/index.ts'
 import { bearerTokens } from '../../src/services/index.ts'
 import * as transactions from '../../src/transactions/index.ts'
+import { ofBackups } from './public-backups.ts'
 import { ofCaches } from './public-caches.ts'
 import { ofCommits } from './public-commits.ts'
 import { ofCoordination } from './public-coordination.ts'
@@ -329,6 +330,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofDrivers(node),
     ofServers(node),
     ofIsolation(node, db as Connection),
+    ofBackups(node),
     ofCaches(node, db),
     ofLimits(node),
     ofCommits(node),

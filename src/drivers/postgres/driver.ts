@@ -4,6 +4,7 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
+import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
 import type { SearchStore } from '../../ports/search/search-store.ts'
@@ -65,6 +66,7 @@ export function postgres(
   client: PostgresClient,
   options: PostgresOptions = {},
 ): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'search' | 'database'> &
+  BackupSource &
   BranchDatabase<PgTransaction> &
   Database<PgTransaction> {
   // postgres.js is a function.
@@ -90,6 +92,8 @@ export function postgres(
       search: true,
       database: true,
     },
+    backupEngine: async (context) =>
+      (await import('./backup/engine.ts')).postgresBackup(client, context),
     branches: (runtime) => postgresBranches(client, runtime),
     async open({ runtime, namespace, ports }) {
       const { timers } = runtime

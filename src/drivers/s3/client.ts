@@ -86,7 +86,7 @@ export function s3Objects(client: S3Client, bucket: string): S3Objects {
   }
 }
 
-const statusOf = (error: unknown): number =>
+export const statusOf = (error: unknown): number =>
   (error as S3Failure | undefined)?.$metadata?.httpStatusCode ?? 0
 
 function requireEtag(etag: string | undefined): string {
@@ -94,7 +94,7 @@ function requireEtag(etag: string | undefined): string {
   throw new InvalidArgumentError('the bucket gives no ETag, which locks need')
 }
 
-function s3Error(cause: unknown, bucket: string): HoldfastError {
+export function s3Error(cause: unknown, bucket: string): HoldfastError {
   if (cause instanceof InvalidArgumentError) return cause
   const status = statusOf(cause)
   const message = cause instanceof Error ? cause.message : String(cause)

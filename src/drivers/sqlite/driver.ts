@@ -3,6 +3,7 @@
  */
 
 import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
+import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { Database } from '../../ports/transaction.ts'
@@ -25,20 +26,22 @@ export interface SqliteOptions {
  * Every port on one file, for the processes of one machine.
  * @param path created if absent; its folder must exist and must not be on a network file system.
  */
-export function sqlite(path: string, options?: SqliteOptions): Driver<SqlitePort>
+export function sqlite(path: string, options?: SqliteOptions): Driver<SqlitePort> & BackupSource
 /**
  * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
  * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
  */
 export function sqlite(
   connection: SyncSqlite,
-): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite>
+): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> & BackupSource
 export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions = {},
-): Driver<SqlitePort> | Driver<'database'> {
+): (Driver<SqlitePort> | Driver<'database'>) & BackupSource {
+  const backupEngine: BackupSource['backupEngine'] = async (context) =>
+    (await import('./backup/engine.ts')).sqliteBackup(file, context)
   if (typeof (file as SyncSqlite | null)?.prepare === 'function') {
-    return connectionDriver(file as SyncSqlite)
+    return { ...connectionDriver(file as SyncSqlite), backupEngine }
   }
   const path = file as string
   requireText('path', path, 4_096)
@@ -58,6 +61,7 @@ export function sqlite(
       search: true,
       database: true,
     },
+    backupEngine,
     open: ({ runtime, namespace }) => openSqliteStores({ runtime, namespace, path, durability }),
   }
 }

@@ -1,0 +1,161 @@
+/**
+ * The archiver is the work of the process that holds the lease: it ships the log, takes base backups, restores each in a
+ * drill, and deletes what has expired. It keeps no state outside the archive, so it may be killed at any time.
+ *
+ * A generation ships its log until the next one is complete, so no moment lies between the two.
+ */
+import { CorruptDataError } from '../../errors.ts'
+import { grownMs } from '../../runtime/backoff.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { baseName, type Complete, isComplete, type Manifest, manifestName } from './archive.ts'
+import { type LogShipper, logShipper } from './log-shipper.ts'
+import type { OpenBackup } from './open-backup.ts'
+import { moment } from './recovery-plan.ts'
+import { expired } from './retention.ts'
+import type { Step } from './status.ts'
+
+const retry = { baseMs: 1_000, capMs: 3_600_000 }
+
+/** Runs until `over` aborts, or the log cannot go on. */
+export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promise<void> {
+  const { node, settings, status, archive, engine } = backup
+  const { name, everyMs, logEveryMs, retainMs } = settings
+  const { clock, timers, random } = node.runtime
+  const broken = new AbortController()
+  const signal = AbortSignal.any([over, broken.signal])
+  const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
+  let current: (Complete & LogShipper) | undefined
+
+  async function attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
+    try {
+      signal.throwIfAborted()
+      await work()
+      status.succeeded(step)
+      return true
+    } catch (error) {
+      if (!signal.aborted) status.failed(step, error)
+      return false
+    }
+  }
+
+  async function resume(): Promise<void> {
+    const last = (await archive.generations()).findLast(isComplete)
+    const end = last && (await archive.logEnd(last.number))
+    if (last === undefined || end === undefined) return
+    status.update({ untilMs: end.untilMs })
+    const follower = await engine.resume(last.number, end.position)
+    if (follower) current = { ...last, ...logShipper(archive, last.number, follower, end) }
+  }
+
+  async function ship(): Promise<void> {
+    const shipper = current
+    if (shipper === undefined) return
+    try {
+      const untilMs = await shipper.ship()
+      status.update({ untilMs })
+      status.succeeded('log')
+      node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - untilMs), { name })
+    } catch (error) {
+      if (shipper !== current) return
+      status.failed('log', error)
+      if (error instanceof CorruptDataError) broken.abort(error)
+    }
+  }
+
+  /** Frees what earlier generations hold in the database, and deletes those that were never completed. */
+  async function clearBefore(number: number): Promise<void> {
+    for (const old of await archive.generations()) {
+      signal.throwIfAborted()
+      if (old.number >= number || old.number === current?.number) continue
+      await engine.release(old.number)
+      if (!isComplete(old) && old.verifiedMs === undefined) await archive.remove(old, signal)
+    }
+  }
+
+  async function newGeneration(): Promise<void> {
+    const number = await archive.claim(random.id('backup'))
+    await attempt('retention', () => clearBefore(number))
+    const follower = await engine.begin(number)
+    const shipper = logShipper(archive, number, follower)
+    const previous = current
+    try {
+      let pieces = 0
+      const write = (bytes: Uint8Array) => archive.write(baseName(number, ++pieces), {}, bytes)
+      const { sinceMs, facts } = await follower.copyBase(write, signal)
+      while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal })
+      await ship()
+      signal.throwIfAborted()
+      const manifest: Manifest = { engine: engine.name, pieces, facts }
+      await archive.write(manifestName({ number, sinceMs }), manifest).catch((error: unknown) => {
+        // It may be there. The archive knows which generation goes on, so the work begins anew from it.
+        status.failed('base', error)
+        broken.abort(error)
+        throw error
+      })
+      current = { number, sinceMs, ...shipper }
+      node.observer.event('backupTaken', { name, generation: number, since: moment(sinceMs) })
+    } catch (error) {
+      await shipper.close()
+      if (!broken.signal.aborted) await engine.release(number).catch(() => {}) // or the next attempt does
+      throw error
+    }
+    await previous?.close()
+    await ship()
+    await attempt('retention', () => clearBefore(number))
+    const gap = (await backup.survey()).find(({ beforeMs }) => beforeMs === current?.sinceMs)
+    if (gap === undefined) return
+    const [after, before] = [gap.afterMs, gap.beforeMs].map(moment)
+    node.observer.event('backupInterrupted', { name, after, before })
+  }
+
+  /** The newest generation proves its base backup, and the one before it a whole log. */
+  async function drills(): Promise<void> {
+    const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
+    if (newest === undefined) return
+    if (newest.verifiedMs === undefined) await backup.drill(undefined, signal)
+    if (previous === undefined) return
+    const end = await archive.logEnd(previous.number)
+    if (end === undefined || end.untilMs !== previous.verifiedMs) {
+      await backup.drill(undefined, signal, newest.number)
+    }
+  }
+
+  async function retention(): Promise<void> {
+    if (current === undefined) return
+    await clearBefore(current.number)
+    // The database's clock has a say, so that one wrong clock deletes nothing.
+    const nowMs = Math.min(clock.wallMs(), current.sinceMs)
+    for (const old of expired(await archive.generations(), nowMs - retainMs)) {
+      await archive.remove(old, signal)
+      node.observer.event('backupExpired', { name, generation: old.number })
+    }
+    await backup.survey()
+  }
+
+  async function maintain(): Promise<void> {
+    const dueInMs = (): number => (current ? current.sinceMs + everyMs - clock.wallMs() : 0)
+    for (let failures = 0; !signal.aborted; ) {
+      const hasBase = dueInMs() > 0 || (await attempt('base', newGeneration))
+      const isVerified = hasBase && (await attempt('drill', drills))
+      const isTidy = hasBase && (await attempt('retention', retention))
+      failures = isVerified && isTidy ? 0 : failures + 1
+      const retryMs = failures > 0 ? grownMs(retry, failures) : everyMs
+      // Without a generation nothing is backed up, so that is tried again soon.
+      await pause(Math.min(retryMs, hasBase ? dueInMs() : current ? everyMs : 30_000))
+    }
+  }
+
+  async function follow(): Promise<void> {
+    // The last round comes after the signal: it takes what was written until the node stopped.
+    for (let isLast = false; !isLast && !broken.signal.aborted; await pause(logEveryMs)) {
+      isLast = signal.aborted
+      await ship()
+    }
+  }
+
+  await backup.survey()
+  await resume()
+  status.succeeded('start')
+  await Promise.all([maintain(), follow()])
+  await current?.close()
+}

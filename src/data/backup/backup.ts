@@ -1,0 +1,195 @@
+/**
+ * Continuous backup and point-in-time recovery: base backups and the write-ahead log of a database go to a bucket or a
+ * folder, and a restore replays them up to a moment.
+ *
+ * Promised: a restore stops between two transactions, has none from its moment on, and is whole or leaves nothing. Not
+ * promised: the last `logEveryMs` before the loss of the machine, or one consistent moment for several databases.
+ */
+import { lock } from '../../coordination/lock/lock.ts'
+import { CancelledError, ClosedError, outcomeOf } from '../../errors.ts'
+import {
+  drainMsOf,
+  requireGiven,
+  requireNode,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { BackupSource } from '../../ports/data/backup-engine.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
+import type { OpenBackup, RecoveryWindow, Verified } from './open-backup.ts'
+import {
+  type BackupOptions,
+  type BackupSettings,
+  momentOf,
+  requireSource,
+  settingsOf,
+} from './options.ts'
+import { backupStatus } from './status.ts'
+
+export interface RestoreOptions extends Waiting {
+  /** The path of a new SQLite file or Postgres data folder, or `postgres(pool)` of an empty database. */
+  readonly into: BackupSource | string
+  /** Commits from this moment on are left out, by the database's clock. Default: the latest moment in the archive. */
+  readonly at?: Date
+}
+
+export interface Restored {
+  /** Each commit that had returned before it is there. On Postgres it is `at`; on SQLite, the last sample before `at`. */
+  readonly reached: Date
+  /** Grows with each restore, by the clock. Positions and counters have gone back: keep it beside those that others hold. */
+  readonly epoch: bigint
+}
+
+export interface Backup extends Running {
+  /**
+   * Needs neither `node.start()` nor the database of `from`, and only reads the archive.
+   * @throws {CorruptDataError} names the gap, also in `details`: `after`, `before`, `object`.
+   */
+  restore(options: RestoreOptions): Promise<Restored>
+  /** A drill: restores into a scratch folder and has the database read everything. Also runs after each base backup. */
+  verify(options?: Omit<RestoreOptions, 'into'>): Promise<Verified>
+  /** Waits until the archive has all that was committed before the call. @returns a moment that can be restored. */
+  wait(options?: Waiting): Promise<Date>
+  /** The moments that can be restored, the oldest first. */
+  list(): AsyncIterable<RecoveryWindow>
+}
+
+/** Defines a backup. From `node.start()` on, one of the processes that define it makes it. */
+export function backup(node: HoldfastNode, name: string, options: BackupOptions): Backup {
+  requireNode(node)
+  const settings = settingsOf(name, options)
+  return node.part('backup', name, options, () => backupPart(node, settings))
+}
+
+function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part {
+  const { name, ttlMs, logEveryMs } = settings
+  const { observer } = node
+  const { clock, timers, tasks } = node.runtime
+  const status = backupStatus(node, settings)
+  // Two holders cannot mix their logs: the archive never replaces an object.
+  const lease = lock(node, `backup-${name}`, { ttlMs, fence: false })
+  const over = new AbortController()
+  let opening: Promise<OpenBackup> | undefined
+  let running: Promise<void> | undefined
+  let epochMs = 0
+  let isDrilling = false
+
+  function opened(): Promise<OpenBackup> {
+    opening ??= import('./open-backup.ts')
+      .then(({ openBackup }) => openBackup(node, settings, status))
+      .catch((error: unknown) => {
+        opening = undefined
+        throw error
+      })
+    return opening
+  }
+
+  async function call<Result>(
+    waiting: Waiting | undefined,
+    work: (open: OpenBackup, signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const signal = AbortSignal.any(waiting?.signal ? [over.signal, waiting.signal] : [over.signal])
+    try {
+      signal.throwIfAborted()
+      return await work(await opened(), signal)
+    } catch (cause) {
+      const mayHaveHappened = cause !== signal.reason && outcomeOf(cause) === 'unknown'
+      if (!signal.aborted || mayHaveHappened) throw cause
+      over.signal.throwIfAborted()
+      throw new CancelledError(`a call of the backup "${name}" was aborted`, { cause })
+    }
+  }
+
+  async function run(): Promise<void> {
+    const { signal } = over
+    const withdrawals = [
+      observer.snapshot(`backups/${name}`, () => ({ ...status.snapshot(), isDrilling })),
+      observer.command(`backups/${name}/verify`, { access: 'act' }, beginDrill),
+    ]
+    while (!signal.aborted) {
+      try {
+        const [open, { runArchiver }] = await Promise.all([opened(), import('./archiver.ts')])
+        const work = (held: { readonly signal: AbortSignal }) =>
+          runArchiver(open, AbortSignal.any([signal, held.signal]))
+        await lease.run('archiver', work, { signal })
+      } catch (error) {
+        if (!signal.aborted) status.failed('start', error)
+      }
+      await sleep(timers, Math.min(logEveryMs, ttlMs), { signal }).catch(() => {})
+    }
+    for (const withdraw of withdrawals) withdraw()
+  }
+
+  const verify: Backup['verify'] = async (options) => {
+    requireOptions('options of verify', options)
+    const atMs = momentOf(options?.at)
+    return call(options, (open, signal) => open.drill(atMs, signal))
+  }
+
+  /** For the console. A drill can take hours, so its result goes to the status. */
+  function beginDrill(): boolean {
+    if (isDrilling) return false
+    isDrilling = true
+    tasks.spawn('backup-drill', async () => {
+      await verify().then(
+        () => status.succeeded('drill'),
+        (error) => over.signal.aborted || status.failed('drill', error),
+      )
+      isDrilling = false
+    })
+    return true
+  }
+
+  const stop: Part['stop'] = async (options) => {
+    const drainMs = drainMsOf(options)
+    over.abort(new ClosedError(`the backup "${name}" was stopped`))
+    if (running) await settledWithin(timers, drainMs, running)
+  }
+
+  return {
+    role: 'worker',
+    signal: over.signal,
+    async start() {
+      await node.port('leases')
+      const { engine, archive } = await opened()
+      // An outage must not keep the service from starting: the archiver reports it and tries again.
+      const refuse = (error: unknown) => outcomeOf(error) === 'invalid' && Promise.reject(error)
+      await Promise.all([engine.check().catch(refuse), archive.generations().catch(refuse)])
+      running ??= new Promise((resolve) => tasks.spawn('backup', () => run().finally(resolve)))
+    },
+    async restore(options) {
+      requireGiven('options of restore', options)
+      const { into } = options
+      if (typeof into === 'string') requireText('into', into, 4_096)
+      else requireSource('into', into)
+      const atMs = momentOf(options.at)
+      const reached = await observer.span('backup.restore', { attributes: { name } }, () =>
+        call(options, (open, signal) => open.restore(into, atMs, signal)),
+      )
+      epochMs = Math.max(epochMs + 1, Math.floor(clock.wallMs()))
+      return { reached, epoch: BigInt(epochMs) }
+    },
+    async wait(options) {
+      requireOptions('options of wait', options)
+      const calledMs = clock.wallMs()
+      return call(options, async (open, signal) => {
+        // The first round that ends after the call may have begun before it.
+        for (let [afterMs, rounds] = [calledMs, 0]; ; ) {
+          const latestMs = await open.latestMs()
+          if (latestMs > afterMs) [afterMs, rounds] = [latestMs, rounds + 1]
+          if (rounds === 2) return new Date(latestMs)
+          const failure = status.failures.get('base')
+          if (latestMs === 0 && outcomeOf(failure) === 'invalid') throw failure
+          await sleep(timers, Math.min(logEveryMs / 2, 2_500), { signal })
+        }
+      })
+    },
+    async *list() {
+      yield* await call(undefined, async (open) => open.windows())
+    },
+    verify,
+    stop,
+    [Symbol.asyncDispose]: () => stop(),
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * The log shipper moves the log of one generation into the archive. The database may reuse its log only after the archive
+ * has confirmed it. Pieces are numbered and never replaced, so of two processes that ship at once, one is refused.
+ */
+import type { LogFollower, LogPiece } from '../../ports/data/backup-engine.ts'
+import { type Archive, type LogEnd, logName } from './archive.ts'
+
+export interface LogShipper {
+  /** Archives the log up to now. Calls take turns. @returns the latest moment that can be restored. */
+  ship(): Promise<number>
+  close(): Promise<void>
+}
+
+export function logShipper(
+  archive: Archive,
+  generation: number,
+  follower: LogFollower,
+  end?: LogEnd,
+): LogShipper {
+  let { pieces = 0, untilMs = 0 } = end ?? {}
+  /** Read and not yet confirmed. After an unknown outcome the same bytes go under the same name. */
+  let pending: LogPiece | undefined
+  let turn: Promise<unknown> = Promise.resolve()
+
+  async function round(): Promise<number> {
+    for (;;) {
+      pending ??= await follower.read()
+      const { bytes, position, hasMore } = pending
+      untilMs = Math.max(untilMs, pending.untilMs)
+      await archive.write(logName(generation, pieces + 1), { position, untilMs }, bytes)
+      pieces += 1
+      pending = undefined
+      await follower.confirm(position)
+      if (!hasMore) return untilMs
+    }
+  }
+
+  return {
+    ship() {
+      // A round that has failed ends in the past, so another one follows it.
+      const shipping = turn.catch(round).then(round)
+      turn = shipping
+      return shipping
+    },
+    close: follower.close,
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * The options of a backup, with their defaults and checks.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import {
+  requireGiven,
+  requireInteger,
+  requireList,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { BackupSource } from '../../ports/data/backup-engine.ts'
+import type { ObjectStorage } from '../../ports/data/object-store.ts'
+
+export interface BackupOptions {
+  /** `sqlite(path)`, `sqlite(connection)` or `postgres(pool)`. */
+  readonly from: BackupSource
+  /** `s3(client, { bucket })` or `files(folder)`. */
+  readonly to: ObjectStorage
+  /** Between two base backups, 100 to a year. Shorter: faster restores, more space. */
+  readonly everyMs: number
+  /** How far back a restore must reach, 0 to a hundred years. */
+  readonly retainMs: number
+  /** Between two uploads of the log: what is lost with the machine. 10 to 3_600_000. Default 5_000. Each is an object. */
+  readonly logEveryMs?: number
+  /** How long after the death of the process may another take over? 100 to 3_600_000. Default 15_000. */
+  readonly ttlMs?: number
+  /** Drills need room there for the database and the log of one generation. Default: the temporary folder. */
+  readonly scratchFolder?: string
+  /** Postgres: unlogged tables that may come back empty, as `public.visits`. Any other is refused. */
+  readonly unloggedTables?: readonly string[]
+}
+
+export type BackupSettings = BackupOptions &
+  Required<Pick<BackupOptions, 'logEveryMs' | 'ttlMs' | 'unloggedTables'>> & {
+    readonly name: string
+  }
+
+const yearMs = 366 * 86_400_000
+
+export function settingsOf(name: string, options: BackupOptions): BackupSettings {
+  requireText('name of the backup', name, 80)
+  const of = `of the backup "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { to, logEveryMs = 5_000, ttlMs = 15_000, scratchFolder, unloggedTables } = options
+  requireSource(`from ${of}`, options.from)
+  if (typeof to?.objectStore !== 'function') {
+    throw new InvalidArgumentError(`to ${of} is ${shownValue(to)}; expected s3(…) or files(…)`)
+  }
+  requireInteger(`everyMs ${of}`, options.everyMs, 100, yearMs)
+  requireInteger(`retainMs ${of}`, options.retainMs, 0, 100 * yearMs)
+  requireInteger(`logEveryMs ${of}`, logEveryMs, 10, 3_600_000)
+  requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
+  if (scratchFolder !== undefined) requireText(`scratchFolder ${of}`, scratchFolder, 4_096)
+  if (unloggedTables !== undefined) requireList(`unloggedTables ${of}`, unloggedTables, 1_000)
+  for (const table of unloggedTables ?? []) requireText(`an unlogged table ${of}`, table, 300)
+  return { ...options, name, logEveryMs, ttlMs, unloggedTables: unloggedTables ?? [] }
+}
+
+export function requireSource(subject: string, source: BackupSource): void {
+  if (typeof source?.backupEngine === 'function') return
+  const isDriver = typeof source === 'object' && source !== null && 'offers' in source
+  const shown = isDriver && 'name' in source ? `the driver ${source.name}` : shownValue(source)
+  throw new InvalidArgumentError(`${subject} is ${shown}; expected sqlite(…) or postgres(…)`)
+}
+
+export function momentOf(at: Date | undefined): number | undefined {
+  if (at === undefined || (at instanceof Date && !Number.isNaN(at.getTime()))) return at?.getTime()
+  throw new InvalidArgumentError(`at is ${shownValue(at)}; expected a valid Date`)
+}

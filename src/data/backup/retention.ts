@@ -1,0 +1,19 @@
+/**
+ * Retention policy: which generations no restore needs any more.
+ */
+import type { Generation } from './archive.ts'
+
+/**
+ * A generation goes only when a later one reaches back to `horizonMs` and has passed a drill. So while backups or drills
+ * fail, nothing is deleted.
+ * @param generations the oldest first.
+ */
+export function expired(
+  generations: readonly Generation[],
+  horizonMs: number,
+): readonly Generation[] {
+  const oldestNeeded = generations.findLastIndex(
+    ({ sinceMs = Infinity, verifiedMs }) => sinceMs <= horizonMs && verifiedMs !== undefined,
+  )
+  return generations.slice(0, Math.max(0, oldestNeeded))
+}

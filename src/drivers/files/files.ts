@@ -1,0 +1,73 @@
+/**
+ * An object store in a folder, for backups: `to: files('/mnt/backups')`. Each object is a file that only its owner can read.
+ */
+import { randomUUID } from 'node:crypto'
+import { link, mkdir, open, opendir, readFile, rm, rmdir, stat } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { ConfigurationError } from '../../errors.ts'
+import { requireText } from '../../ports/arguments.ts'
+import type { ObjectStorage, ObjectStore } from '../../ports/data/object-store.ts'
+import { codeOf, fileError, syncFolder } from '../shared/backup/file-system.ts'
+
+/** @param folder must exist, on a file system with hard links. Choose another disk than that of the database. */
+export function files(folder: string): ObjectStorage {
+  requireText('folder of files()', folder, 4_096)
+  return {
+    async objectStore() {
+      // To create it would put the backups on the wrong disk whenever the right one is not mounted.
+      const found = await stat(folder).catch(() => undefined)
+      if (found?.isDirectory()) return fileStore(resolve(folder))
+      throw new ConfigurationError(`"${folder}" is no folder; expected one that exists`)
+    },
+  }
+}
+
+function fileStore(root: string): ObjectStore {
+  async function makeFolder(folder: string): Promise<void> {
+    if (folder === root || (await stat(folder).catch(() => undefined))) return
+    await makeFolder(dirname(folder))
+    await mkdir(folder, { mode: 0o700 }).catch((cause: unknown) => {
+      if (codeOf(cause) !== 'EEXIST') throw cause
+    })
+    await syncFolder(dirname(folder))
+  }
+
+  async function create(path: string, bytes: Uint8Array): Promise<boolean> {
+    await makeFolder(dirname(path))
+    const partial = `${path}.${randomUUID()}.partial`
+    const file = await open(partial, 'wx', 0o600)
+    try {
+      await file.writeFile(bytes)
+      await file.datasync()
+      await link(partial, path) // unlike a rename, it never replaces
+      return true
+    } catch (cause) {
+      if (codeOf(cause) === 'EEXIST') return false
+      throw cause
+    } finally {
+      await file.close()
+      await rm(partial, { force: true })
+      await syncFolder(dirname(path))
+    }
+  }
+
+  const failed = (cause: unknown): never => {
+    throw fileError(cause)
+  }
+  const absent = (cause: unknown): undefined =>
+    codeOf(cause) === 'ENOENT' ? undefined : failed(cause)
+
+  return {
+    location: root,
+    create: (key, bytes) => create(join(root, key), bytes).catch(failed),
+    get: (key) => readFile(join(root, key)).catch(absent),
+    async *list(folder) {
+      const entries = await opendir(join(root, folder)).catch(absent)
+      for await (const { name } of entries ?? []) yield name
+    },
+    async delete(key) {
+      await rm(join(root, key), { force: true }).catch(failed)
+      if (key.includes('/')) await rmdir(dirname(join(root, key))).catch(() => {}) // it has other objects
+    },
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Physical backup of Postgres by its own means: `pg_basebackup`, a replication slot and archive recovery. It holds the whole
+ * server. A restore gives a data folder, or moves the pool's database into another server with `pg_dump`.
+ */
+import { Buffer } from 'node:buffer'
+import { existsSync } from 'node:fs'
+import { rename } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import {
+  CapabilityMissingError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors.ts'
+import {
+  type BackupContext,
+  type BackupEngine,
+  type LogFollower,
+  pieceBytes,
+  type Recovery,
+} from '../../../ports/data/backup-engine.ts'
+import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
+import { digest, type PostgresClient, postgresConnection } from '../client.ts'
+import { environmentOf, type Program, programFolder, run, start } from './programs.ts'
+import { recover } from './recovery.ts'
+import {
+  type Column,
+  refuseTablespaces,
+  refuseUnlogged,
+  requireEmpty,
+  requirePortable,
+  requireServer,
+} from './refusals.ts'
+import { serverMs, walReader } from './wal-reader.ts'
+
+const majorVersion = `(current_setting('server_version_num')::int / 10000)::text`
+const serverFacts = `select ${serverMs} as "endedMs", ${majorVersion} as version,
+  current_database()::text as database, pg_get_userbyid(10)::text as superuser,
+  current_setting('max_prepared_transactions') as "preparedMax"`
+
+export function postgresBackup(pool: PostgresClient, context: BackupContext): BackupEngine {
+  if ('unsafe' in pool) {
+    throw new CapabilityMissingError('backups do not work over postgres.js; expected a pool of pg')
+  }
+  const { runtime, id, scratchFolder, unloggedTables } = context
+  const { timers } = runtime
+  const connection = postgresConnection(pool, { timers, isPrepared: false, answerWithinMs: 60_000 })
+  const column: Column = async (sql) =>
+    (await connection.plain<object>(sql)).map((row) => String(Object.values(row)[0]))
+  const slotOf = (generation: number): string => `holdfast_backup_${digest(id)}_${generation}`
+  const programs = async () => programFolder((await column(`select ${majorVersion}`)).join())
+
+  const copyBase: LogFollower['copyBase'] = (write, signal) =>
+    inScratchFolder(scratchFolder, async (folder) => {
+      const env = await environmentOf(pool, folder)
+      const args = ['-w', '--pgdata=-', '--format=tar', '--wal-method=none', '--checkpoint=fast']
+      await inPieces(start(join(await programs(), 'pg_basebackup'), args, { env, signal }), write)
+      const [{ endedMs, ...facts } = {}] =
+        await connection.plain<Record<string, string>>(serverFacts)
+      return { sinceMs: Number(endedMs) + 1, facts }
+    })
+
+  async function follow(generation: number, position?: string): Promise<LogFollower | undefined> {
+    const checkRound = () => refuseTablespaces(column)
+    const reader = await walReader(connection, slotOf(generation), position, checkRound)
+    return reader && { ...reader, copyBase, close: async () => {} }
+  }
+
+  async function release(generation: number): Promise<void> {
+    await connection.query(
+      'select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1',
+      [slotOf(generation)],
+    )
+  }
+
+  async function intoFolder(recovery: Recovery, path: string): Promise<void> {
+    if (existsSync(path)) {
+      throw new InvalidArgumentError(`"${path}" exists; expected a new folder to restore into`)
+    }
+    await inScratchFolder(dirname(path), async (folder) => {
+      await recover(recovery, { folder, isKept: true }, (server) =>
+        refuseUnlogged(server.column, unloggedTables),
+      )
+      await rename(join(folder, 'data'), path)
+      await syncFolder(path)
+      await syncFolder(dirname(path))
+    })
+  }
+
+  async function intoDatabase(recovery: Recovery): Promise<void> {
+    await requireEmpty(column)
+    await inScratchFolder(scratchFolder, async (folder) => {
+      const { facts, signal } = recovery
+      const dump = join(folder, 'dump')
+      await recover(recovery, { folder, isKept: false }, async (server) => {
+        await refuseUnlogged(server.column, unloggedTables)
+        await requirePortable(server.column, column)
+        await server.client('pg_dump', '--format=custom', '-Z1', '--no-sync', `--file=${dump}`)
+      })
+      const env = await environmentOf(pool, folder)
+      const program = join(await programFolder(facts.version ?? ''), 'pg_restore')
+      const args = ['-w', '--single-transaction', '--dbname=', dump]
+      await run(program, args, { env, signal }).catch((cause: Error) => {
+        // An error of the server has rolled back. Without one, the commit may have arrived.
+        const Failure = /ERROR: /.test(cause.message) ? InvalidArgumentError : OutcomeUnknownError
+        throw new Failure(cause.message, { cause })
+      })
+    })
+  }
+
+  return {
+    name: 'postgres',
+    async check() {
+      await requireServer(column)
+      await refuseTablespaces(column)
+      await refuseUnlogged(column, unloggedTables)
+      await programs()
+    },
+    async begin(generation) {
+      const slot = slotOf(generation)
+      await release(generation) // an archive that was emptied counts from 1 again
+      await connection.query('select pg_create_physical_replication_slot($1, true)', [slot])
+      const follower = await follow(generation)
+      if (follower) return follower
+      throw new UnavailableError(`the new slot ${slot} is gone`)
+    },
+    resume: follow,
+    release,
+    async restore(recovery, path) {
+      await (path === undefined ? intoDatabase(recovery) : intoFolder(recovery, path))
+      return recovery.atMs
+    },
+    drill: (recovery) =>
+      inScratchFolder(scratchFolder, async (folder) => {
+        await recover(recovery, { folder, isKept: false }, async (server) => {
+          await refuseUnlogged(server.column, unloggedTables)
+          // A prepared transaction keeps its locks for ever.
+          await server.client('pg_dump', '--lock-wait-timeout=60s', '--no-sync', '--file=/dev/null')
+        })
+        return recovery.atMs
+      }),
+  }
+}
+
+async function inPieces(
+  { child, ended }: Program,
+  write: (piece: Uint8Array) => Promise<void>,
+): Promise<void> {
+  const parts: Buffer[] = []
+  let length = 0
+  try {
+    for await (const part of child.stdout) {
+      if (length >= pieceBytes) {
+        await write(Buffer.concat(parts.splice(0)))
+        length = 0
+      }
+      parts.push(part)
+      length += part.length
+    }
+    await ended
+    await write(Buffer.concat(parts))
+  } finally {
+    child.kill()
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * Runs Postgres's own programs: finds those of a version, and connects them as the user's pool connects.
+ */
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { delimiter, join } from 'node:path'
+import process from 'node:process'
+import { text } from 'node:stream/consumers'
+import { rootCertificates } from 'node:tls'
+import { ConfigurationError, UnavailableError } from '../../../errors.ts'
+import type { PostgresClient } from '../client.ts'
+import { postgresSession } from '../database.ts'
+import { postgresError } from '../server/errors.ts'
+
+export type Environment = Readonly<Record<string, string>>
+
+export interface ProgramOptions {
+  readonly env?: Environment
+  readonly signal?: AbortSignal
+  readonly uid?: number
+  readonly gid?: number
+}
+
+export interface Program {
+  readonly child: ChildProcessWithoutNullStreams
+  /** Rejects with the end of what the program wrote to stderr, unless it succeeded. */
+  readonly ended: Promise<void>
+}
+
+export function start(file: string, args: readonly string[], options: ProgramOptions): Program {
+  // A stray PGSERVICE or PGHOSTADDR would lead to another server.
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('PG'))
+  const env = { ...Object.fromEntries(inherited), LC_ALL: 'C', ...options.env }
+  const child = spawn(file, args, { ...options, env, cwd: '/' })
+  let complaints = ''
+  const complain = (more: unknown): void => {
+    complaints = (complaints + String(more)).slice(-1_000)
+  }
+  child.stderr.on('data', complain)
+  child.on('error', complain)
+  child.stdin.on('error', () => {}) // it has ended, and its exit code tells why
+  const ended = new Promise<void>((resolve, reject) => {
+    child.on('close', (code) => {
+      if (code === 0) resolve()
+      else reject(new UnavailableError(`${file} failed: ${complaints.trim()}`))
+    })
+  })
+  ended.catch(() => {}) // callers await it after they have used the streams
+  return { child, ended }
+}
+
+/** @returns what it printed. */
+export async function run(
+  file: string,
+  args: readonly string[],
+  options: ProgramOptions = {},
+): Promise<string> {
+  const { child, ended } = start(file, args, options)
+  const [, output] = await Promise.all([ended, text(child.stdout)])
+  return output.trim()
+}
+
+const needed = ['postgres', 'pg_basebackup', 'pg_verifybackup', 'pg_dump', 'pg_restore', 'psql']
+
+/** The folder with the programs of a major version: on the PATH, or where Debian and Red Hat put them. */
+export async function programFolder(version: string): Promise<string> {
+  const usual = [`/usr/lib/postgresql/${version}/bin`, `/usr/pgsql-${version}/bin`]
+  for (const folder of [...(process.env.PATH ?? '').split(delimiter), ...usual]) {
+    if (!needed.every((name) => existsSync(join(folder, name)))) continue
+    if (/\d+/.exec(await run(join(folder, 'postgres'), ['-V']))?.[0] === version) return folder
+  }
+  throw new ConfigurationError(
+    `the programs of Postgres ${version} are missing; expected ${needed.join(', ')} on the PATH or in ${usual[0]}`,
+  )
+}
+
+/** What a connected client of pg knows. */
+interface Connected {
+  readonly host: string
+  readonly port: number
+  readonly user: string
+  readonly database: string
+  readonly password?: unknown
+  readonly ssl?: boolean | Readonly<Record<string, unknown>>
+}
+
+/** The pool's settings for libpq. Passwords stay off the command line. @param folder takes the files for TLS. */
+export async function environmentOf(pool: PostgresClient, folder: string): Promise<Environment> {
+  const session = await postgresSession(pool).catch((cause) => Promise.reject(postgresError(cause)))
+  const { host, port, user, database, password, ssl } = session.tx as unknown as Connected
+  session.release(true)
+  const env: Record<string, string> = {
+    ...{ PGHOST: host, PGPORT: String(port), PGUSER: user, PGDATABASE: database },
+    ...{ PGSSLMODE: 'disable', PGCONNECT_TIMEOUT: '30' },
+  }
+  if (typeof password === 'string') env.PGPASSWORD = password
+  if (!ssl) return env
+  const {
+    ca = rootCertificates,
+    cert,
+    key,
+    rejectUnauthorized,
+  } = ssl === true ? ({} as Record<string, unknown>) : ssl
+  const verifies = rejectUnauthorized !== false
+  env.PGSSLMODE = verifies ? 'verify-full' : 'require'
+  const texts = { PGSSLROOTCERT: verifies && ca, PGSSLCERT: cert, PGSSLKEY: key }
+  for (const [name, pem] of Object.entries(texts).filter(([, given]) => given)) {
+    env[name] = join(folder, name)
+    await writeFile(join(folder, name), [pem].flat().join('\n'), { mode: 0o600 })
+  }
+  return env
+}

@@ -1,0 +1,96 @@
+/**
+ * Preflight checks for backups of Postgres: what would not come back as it was is refused by its name.
+ */
+import {
+  CapabilityMissingError,
+  ConfigurationError,
+  InvalidArgumentError,
+} from '../../../errors.ts'
+
+/** Runs a query for one column of text, and gives its values. */
+export type Column = (sql: string) => Promise<readonly string[]>
+
+const relations = `select format('%I.%I', n.nspname, c.relname) as name
+  from pg_class c join pg_namespace n on n.oid = c.relnamespace
+  where n.nspname !~ '^pg_' and n.nspname <> 'information_schema'`
+
+const listed = (names: readonly string[]): string =>
+  names.slice(0, 20).join(', ') + (names.length > 20 ? ` and ${names.length - 20} more` : '')
+
+const unmetNeeds = `select need from (values
+  (current_setting('server_version_num')::int >= 130000, 'Postgres 13 or later'),
+  (not pg_is_in_recovery(), 'the primary, not a standby'),
+  (current_setting('wal_level') <> 'minimal', 'wal_level = replica or logical'),
+  ((select rolsuper or rolreplication from pg_roles where rolname = current_user),
+    format('ALTER ROLE %I REPLICATION', current_user)),
+  (has_function_privilege('pg_read_binary_file(text, bigint, bigint, boolean)', 'execute'),
+    format('GRANT EXECUTE ON FUNCTION pg_read_binary_file(text, bigint, bigint, boolean) TO %I', current_user))
+) needs (is_met, need) where not is_met`
+
+export async function requireServer(column: Column): Promise<void> {
+  const needs = await column(unmetNeeds)
+  if (needs.length > 0) throw new ConfigurationError(`a backup needs ${needs.join('; ')}`)
+}
+
+/** A replay would write into their folders, which on the same machine are those of the running server. */
+export async function refuseTablespaces(column: Column): Promise<void> {
+  const names = await column(`select spcname::text from pg_tablespace where spcname !~ '^pg_'`)
+  if (names.length === 0) return
+  throw new CapabilityMissingError(
+    `tablespaces cannot be backed up: ${listed(names)}; expected all data in the data folder`,
+  )
+}
+
+export async function refuseUnlogged(column: Column, accepted: readonly string[]): Promise<void> {
+  // A sequence that belongs to a table shares its fate.
+  const found = await column(`${relations} and c.relpersistence = 'u' and (c.relkind = 'r' or
+    c.relkind = 'S' and not exists (select from pg_depend where objid = c.oid and deptype in ('a', 'i')))`)
+  const names = found.filter((name) => !accepted.includes(name))
+  if (names.length === 0) return
+  throw new CapabilityMissingError(
+    `unlogged tables come back empty: ${listed(names)}; make them logged, or name them in unloggedTables`,
+  )
+}
+
+export async function requireEmpty(target: Column): Promise<void> {
+  const names = await target(`${relations} and c.relkind <> 'i'
+    and not exists (select from pg_depend where objid = c.oid and deptype = 'e')`)
+  if (names.length === 0) return
+  throw new InvalidArgumentError(`into has ${listed(names)}; expected an empty database`)
+}
+
+const databaseSettings = `select unnest(array[
+    'encoding ' || pg_encoding_to_char(encoding), 'collation ' || datcollate, 'ctype ' || datctype,
+    'locale ' || coalesce(to_json(d) ->> 'datlocale', to_json(d) ->> 'daticulocale', 'of libc')
+  ] || (select setconfig from pg_db_role_setting where setdatabase = d.oid and setrole = 0))
+  from pg_database d where datname = current_database()`
+
+/** What `pg_dump` cannot carry into another database. */
+export async function requirePortable(source: Column, target: Column): Promise<void> {
+  const refuse = (what: string, names: readonly string[]): void => {
+    if (names.length === 0) return
+    throw new CapabilityMissingError(
+      `${what}: ${listed(names)}; a restore into a folder keeps them`,
+    )
+  }
+  refuse(
+    'prepared transactions cannot move to another database',
+    await source('select gid from pg_prepared_xacts where database = current_database()'),
+  )
+  const settings = await target(databaseSettings)
+  refuse(
+    'into lacks settings of the database',
+    (await source(databaseSettings)).filter((setting) => !settings.includes(setting)),
+  )
+  // Topics are ordered by these: on another server, old entries would lie in the future.
+  const tables = await source(`${relations} and c.relkind = 'r' and exists (select from pg_attribute
+    where attrelid = c.oid and attnum > 0 and atttypid = any ('{xid,xid8,pg_lsn,pg_snapshot}'::regtype[]))`)
+  const used: string[] = []
+  for (const table of tables) {
+    if ((await source(`select 'row' from ${table} limit 1`)).length > 0) used.push(table)
+  }
+  refuse(
+    'transaction ids and log positions mean nothing on another server, and are stored in',
+    used,
+  )
+}

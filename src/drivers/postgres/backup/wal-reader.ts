@@ -1,0 +1,124 @@
+/**
+ * Log shipping for Postgres: reads the write-ahead log that a physical replication slot holds back. The slot advances
+ * only when the archive has confirmed, so the log waits on the server while no backup runs.
+ */
+import { Buffer } from 'node:buffer'
+import { CorruptDataError } from '../../../errors.ts'
+import { type LogFollower, pieceBytes } from '../../../ports/data/backup-engine.ts'
+import type { PostgresConnection } from '../client.ts'
+
+export type WalReader = Pick<LogFollower, 'read' | 'confirm'>
+
+/** A piece of the log is this as a line of JSON, and then bytes of that file. */
+export interface WalHead {
+  readonly file: string
+  readonly offset: number
+  readonly fileBytes: number
+  /** The file with the ancestors of the timeline, in the first piece. */
+  readonly history?: string | undefined
+}
+
+interface SlotState {
+  readonly system: string
+  readonly timeline: string
+  readonly kept: string
+  readonly flushed: string
+  readonly fileBytes: number
+}
+
+const slotState = `select (select system_identifier::text from pg_control_system()) as system,
+    left(pg_walfile_name(pg_current_wal_flush_lsn()), 8) as timeline,
+    (restart_lsn - '0/0')::text as kept, (pg_current_wal_flush_lsn() - '0/0')::text as flushed,
+    pg_size_bytes(current_setting('wal_segment_size'))::int as "fileBytes"
+  from pg_replication_slots where slot_name = $1 and wal_status <> 'lost'`
+
+export const serverMs = 'floor(extract(epoch from clock_timestamp()) * 1000)::text'
+
+/** Recovery stops only at a commit after its target, so each round makes one. It changes no table and waits for no standby. */
+const heartbeat = `select ${serverMs} as ms, set_config('synchronous_commit', 'local', true),
+  pg_logical_emit_message(true, 'holdfast_backup', '')
+  from pg_sleep(0.001) -- so that all earlier commits lie in earlier milliseconds`
+
+const hex = (value: bigint): string => value.toString(16).toUpperCase().padStart(8, '0')
+
+/**
+ * @param position `system/timeline/byte`. Default: the beginning of the oldest file that the slot holds.
+ * @param checkRound throws if the log up to now must not be archived.
+ * @returns `undefined` if this server does not hold that log.
+ */
+export async function walReader(
+  { query }: PostgresConnection,
+  slot: string,
+  position: string | undefined,
+  checkRound: () => Promise<void>,
+): Promise<WalReader | undefined> {
+  const [first] = await query<SlotState>(slotState, [slot])
+  if (first === undefined) return undefined
+  const { fileBytes } = first
+  const size = BigInt(fileBytes)
+  const [system = first.system, timeline = first.timeline, byte] = position?.split('/') ?? []
+  let next = byte === undefined ? (BigInt(first.kept) / size) * size : BigInt(byte)
+  let needsHistory = position === undefined && timeline !== hex(1n)
+  let round: { readonly end: bigint; readonly untilMs: number } | undefined
+
+  const holdsNext = (state: SlotState): boolean =>
+    state.system === system &&
+    state.timeline === timeline &&
+    BigInt(state.kept) / size <= next / size &&
+    next <= BigInt(state.flushed)
+  if (!holdsNext(first)) return undefined
+
+  async function checkedEnd(): Promise<bigint> {
+    const [state] = await query<SlotState>(slotState, [slot])
+    if (state && holdsNext(state)) return BigInt(state.flushed)
+    throw new CorruptDataError(`the log cannot go on: the slot ${slot} no longer holds it`)
+  }
+
+  async function readFile(file: string, offset: number, length: number): Promise<Buffer> {
+    const [row] = await query<{ bytes: string | null }>(
+      `select encode(pg_read_binary_file($1, $2, $3, true), 'base64') as bytes`,
+      [`pg_wal/${file}`, offset, length],
+    )
+    return Buffer.from(row?.bytes ?? '', 'base64')
+  }
+
+  return {
+    async read() {
+      if (round === undefined) {
+        const [beat] = await query<{ ms: string }>(heartbeat)
+        const end = await checkedEnd()
+        await checkRound()
+        round = { end, untilMs: Number(beat?.ms) }
+      }
+      const { end, untilMs } = round
+      const file = timeline + hex(next >> 32n) + hex(BigInt.asUintN(32, next) / size)
+      const offset = Number(next % size)
+      const length = Math.min(pieceBytes, fileBytes - offset, Number(end - next))
+      const bytes = await readFile(file, offset, length)
+      const history = needsHistory
+        ? await readFile(`${timeline}.history`, 0, pieceBytes)
+        : undefined
+      await checkedEnd() // else the file may have been reused while it was read
+      if (bytes.length < length) throw new CorruptDataError(`the log cannot go on: ${file} is gone`)
+      const head: WalHead = { file, offset, fileBytes, history: history?.toString() }
+      needsHistory = false
+      next += BigInt(length)
+      const hasMore = next < end
+      if (!hasMore) round = undefined
+      return {
+        bytes: Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), bytes]),
+        position: `${system}/${timeline}/${next}`,
+        untilMs: hasMore ? 0 : untilMs,
+        hasMore,
+      }
+    },
+    async confirm(archived) {
+      const end = BigInt(archived.split('/')[2] ?? 0)
+      await query(
+        `select pg_replication_slot_advance(slot_name, $2::pg_lsn) from pg_replication_slots
+         where slot_name = $1 and restart_lsn < $2::pg_lsn`,
+        [slot, `${hex(end >> 32n)}/${hex(BigInt.asUintN(32, end))}`],
+      )
+    },
+  }
+}

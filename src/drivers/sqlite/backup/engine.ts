@@ -1,0 +1,103 @@
+/**
+ * Physical backup of SQLite: a copy of the file, and the pages of its write-ahead log. Nothing is added to the database.
+ *
+ * Weaker than on Postgres: SQLite keeps no log for an absent reader. Each start of the backup begins a new generation, and
+ * the moments since its last end cannot be restored.
+ */
+import { realpath } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { ConfigurationError, CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
+import type { BackupContext, BackupEngine, LogFollower } from '../../../ports/data/backup-engine.ts'
+import { hasWalResetBug, sqliteRemedy } from '../../../runtime/nodejs/sqlite-library.ts'
+import type { SyncSqlite } from '../../../runtime/sqlite.ts'
+import { fileError, inScratchFolder } from '../../shared/backup/file-system.ts'
+import { type ReaderProcess, readerProcess } from './reader-process.ts'
+import { restoreFile } from './restore.ts'
+
+export function sqliteBackup(source: string | SyncSqlite, context: BackupContext): BackupEngine {
+  const { scratchFolder = tmpdir() } = context
+  const sourcePath = (): string => (typeof source === 'string' ? source : checkedPath(source))
+  return {
+    name: 'sqlite',
+    check: async () => void sourcePath(),
+    async begin() {
+      const path = await realpath(sourcePath()).catch((cause) => Promise.reject(fileError(cause)))
+      const reader = readerProcess(path)
+      await reader.call('follow', scratchFolder)
+      return logFollower(reader)
+    },
+    resume: async () => undefined,
+    release: async () => {},
+    async restore(recovery, path) {
+      const target = path ?? source
+      if (typeof target === 'string') return restoreFile(recovery, target)
+      throw new InvalidArgumentError('into is an open connection; expected the path of a new file')
+    },
+    drill: (recovery) =>
+      inScratchFolder(scratchFolder, async (folder) => {
+        const { signal } = recovery
+        const path = join(folder, 'drill.db')
+        const reachedMs = await restoreFile(recovery, path)
+        signal.throwIfAborted()
+        const reader = readerProcess(path)
+        signal.addEventListener('abort', reader.close)
+        try {
+          await reader.call('checkIntegrity')
+          return reachedMs
+        } finally {
+          signal.removeEventListener('abort', reader.close)
+          await reader.close()
+        }
+      }),
+  }
+}
+
+function logFollower({ call, close }: ReaderProcess): LogFollower {
+  return {
+    async copyBase(write, signal) {
+      for (let position = 0; ; ) {
+        signal.throwIfAborted()
+        const piece = await call('base', position)
+        if (piece.length === 0) return { sinceMs: (await call('mark')) + 1, facts: {} }
+        await write(piece)
+        position += piece.length
+      }
+    },
+    read: () =>
+      call('read').catch((cause: Error) => {
+        throw new CorruptDataError(`the log cannot go on: ${cause.message}`, { cause })
+      }),
+    confirm: async () => {},
+    close,
+  }
+}
+
+/** The file of the user's connection, if a backup can follow it faithfully and without harm. */
+function checkedPath(connection: SyncSqlite): string {
+  const ask = (sql: string) => String(Object.values(connection.prepare(sql).all()[0] ?? {})[0])
+  const refuse = (reason: string): never => {
+    throw new ConfigurationError(`this SQLite database cannot be backed up: ${reason}`)
+  }
+  const [main, ...others] = connection.prepare('PRAGMA database_list').all()
+  if (!main?.file) refuse('it is in memory; expected a file')
+  const attached = others.find(({ name }) => name !== 'temp')
+  if (attached) refuse(`"${attached.name}" is attached; back up each file by its path`)
+  for (const [pragma, expected] of [
+    ['journal_mode', 'wal'],
+    ['locking_mode', 'normal'],
+  ]) {
+    const found = ask(`PRAGMA ${pragma}`)
+    if (found !== expected) refuse(`${pragma} is ${found}; run PRAGMA ${pragma} = ${expected}`)
+  }
+  if (ask('PRAGMA busy_timeout') === '0') {
+    refuse(
+      'busy_timeout is 0, so a checkpoint would fail your writes; run PRAGMA busy_timeout = 5000',
+    )
+  }
+  const version = ask('SELECT sqlite_version()')
+  if (hasWalResetBug(version)) {
+    refuse(`SQLite ${version} can lose writes beside another process; ${sqliteRemedy}`)
+  }
+  return String(main?.file)
+}

@@ -1,0 +1,55 @@
+/**
+ * The page log is the format of SQLite's archived log. SQLite's own log has no times, so it is sampled, and a record holds
+ * the pages that were committed between two samples. A large sample has several records with the same head.
+ */
+import { Buffer } from 'node:buffer'
+
+export interface Sample {
+  /** Every commit that had returned before this moment is in earlier samples. */
+  readonly afterMs: number
+  /** No commit of this sample or an earlier one came later. Never decreases. */
+  readonly seenMs: number
+  readonly pageBytes: number
+  /** The size of the database after these commits. 0 if there were none. */
+  readonly databasePages: number
+}
+
+export interface PageRecord extends Sample {
+  /** By their numbers, which begin at 1. */
+  readonly pages: readonly (readonly [number, Uint8Array])[]
+}
+
+const headBytes = 24
+
+export function encodeRecord(record: PageRecord): Buffer {
+  const head = Buffer.alloc(headBytes + 4 * record.pages.length)
+  head.writeUIntBE(record.afterMs, 0, 6)
+  head.writeUIntBE(record.seenMs, 6, 6)
+  head.writeUInt32BE(record.pageBytes, 12)
+  head.writeUInt32BE(record.databasePages, 16)
+  head.writeUInt32BE(record.pages.length, 20)
+  for (const [index, [number]] of record.pages.entries()) {
+    head.writeUInt32BE(number, headBytes + 4 * index)
+  }
+  return Buffer.concat([head, ...record.pages.map(([, page]) => page)])
+}
+
+export function* decodeRecords(piece: Uint8Array): Iterable<PageRecord> {
+  let rest = Buffer.from(piece.buffer, piece.byteOffset, piece.length)
+  while (rest.length > 0) {
+    const pageBytes = rest.readUInt32BE(12)
+    const length = rest.readUInt32BE(20)
+    const pageAt = (index: number): number => headBytes + 4 * length + index * pageBytes
+    yield {
+      afterMs: rest.readUIntBE(0, 6),
+      seenMs: rest.readUIntBE(6, 6),
+      pageBytes,
+      databasePages: rest.readUInt32BE(16),
+      pages: Array.from({ length }, (_, index) => [
+        rest.readUInt32BE(headBytes + 4 * index),
+        rest.subarray(pageAt(index), pageAt(index + 1)),
+      ]),
+    }
+    rest = rest.subarray(pageAt(length))
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * The child process that reads an SQLite file for its backup. A thread would not do: file locks belong to the process, so
+ * reading the files beside the user's own SQLite would drop its locks (https://sqlite.org/howtocorrupt.html, 2.2).
+ */
+import { openSync } from 'node:fs'
+import process from 'node:process'
+import { ConfigurationError, CorruptDataError, isHoldfastError } from '../../../errors.ts'
+import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
+import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../../../runtime/nodejs/sqlite-library.ts'
+import { fileIdentity } from '../../../runtime/nodejs/sqlite-open.ts'
+import { openFailed } from '../../../runtime/sql-failure.ts'
+import type { SyncDatabase } from '../../../runtime/sqlite.ts'
+import { spool } from './spool.ts'
+import { readAt } from './wal-files.ts'
+import { walFollower } from './wal-follower.ts'
+
+interface Following {
+  /** Empty at the end of the file. Pages may be torn or of different ages: the log repairs that. */
+  base(position: number): Uint8Array
+  mark(): number
+  read(): LogPiece
+}
+
+export interface ReaderCalls extends Following {
+  follow(scratchFolder: string): void
+  checkIntegrity(): void
+}
+
+/** The resolution of a restore. */
+const sampleEveryMs = 10
+const [, , path = ''] = process.argv
+/** The collector must close none of them. */
+const connections: SyncDatabase[] = []
+const calls: Partial<ReaderCalls> = { follow, checkIntegrity }
+
+function connect(): SyncDatabase {
+  const library = loadSqlite()
+  if (hasWalResetBug(library.version)) {
+    throw new ConfigurationError(`SQLite ${library.version} cannot share a file: ${sqliteRemedy}`)
+  }
+  const database = library.open(path)
+  connections.push(database)
+  database.exec('PRAGMA busy_timeout = 10000')
+  const mode = database.prepare('PRAGMA journal_mode').run([]).rows[0]?.journal_mode
+  if (mode === 'wal') return database
+  throw new ConfigurationError(`journal_mode of "${path}" is ${mode}; a backup expects WAL`)
+}
+
+function follow(scratchFolder: string): void {
+  const identity = fileIdentity(path)
+  const file = openSync(path, 'r')
+  const waiting = spool(scratchFolder)
+  const follower = walFollower(path, connect, waiting.write)
+  let piecesLeft = 0
+  setInterval(() => orEnd(follower.poll), sampleEveryMs)
+  const following: Following = {
+    base: (position) => readAt(file, position, pieceBytes),
+    mark: follower.mark,
+    read() {
+      if (piecesLeft === 0) {
+        follower.mark()
+        piecesLeft = waiting.pieces()
+      }
+      if (fileIdentity(path) !== identity) {
+        throw new CorruptDataError(`"${path}" was deleted or replaced`)
+      }
+      piecesLeft -= 1
+      return { ...waiting.take(), position: '', hasMore: piecesLeft > 0 }
+    },
+  }
+  Object.assign(calls, following)
+}
+
+function checkIntegrity(): void {
+  const database = connect()
+  const check = (pragma: string) =>
+    database.prepare(`PRAGMA ${pragma}(1)`).run([]).rows[0]?.[pragma]
+  let verdict: unknown
+  try {
+    verdict = check('integrity_check')
+  } catch (cause) {
+    // An index can need code that only the user's process has.
+    if (!/no such|unknown function/.test(String(cause))) throw cause
+    verdict = check('quick_check')
+  }
+  if (verdict !== 'ok') throw new CorruptDataError(`the restored database is damaged: ${verdict}`)
+}
+
+let hasFailed = false
+
+/** After a failure the log may lack frames, so nothing more is read. */
+function orEnd(work: () => void): void {
+  if (hasFailed) return
+  try {
+    work()
+  } catch (cause) {
+    hasFailed = true
+    const { code, outcome, message } = isHoldfastError(cause) ? cause : openFailed(path, cause)
+    process.send?.({ error: { code, outcome, message } }, () => process.exit(1))
+  }
+}
+
+process.on('message', ([name, value]: [keyof ReaderCalls, never]) =>
+  orEnd(() => process.send?.({ value: calls[name]?.(value) })),
+)
+process.on('disconnect', () => process.exit())
+// These reach the whole process group, and the parent still needs the end of the log.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})

@@ -1,0 +1,61 @@
+/**
+ * Starts the child process of `reader-main.ts`, and calls it. It answers in order, and its first failure is final.
+ */
+import { fork } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { HoldfastError, UnavailableError } from '../../../errors.ts'
+import type { ReaderCalls } from './reader-main.ts'
+
+export interface ReaderProcess {
+  call<Name extends keyof ReaderCalls>(
+    name: Name,
+    ...values: Parameters<ReaderCalls[Name]>
+  ): Promise<ReturnType<ReaderCalls[Name]>>
+  close(): Promise<void>
+}
+
+/** Node 20 runs only JavaScript, so the sources start the built program. */
+const program = new URL(
+  import.meta.url.endsWith('.ts')
+    ? '../../../../dist/drivers/sqlite/backup/reader-main.js'
+    : './reader-main.js',
+  import.meta.url,
+)
+
+export function readerProcess(path: string): ReaderProcess {
+  const child = fork(fileURLToPath(program), [path], {
+    execArgv: [],
+    serialization: 'advanced',
+    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+  })
+  const pending: { resolve(value: never): void; reject(error: Error): void }[] = []
+  let failure: Error | undefined
+
+  function fail(error: Error): void {
+    failure ??= error
+    for (const { reject } of pending.splice(0)) reject(failure)
+  }
+  const died = (reason: unknown): void =>
+    fail(new UnavailableError(`the process that reads "${path}" has ended: ${reason}`))
+
+  child.on('message', ({ value, error }: { value: never; error?: HoldfastError }) => {
+    if (error) fail(new HoldfastError(error.code, error.outcome, error.message))
+    else pending.shift()?.resolve(value)
+  })
+  child.on('error', died)
+  const closed = new Promise<void>((resolve) => {
+    child.on('close', (code, signal) => resolve(died(signal ?? `exit code ${code}`)))
+  })
+  return {
+    call: (...message) =>
+      new Promise((resolve, reject) => {
+        if (failure) return reject(failure)
+        pending.push({ resolve, reject })
+        child.send(message)
+      }),
+    close() {
+      child.kill('SIGKILL')
+      return closed
+    },
+  }
+}

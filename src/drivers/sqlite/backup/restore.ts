@@ -1,0 +1,54 @@
+/**
+ * Restore of an SQLite file: writes the base backup, then the pages of each sample before the moment.
+ */
+import { existsSync } from 'node:fs'
+import { link, open } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
+import type { Recovery } from '../../../ports/data/backup-engine.ts'
+import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
+import { decodeRecords } from './page-log.ts'
+
+/** The file appears whole or not at all. @returns the moment reached. */
+export async function restoreFile(recovery: Recovery, path: string): Promise<number> {
+  // SQLite would apply an old log to the new file.
+  const existing = ['', '-wal', '-journal'].map((end) => path + end).find(existsSync)
+  if (existing !== undefined) {
+    throw new InvalidArgumentError(`"${existing}" exists; expected a new file to restore into`)
+  }
+  return inScratchFolder(dirname(path), async (folder) => {
+    const staged = join(folder, 'restored.db')
+    const reachedMs = await replay(recovery, staged)
+    await link(staged, path)
+    await syncFolder(dirname(path))
+    return reachedMs
+  })
+}
+
+async function replay({ base, log, atMs }: Recovery, path: string): Promise<number> {
+  const file = await open(path, 'wx', 0o600)
+  let sizeBytes: number | undefined
+  let reachedMs = 0
+  try {
+    for await (const piece of base) await file.writeFile(piece)
+    for await (const piece of log) {
+      const latest = new Map<number, Uint8Array>()
+      for (const { afterMs, seenMs, pageBytes, databasePages, pages } of decodeRecords(piece)) {
+        reachedMs = Math.min(afterMs, atMs)
+        if (seenMs >= atMs) break
+        for (const [number, page] of pages) latest.set((number - 1) * pageBytes, page)
+        if (databasePages > 0) sizeBytes = databasePages * pageBytes
+      }
+      const writes = [...latest].map(async ([position, page]) => {
+        const { bytesWritten } = await file.write(page, 0, page.length, position)
+        if (bytesWritten < page.length) throw new UnavailableError(`no space for "${path}"`)
+      })
+      await Promise.all(writes)
+    }
+    if (sizeBytes !== undefined) await file.truncate(sizeBytes)
+    await file.sync()
+    return reachedMs
+  } finally {
+    await file.close()
+  }
+}

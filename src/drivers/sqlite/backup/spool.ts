@@ -1,0 +1,62 @@
+/**
+ * The spool holds the page log until the archive has it: one piece in memory, the others in files without a name, which
+ * vanish with the process.
+ */
+import { Buffer } from 'node:buffer'
+import { randomUUID } from 'node:crypto'
+import { closeSync, openSync, unlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { LimitExceededError } from '../../../errors.ts'
+import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
+import { encodeRecord, type PageRecord } from './page-log.ts'
+import { readAt } from './wal-files.ts'
+
+export interface Spool {
+  /** @throws {LimitExceededError} about 2 GiB wait. */
+  write(record: PageRecord): void
+  /** How many calls of `take` give all that was written so far. */
+  pieces(): number
+  take(): Pick<LogPiece, 'bytes' | 'untilMs'>
+}
+
+const filesMax = 512
+
+export function spool(folder: string): Spool {
+  const files: { file: number; length: number; untilMs: number }[] = []
+  const records: Buffer[] = []
+  let [length, untilMs] = [0, 0]
+
+  function takeFromMemory(): Buffer {
+    length = 0
+    return Buffer.concat(records.splice(0))
+  }
+
+  function spill(): void {
+    if (files.length >= filesMax) {
+      throw new LimitExceededError(`${filesMax * pieceBytes} bytes of log wait for the archive`)
+    }
+    const path = join(folder, `holdfast-spool-${randomUUID()}`)
+    const file = openSync(path, 'wx+', 0o600)
+    unlinkSync(path)
+    files.push({ file, length, untilMs })
+    writeFileSync(file, takeFromMemory())
+  }
+
+  return {
+    write(record) {
+      if (length >= pieceBytes) spill()
+      const bytes = encodeRecord(record)
+      records.push(bytes)
+      length += bytes.length
+      untilMs = record.seenMs
+    },
+    pieces: () => files.length + 1,
+    take() {
+      const oldest = files.shift()
+      if (oldest === undefined) return { bytes: takeFromMemory(), untilMs }
+      const bytes = readAt(oldest.file, 0, oldest.length)
+      closeSync(oldest.file)
+      return { bytes, untilMs: oldest.untilMs }
+    },
+  }
+}

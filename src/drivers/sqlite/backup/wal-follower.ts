@@ -1,0 +1,130 @@
+/**
+ * Log shipping for SQLite: copies each committed frame of the write-ahead log before SQLite can overwrite it.
+ *
+ * SQLite overwrites no frame that was committed after an open read transaction began. So one is open at all times, and it
+ * ends only after the next has begun and all frames up to then are copied. The log can begin again once a checkpoint has
+ * reached its end. On a database that is never quiet, that takes the write lock for the time of one checkpoint.
+ */
+import { StoreBusyError } from '../../../errors.ts'
+import { failureKind } from '../../../runtime/sql-failure.ts'
+import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite.ts'
+import type { PageRecord } from './page-log.ts'
+import { type WalIndex, walFiles } from './wal-files.ts'
+
+export interface WalFollower {
+  /** Copies what was committed since the last sample, and keeps the log short. */
+  poll(): void
+  /** Copies it, and writes a record even if there is nothing. @returns the moment of that record. */
+  mark(): number
+}
+
+/** Frames between two checkpoints, as by SQLite's default. */
+const checkpointFrames = 1_000
+/** Writers wait for a checkpoint only when the log is this long. */
+const blockingFrames = 4_000
+/** A busy writer frees the lock for microseconds, which SQLite's own waiting sleeps through. */
+const lockTriesMax = 200
+const neverNotified = new Int32Array(new SharedArrayBuffer(4))
+const recordBytesMax = 2 ** 20
+
+export function walFollower(
+  path: string,
+  connect: () => SyncDatabase,
+  write: (record: PageRecord) => void,
+): WalFollower {
+  let [reader, spare] = [connect(), connect()]
+  const writer = connect()
+  writer.exec('PRAGMA busy_timeout = 0')
+  const beginReading = 'BEGIN; PRAGMA schema_version'
+  reader.exec(beginReading)
+  const pageBytes = Number(reader.prepare('PRAGMA page_size').run([]).rows[0]?.page_size)
+  const files = walFiles(path, pageBytes)
+  let { salt, checkpointed: copied } = readIndex()
+  let [afterMs, seenMs, lastCheckpoint] = [0, 0, 0]
+  /** A reader that began at a complete checkpoint makes each later one sort the whole log in vain. */
+  let mayBlockCheckpoints = true
+
+  function readIndex(): WalIndex {
+    for (const endMs = performance.now() + 10_000; performance.now() < endMs; ) {
+      const index = files.index()
+      if (index) return index
+      // SQLite waits for the writer, or repairs what it left when it died.
+      unlessBusy(() => writer.exec('PRAGMA schema_version'))
+    }
+    throw new StoreBusyError(`a writer has left "${path}-shm" half written for 10 seconds`)
+  }
+
+  /** @returns whether there were commits. */
+  function sample(): boolean {
+    const beforeMs = Date.now()
+    const { frames, databasePages, salt: present } = readIndex()
+    seenMs = Math.max(seenMs, Date.now())
+    if (present !== salt) [salt, copied, lastCheckpoint] = [present, 0, 0]
+    const hasCommits = copied < frames
+    while (copied < frames) {
+      const count = Math.min(frames - copied, recordBytesMax / pageBytes)
+      const pages = [...files.pages(salt, copied, count)]
+      write({ afterMs, seenMs, pageBytes, databasePages, pages })
+      copied += count
+    }
+    afterMs = beforeMs
+    return hasCommits
+  }
+
+  function advanceReader(): void {
+    spare.exec(beginReading)
+    sample()
+    reader.exec('COMMIT')
+    ;[reader, spare] = [spare, reader]
+  }
+
+  function checkpoint(): void {
+    advanceReader()
+    unlessBusy(() => spare.exec('PRAGMA wal_checkpoint(PASSIVE)'))
+    advanceReader()
+    lastCheckpoint = copied
+    mayBlockCheckpoints = true
+  }
+
+  function blockingCheckpoint(): void {
+    for (let tries = 0; tries < lockTriesMax; tries += 1) {
+      if (!unlessBusy(() => writer.exec('BEGIN IMMEDIATE'))) continue
+      try {
+        checkpoint()
+        return
+      } finally {
+        writer.exec('ROLLBACK')
+      }
+    }
+  }
+
+  return {
+    poll() {
+      if (sample() && mayBlockCheckpoints) {
+        mayBlockCheckpoints = false
+        advanceReader()
+      }
+      if (copied - lastCheckpoint < checkpointFrames) return
+      checkpoint()
+      if (copied >= blockingFrames) blockingCheckpoint()
+    },
+    mark() {
+      sample()
+      // A restore leaves out the samples of its own millisecond, so the mark must lie in a later one.
+      while (Date.now() === seenMs) Atomics.wait(neverNotified, 0, 0, 1)
+      sample()
+      write({ afterMs, seenMs, pageBytes, databasePages: 0, pages: [] })
+      return seenMs
+    },
+  }
+}
+
+function unlessBusy(attempt: () => void): boolean {
+  try {
+    attempt()
+    return true
+  } catch (cause) {
+    if (failureKind(cause) === sqliteCodes.busy) return false
+    throw cause
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * BackupEngine is what point-in-time recovery asks of a database: a base backup, the write-ahead log from before its
+ * beginning, and a restore from both. Only the engine understands the bytes.
+ *
+ * Moments are whole milliseconds since 1970, by the clock of the database's machine.
+ */
+import type { Runtime } from '../../runtime/runtime.ts'
+
+/** Base backups and logs travel in pieces of about this size, so memory does not grow with the database. */
+export const pieceBytes: number = 4 * 2 ** 20
+
+/** What `sqlite()` and `postgres()` give. */
+export interface BackupSource {
+  /** Does not connect: a restore must work when the database is gone. */
+  backupEngine(context: BackupContext): Promise<BackupEngine>
+}
+
+export interface BackupContext {
+  readonly runtime: Runtime
+  /** Tells this backup from others of the same database. */
+  readonly id: string
+  readonly scratchFolder: string | undefined
+  /** Tables whose rows may be missing after a restore. */
+  readonly unloggedTables: readonly string[]
+}
+
+export interface BackupEngine {
+  readonly name: string
+  /** Throws an `invalid` error that names what cannot be backed up faithfully. */
+  check(): Promise<void>
+  /** Keeps the log from now on, for a new generation. */
+  begin(generation: number): Promise<LogFollower>
+  /** @returns `undefined` if the database no longer has the log behind `position`. */
+  resume(generation: number, position: string): Promise<LogFollower | undefined>
+  /** Keeps no more log for this generation. Safe to repeat. */
+  release(generation: number): Promise<void>
+  /**
+   * All or nothing, and never over existing data. Without a path, into the engine's own database.
+   * @returns the moment reached: each commit that had returned before it is there, and none from `atMs` on.
+   */
+  restore(recovery: Recovery, path: string | undefined): Promise<number>
+  /** Restores into a scratch folder, has the database read everything, and deletes it. */
+  drill(recovery: Recovery): Promise<number>
+}
+
+export interface LogFollower {
+  /** Copies the database while it is written to. */
+  copyBase(write: (piece: Uint8Array) => Promise<void>, signal: AbortSignal): Promise<BaseBackup>
+  /**
+   * The next piece; on an idle database, too. One call at a time.
+   * @throws {CorruptDataError} a part of the log is lost, so this generation cannot go on.
+   */
+  read(): Promise<LogPiece>
+  /** The archive has the log up to here, so the database may reuse it. */
+  confirm(position: string): Promise<void>
+  close(): Promise<void>
+}
+
+export interface BaseBackup {
+  /** The earliest moment that can be restored from it. */
+  readonly sinceMs: number
+  /** What the engine must know for a restore. */
+  readonly facts: Readonly<Record<string, string>>
+}
+
+export interface LogPiece {
+  readonly bytes: Uint8Array
+  /** Where the next piece begins. */
+  readonly position: string
+  /** With this piece, the log is enough to restore this moment. 0: no later one than before. */
+  readonly untilMs: number
+  /** The log is read in rounds, each up to the moment of its first piece. This round has more. */
+  readonly hasMore: boolean
+}
+
+export interface Recovery {
+  readonly facts: BaseBackup['facts']
+  readonly base: AsyncIterable<Uint8Array>
+  /** Ends with the first piece that reaches `atMs`. */
+  readonly log: AsyncIterable<Uint8Array>
+  readonly atMs: number
+  readonly signal: AbortSignal
+}

@@ -1,0 +1,21 @@
+/**
+ * ObjectStore keeps bytes under keys, in a bucket or a folder. An object appears whole or not at all, and never changes.
+ *
+ * Keys are names between slashes. Not promised: that bytes stay as they were written. Readers need checksums.
+ */
+export interface ObjectStore {
+  /** For people, and the same in all processes: `s3://backups`. */
+  readonly location: string
+  /** Durable when it returns. @returns `false` if the key is taken, perhaps by an earlier attempt of this call. */
+  create(key: string, bytes: Uint8Array): Promise<boolean>
+  get(key: string): Promise<Uint8Array | undefined>
+  /** The last names of the keys in a folder without folders, in no order. */
+  list(folder: string): AsyncIterable<string>
+  /** Safe to repeat. */
+  delete(key: string): Promise<void>
+}
+
+/** What `s3()` and `files()` give. */
+export interface ObjectStorage {
+  objectStore(): Promise<ObjectStore>
+}

@@ -1,0 +1,44 @@
+/**
+ * The table of backups, for `public-api.ts`. Legal calls need real files, so the live tests make them.
+ */
+import { backup } from '../../src/data/index.ts'
+import { files } from '../../src/drivers/files/index.ts'
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import {
+  type Made,
+  name,
+  notYet,
+  only,
+  optional,
+  options,
+  row,
+  signal,
+  text,
+} from './public-api.ts'
+
+export function ofBackups(started: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
+  // Its parts are made, and never started.
+  const node: HoldfastNode = { ...started, part: (_kind, _name, _options, make) => make() }
+  const given = { from: sqlite('/orders.db'), to: files('/backups'), everyMs: 1_000, retainMs: 0 }
+  const nightly = backup(node, 'orders', given)
+  const moment = { at: notYet(optional(only(new Date(0)))), signal: notYet(signal) }
+  const calls = {
+    files: row(files, () => [text()]),
+    backup: row(backup, () => [
+      only(node),
+      name(),
+      options({
+        ...Object.fromEntries(Object.entries(given).map(([key, good]) => [key, only(good)])),
+        logEveryMs: optional(only(1_000)),
+        ttlMs: optional(only(1_000)),
+        scratchFolder: optional(text()),
+        unloggedTables: optional(only(['public.visit'])),
+      }),
+    ]),
+    'backup().restore': row(nightly.restore, () => [options({ into: notYet(text()), ...moment })]),
+    'backup().verify': row(nightly.verify, () => [notYet(options(moment))]),
+    'backup().wait': row(nightly.wait, () => [notYet(options({ signal: moment.signal }))]),
+  }
+  return { calls, objects: { 'backup()': nightly } }
+}
