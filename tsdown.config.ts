@@ -47,7 +47,9 @@ const config: UserConfig[] = defineConfig([
     unbundle: true,
     root: 'examples/shop',
     dts: false,
-    deps: { neverBundle: [/^node:/, /^holdfast/, /^@?hono/, 'zod', 'pg', 'ioredis'] },
+    deps: {
+      neverBundle: [/^node:/, /^holdfast/, /^@?hono/, 'zod', 'pg', 'ioredis', 'prom-client'],
+    },
     fixedExtension: false,
     logLevel: 'warn',
   },

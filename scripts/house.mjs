@@ -68,10 +68,30 @@ export const areas = {
       },
     ]),
   ),
+  'observability/alerts': { about: 'thresholds', floor: 'mechanisms', imports: foundation },
+  'observability/profiling': {
+    about: 'profiles, inspector',
+    floor: 'engines',
+    imports: foundation,
+  },
+  'observability/metrics': {
+    about: 'for Prometheus',
+    floor: 'engines',
+    imports: [...foundation, 'runtime/nodejs'],
+  },
+  'observability/index': { about: 'its entry point', floor: 'door', imports: ['*'] },
   node: {
     about: 'opens ports, starts, stops',
     floor: 'door',
-    imports: ['errors', 'runtime', 'observability', 'ports', 'drivers/sqlite', 'runtime/nodejs'],
+    imports: [
+      'errors',
+      'runtime',
+      'observability',
+      'ports',
+      'drivers/sqlite',
+      'runtime/nodejs',
+      'observability/profiling',
+    ],
   },
   index: {
     about: 'what a program imports first',
@@ -83,7 +103,11 @@ export const areas = {
     floor: 'door',
     imports: [...underFeatures, ...features, 'node'],
   },
-  console: { about: 'the page', floor: 'door', imports: ['errors', 'runtime', 'observability'] },
+  console: {
+    about: 'the page',
+    floor: 'door',
+    imports: ['errors', 'runtime', 'observability', 'observability/profiling'],
+  },
   'testing/simulator': {
     about: 'the world from a seed',
     floor: 'engines',
@@ -104,6 +128,7 @@ export const importTesting = ['cli']
 /** Folders that may touch the real machine: Node's modules, real time, real chance. */
 export const machineFolders = [
   'src/runtime/nodejs/',
+  'src/observability/profiling/v8/',
   'src/testing/simulator/node/',
   'src/testing/engines/',
   'src/drivers/shared/backup/',
@@ -117,6 +142,7 @@ export const machineFiles = [
   'src/data/backup/object-format.ts',
   'src/testing/simulation-test.ts',
   'src/testing/scenarios/seed-budget.sim.ts',
+  'src/observability/metrics/process-metrics.ts',
 ]
 /** Drivers of foreign engines may, too; these have only `Runtime`. */
 export const driversInWorlds = ['sqlite', 'cluster', 'shared']
@@ -130,6 +156,7 @@ export const packagesOf = {
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
   'src/services/gateway/': /^@noble\/hashes\//,
+  'src/observability/profiling/': /^pprof-format$/, // docs/decisions/0054-profiles-and-the-inspector-are-commands.md
   'src/data/cache/': /^lru-cache$/,
   'src/services/access/': /^jose$/,
   'src/compute/schedule/': /^croner$/,

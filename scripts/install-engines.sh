@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka opensearch, or all)" >&2
+  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 prometheus etcd zookeeper memcached nats kafka opensearch, or all)" >&2
   exit 2
 }
 
@@ -19,6 +19,7 @@ packages_of() {
     rabbitmq) echo rabbitmq-server ;;
     mariadb) echo mariadb-server-core mariadb-client-core ;;
     s3) echo minio-server ;;
+    prometheus) echo prometheus ;;
     etcd) echo etcd-server ;;
     zookeeper) echo zookeeper default-jre-headless ;;
     memcached) echo memcached ;;
@@ -38,7 +39,7 @@ install_minio() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 etcd zookeeper memcached nats kafka opensearch
+[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 prometheus etcd zookeeper memcached nats kafka opensearch
 
 missing=''
 needs_valkey=''
@@ -129,7 +130,7 @@ rm -f "$log"
 
 if [ -d /run/systemd/system ]; then
   for service in valkey-server redis-server redis-sentinel postgresql pgbouncer rabbitmq-server epmd.socket epmd \
-    etcd zookeeper memcached nats-server; do
+    etcd zookeeper memcached nats-server prometheus; do
     systemctl disable --now --quiet "$service" 2>/dev/null || true
   done
 fi

@@ -5,7 +5,7 @@
 
 import process from 'node:process'
 import { ConfigurationError, isHoldfastError, outcomeOf, refuse } from '../errors.ts'
-import { type Observer, silentObserver } from '../observability/index.ts'
+import { type Observer, silentObserver } from '../observability/observer.ts'
 import { type Publications, publications } from '../observability/publications.ts'
 import type { HoldfastNode } from '../ports/node.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'

@@ -21,6 +21,7 @@ import { nodeEvents } from './events.ts'
 import { checkOptions, type HoldfastOptions } from './options.ts'
 import { nodeParts, type Parts } from './parts.ts'
 import { portOpener } from './port-opener.ts'
+import { offerProfiles } from './profile-commands.ts'
 
 /** After so long a node whose consumers still wait for `start()` says so. */
 const forgottenMs = 10_000
@@ -97,6 +98,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     },
     [Symbol.asyncDispose]: () => node.stop(),
   }
+  if (options.runtime === undefined) offerProfiles(node)
   return node
 }
 

@@ -63,6 +63,16 @@ const node: Section = {
   ),
 }
 
+const alerts: Section = {
+  alertRaised: error('the alert {name} is raised[: {value} is above {above}][: {error}]'),
+  alertCleared: info('the alert {name} is cleared[ at {value}]'),
+  alertNotificationDelayed: warn('{name}: the webhook has to wait[: {error}]; it is sent again'),
+  alertNotificationDropped: error('{name}: a webhook of this alert is given up[: {error}]'),
+  inspectorOpened: warn('an operator opened an inspector session[ for {forMs}]'),
+  inspectorUsed: warn('the inspector runs[ at {file}:{line}][: {expression}]'),
+  inspectorClosed: info('the inspector session has ended'),
+}
+
 const leases: Section = {
   leaseAcquired: debug('{name}: lease taken[ by {holder}][ for {ttlMs}][, token {token}]'),
   leaseReleased: debug('{name}: lease released[ by {holder}][, token {token}]'),
@@ -332,6 +342,7 @@ const raft: Section = {
 /** By topic, for the page. */
 export const eventSections: Readonly<Record<string, Section>> = {
   'Node, tasks and retries': node,
+  'Alerts and the inspector': alerts,
   'Locks and leases': leases,
   'Queues and positions': messages,
   'Outboxes and inboxes': outboxes,

@@ -107,6 +107,9 @@ export interface Observed<State> {
 
 /** Names are in the past tense. An interface, so that others can add theirs. */
 export interface Events {
+  /** `value` is `NaN` if there was no reading. */
+  readonly alertRaised: { readonly name: string; readonly value: number }
+  readonly alertCleared: Events['alertRaised']
   readonly callerRefused: {
     readonly service: string
     readonly procedure: string

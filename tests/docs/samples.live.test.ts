@@ -15,6 +15,7 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-samples-'))
 mkdirSync(join(folder, 'node_modules'))
 for (const [name, target] of [
   ['holdfast', root],
+  ['prom-client', join(root, 'node_modules/prom-client')],
   ['hono', join(root, 'node_modules/hono')],
   ['jose', join(root, 'node_modules/jose')],
   ['@opentelemetry', join(root, 'node_modules/@opentelemetry')],

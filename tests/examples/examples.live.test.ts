@@ -49,6 +49,7 @@ beforeAll(() => {
     'kysely',
     'mysql2',
     'pg',
+    'prom-client',
     'zod',
   ]) {
     // The reader's own.
@@ -115,6 +116,7 @@ describe('on a cluster', () => {
   const ofQueues = [
     'delayed-message',
     'events',
+    'metrics',
     'ordered-requests',
     'outbox',
     'queue',

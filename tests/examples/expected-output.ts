@@ -95,6 +95,12 @@ the first holder still had it: false`,
 before anybody joins: []
 till-1 is alive at the harbour
 after it has left: []`,
+  'metrics.mjs': `
+raised: orders-wait
+holdfast_alert_raised{alert="orders-wait"} 1
+holdfast_queue_sent_total{queue="orders"} 1
+cleared: orders-wait
+a profile in nanoseconds: true`,
   'ordered-requests.mjs': `
 stock { soap: 0, glass: 0 }
 -1 sold out

@@ -54,6 +54,7 @@ it('installs itself and the packages that it stands on, no more', () => {
     'dns-packet',
     'jose',
     'lru-cache',
+    'pprof-format',
     'standardwebhooks',
   ])
 })

@@ -23,6 +23,7 @@ import { ofIds } from './public-ids.ts'
 import { ofIsolation } from './public-isolation.ts'
 import { type Connection, ofJoined } from './public-joined.ts'
 import { ofLimits } from './public-limits.ts'
+import { ofMetrics } from './public-metrics.ts'
 import { ofNotifications } from './public-notifications.ts'
 import { ofQueues } from './public-queues.ts'
 import { ofSearch } from './public-search.ts'
@@ -333,6 +334,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofBackups(node),
     ofCaches(node, db),
     ofLimits(node),
+    ofMetrics(node),
     ofCommits(node),
     ofSessions(node),
     ofSearch(node),

@@ -7,7 +7,9 @@ import type { ServiceContext } from 'holdfast/cli'
 import { enginesOf } from './engines.ts'
 import type { ShopContext } from './shop-node.ts'
 
-export async function onThisMachine(context: ServiceContext): Promise<ShopContext> {
+export async function onThisMachine(given: ServiceContext): Promise<ShopContext> {
+  const hasMetrics = process.env.HOLDFAST_SHOP_OBSERVE?.split(',').includes('metrics')
+  const context = hasMetrics ? await (await import('./metrics.ts')).withMetrics(given) : given
   // Long enough for a few elections on a busy machine: a service that lives is not to be taken for dead.
   const served = context.drivers.registry === 'cluster' ? { ttlMs: 10_000 } : {}
   return { ...context, ...(await enginesOf(context)), served, environment: process.env }

@@ -3,7 +3,7 @@
  */
 import process from 'node:process'
 import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/index.ts'
-import { silentObserver } from '../../observability/index.ts'
+import { silentObserver } from '../../observability/observer.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import type { ClusterAccess } from './cluster.ts'
 

@@ -7,6 +7,7 @@ import { requireGiven } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { Database } from '../../ports/transaction.ts'
+import { publishPool } from '../shared/pool-snapshot.ts'
 import { mariadbBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
 import { type Mysql2Transaction, mariadbDatabase, mariadbTransactions } from './database.ts'
@@ -45,13 +46,21 @@ export function mariadb(
     name: 'mariadb',
     offers: { leases: true, records: true, queues: true, logs: true, rates: true, database: true },
     branches: (runtime) => mariadbBranches(promised, runtime),
-    async open({ runtime, namespace }) {
+    async open({ runtime, namespace, observer }) {
       const { timers } = runtime
       const tables = [...leaseTables, ...recordTables, ...queueTables, ...logTables, ...rateTables]
       const connection = mariadbConnection(promised, { timers, tables })
       const records = mariadbRecords(connection, { timers, namespace })
       const queues = mariadbQueues(connection, { runtime, namespace })
       const logs = mariadbLogs(connection, { runtime, namespace })
+      // mysql2 has no public counts.
+      const inner = Object(Object(promised).pool)
+      const withdraw = publishPool(observer, 'mariadb', () => ({
+        open: inner._allConnections?.length,
+        idle: inner._freeConnections?.length,
+        waiting: inner._connectionQueue?.length,
+        connectionsMax: inner.config?.connectionLimit,
+      }))
       return {
         leases: mariadbLeases(connection, { runtime, namespace }),
         records,
@@ -60,6 +69,7 @@ export function mariadb(
         rates: mariadbRates(connection, { timers, namespace }),
         database: mariadbDatabase(promised),
         async close() {
+          withdraw()
           await Promise.all([queues.close(), logs.close()])
           records.close()
           connection.close()

@@ -9,6 +9,7 @@ import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
 import type { SearchStore } from '../../ports/search/search-store.ts'
 import type { Database } from '../../ports/transaction.ts'
+import { publishPool } from '../shared/pool-snapshot.ts'
 import { type AdvisoryLeasesOptions, advisoryLeases } from './advisory/leases.ts'
 import { advisoryTables } from './advisory/tables.ts'
 import { postgresBranches } from './branches/branches.ts'
@@ -95,7 +96,7 @@ export function postgres(
     backupEngine: async (context) =>
       (await import('./backup/engine.ts')).postgresBackup(client, context),
     branches: (runtime) => postgresBranches(client, runtime),
-    async open({ runtime, namespace, ports }) {
+    async open({ runtime, namespace, ports, observer }) {
       const { timers } = runtime
       // What joins the user's transactions has tables of its own, and looks by itself where nothing is notified.
       const isDatabaseOnly = ports?.every((port) => port === 'database') ?? false
@@ -126,6 +127,15 @@ export function postgres(
           : undefined
       const queues = postgresQueues(connection, { runtime, namespace })
       const logs = postgresLogs(connection, { runtime, namespace })
+      const withdraw = publishPool(observer, 'postgres', () => {
+        const { totalCount, idleCount, waitingCount, options } = Object(client)
+        return {
+          open: totalCount,
+          idle: idleCount,
+          waiting: waitingCount,
+          connectionsMax: options?.max,
+        }
+      })
       return {
         leases: advisory ?? postgresLeases(connection, { runtime, namespace, signsOfLife }),
         registry: postgresRegistry(connection, { runtime, namespace, signsOfLife }),
@@ -136,6 +146,7 @@ export function postgres(
         rates: postgresRates(connection, { timers, namespace }),
         search: searchOnDemand(connection, { runtime, namespace }),
         async close() {
+          withdraw()
           await Promise.all([queues.close(), logs.close(), advisory?.close()])
           close()
         },

@@ -19,7 +19,7 @@ import {
   LeaseLostError,
   LimitExceededError,
 } from '../../errors.ts'
-import { type Observer, silentObserver } from '../../observability/index.ts'
+import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
 import type { Checkpoint } from './checkpoint.ts'

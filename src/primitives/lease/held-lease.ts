@@ -158,6 +158,7 @@ export class KeptLease implements HeldLease {
     this.renewAtMs = nowMs + ttlMs / 4
     store.renew(this.lease, ttlMs).then(
       (renewed) => {
+        observer.measure('leaseRenewalMs', clock.monotonicMs() - nowMs)
         if (this.over !== undefined || !this.heldAt(clock.monotonicMs())) return
         if (renewed.validUntilMs > this.lease.validUntilMs) this.lease = renewed
         this.renewAtMs = renewalOf(this.lease, this.terms)

@@ -19,7 +19,7 @@ import {
   type LeaseLostError,
   LimitExceededError,
 } from '../../errors.ts'
-import { type Observer, silentObserver } from '../../observability/index.ts'
+import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger, requireLength, requireNumber, requireText } from '../../ports/arguments.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'

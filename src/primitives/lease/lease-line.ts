@@ -6,7 +6,7 @@
  * The order is first come, first served within the process, and between processes as the store keeps it.
  */
 import { type LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import type { Observer } from '../../observability/index.ts'
+import type { Observer } from '../../observability/observer.ts'
 import type { Lease, LeaseAnswer, LeaseRequest, LeaseStore } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'

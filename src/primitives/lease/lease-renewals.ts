@@ -2,7 +2,7 @@
  * Renewal schedule: one timer looks after all leases that this process holds in one store. It also shows them as the
  * section `locks`, the page an operator looks at when something is stuck.
  */
-import type { Observer } from '../../observability/index.ts'
+import type { Observer } from '../../observability/observer.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
 import type { HeldLeaseView, KeptLease } from './held-lease.ts'

@@ -24,6 +24,7 @@ export type EngineName =
   | 'rabbitmq'
   | 'mariadb'
   | 's3'
+  | 'prometheus'
   | 'etcd'
   | 'zookeeper'
   | 'memcached'
@@ -56,6 +57,7 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['minio-server'],
     install: 'micromamba install -c conda-forge minio-server',
   },
+  prometheus: { file: 'prometheus', packages: ['prometheus'] },
   etcd: { file: 'etcd', packages: ['etcd-server'] },
   zookeeper: {
     file: 'zookeeper.jar',

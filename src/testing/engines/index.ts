@@ -32,6 +32,12 @@ export {
   type PostgresReplicatedOptions,
   postgresReplicated,
 } from './postgres/replicated.ts'
+export {
+  type PrometheusSample,
+  type PrometheusServer,
+  type PrometheusServerOptions,
+  prometheusServer,
+} from './prometheus/prometheus-server.ts'
 export { type RabbitmqServerOptions, rabbitmqServer } from './rabbitmq/rabbitmq-server.ts'
 export {
   type RedisClusterGroup,

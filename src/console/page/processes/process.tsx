@@ -12,6 +12,7 @@ import { NotFound } from '../parts/not-found.tsx'
 import { Head, Nothing, Panel } from '../parts/panel.tsx'
 import { bytes, clock, counted, spoken } from '../parts/quantity.tsx'
 import { More } from '../parts/rows.tsx'
+import { Profiling } from '../profiling/profiling.tsx'
 import { queuesOf } from '../queues/queue-list.ts'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { Table } from '../transactions/transactions.tsx'
@@ -39,6 +40,7 @@ export function ProcessPage(props: {
         {paused && <Resume instance={id} />}
       </Head>
       <Charts instance={id} />
+      <Profiling key={`profiling ${id}`} view={view} instance={id} />
       <InHand view={view} instance={id} />
       <Practice key={id} view={view} instance={id} />
     </>

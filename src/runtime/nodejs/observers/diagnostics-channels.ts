@@ -4,7 +4,7 @@
  * that nobody subscribed to costs one look.
  */
 import { type Channel, channel } from 'node:diagnostics_channel'
-import type { Fields, Observer, Span, SpanOptions } from '../../../observability/index.ts'
+import type { Fields, Observer, Span, SpanOptions } from '../../../observability/observer.ts'
 
 /** What subscribers of a span get, the same object at each of its points. */
 export interface SpanMessage {

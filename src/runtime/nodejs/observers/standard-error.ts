@@ -5,7 +5,7 @@
 import { Console } from 'node:console'
 import process from 'node:process'
 import { eventLines, intervalMs } from '../../../observability/event-lines.ts'
-import type { Fields, Observer } from '../../../observability/index.ts'
+import type { Fields, Observer } from '../../../observability/observer.ts'
 
 export type EventWriter = Pick<Observer, 'event'>
 

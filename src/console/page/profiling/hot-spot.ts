@@ -1,0 +1,29 @@
+/**
+ * The hot spot of a profile: the function that weighs most by itself, and the program's own function that leads there.
+ */
+import { type Frame, stackOf } from '../../../observability/profiling/call-tree.ts'
+
+export interface HotSpot {
+  readonly frame: Frame
+  readonly weight: number
+  /** On its heaviest stack. It may be the frame itself. */
+  readonly own: Frame | undefined
+}
+
+export const keyOf = ({ name, file, line }: Frame): string => `${name} ${file}:${line}`
+export const isOwn = ({ file }: Frame): boolean => !/^$|^node:|\/node_modules\//.test(file)
+
+export function hotSpotOf(frames: readonly Frame[]): HotSpot | undefined {
+  const spots = new Map<string, HotSpot>()
+  const lightestFirst = [...frames.entries()]
+    .filter(([, { self }]) => self > 0)
+    .sort(([, one], [, other]) => one.self - other.self)
+  for (const [index, leaf] of lightestFirst) {
+    const stack = stackOf(frames, index).flatMap((at) => frames[at] ?? [])
+    // Native code has names such as `run`; the function that calls it says more.
+    const frame = stack.find(({ file }) => file !== '') ?? leaf
+    const weight = leaf.self + (spots.get(keyOf(frame))?.weight ?? 0)
+    spots.set(keyOf(frame), { frame, weight, own: stack.find(isOwn) })
+  }
+  return [...spots.values()].sort((one, other) => other.weight - one.weight)[0]
+}

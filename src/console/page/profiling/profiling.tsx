@@ -1,0 +1,27 @@
+/**
+ * The panels for profiles and the inspector, as far as a process offers them.
+ */
+import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
+import { offers } from '../data/ask.ts'
+import type { ConsoleView } from '../data/view.ts'
+import { Inspector } from './inspector.tsx'
+import { Profile } from './profile.tsx'
+
+export function Profiling(props: {
+  readonly view: ConsoleView
+  readonly instance: string
+}): JSX.Element {
+  const { view, instance } = props
+  // A busy process falls silent now and then; its panels must keep what they show.
+  const offered = useRef(new Set<string>()).current
+  for (const name of ['profile/cpu', 'inspector/open']) {
+    if (offers(view, name).some((offer) => offer.instance === instance)) offered.add(name)
+  }
+  return (
+    <>
+      {offered.has('profile/cpu') && <Profile instance={instance} />}
+      {offered.has('inspector/open') && <Inspector instance={instance} />}
+    </>
+  )
+}

@@ -1,0 +1,20 @@
+/**
+ * The snapshot section `pools/<engine>`: how full the user's connection pool is. postgres.js keeps no such counts.
+ */
+import type { Observer } from '../../observability/observer.ts'
+
+/** Read from a client's fields, which another version may not have. */
+type PoolCounts = Readonly<Record<'open' | 'idle' | 'waiting' | 'connectionsMax', number>>
+
+/** @returns withdraws it. */
+export function publishPool(
+  observer: Observer,
+  engine: string,
+  read: () => PoolCounts,
+): () => void {
+  if (!Object.values(read()).every(Number.isFinite)) return () => {}
+  return observer.snapshot(`pools/${engine}`, () => {
+    const { open, ...counts } = read()
+    return { busy: open - counts.idle, ...counts }
+  })
+}

@@ -1,0 +1,16 @@
+/**
+ * The commands `profile/cpu` and `profile/heap`, which every node of a real process offers to those who may act.
+ */
+import type { HoldfastNode } from '../ports/node.ts'
+
+export function offerProfiles(node: HoldfastNode): void {
+  const withdrawals = (['cpu', 'heap'] as const).map((kind) =>
+    node.observer.command(`profile/${kind}`, { access: 'act' }, async (input, { signal }) => {
+      const { record } = await import('../observability/profiling/v8/recorder.ts')
+      return record(node, kind, input, signal)
+    }),
+  )
+  node.signal.addEventListener('abort', () => {
+    for (const withdraw of withdrawals) withdraw()
+  })
+}

@@ -1,0 +1,176 @@
+/**
+ * Threshold alerts with hysteresis: a number is read again and again, and when it stays too high, the node's listeners, the
+ * log, the console and a webhook hear of it once.
+ *
+ * Not promised: anything across processes or restarts. Each process that defines an alert reads and notifies by itself, and
+ * begins with a quiet alert. A dead process raises nothing; Prometheus can notice that.
+ */
+import { ClosedError } from '../../errors.ts'
+import {
+  drainMsOf,
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireNumber,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import type { Timer, Timers } from '../../runtime/clock.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
+import { type AlertReceiver, notifications } from './notifications.ts'
+
+export interface AlertOptions {
+  /** Reads the value. A throw, no finite number, or no answer within 10 s counts as too high. */
+  readonly when: () => number | Promise<number>
+  /** A value greater than this is too high. */
+  readonly above: number
+  /** How long every reading must be too high. 0 (the first one raises) to 86_400_000. */
+  readonly forMs: number
+  /** A raised alert clears at this value or below. At most `above`. Default: a tenth below `above`. */
+  readonly clearAt?: number
+  /** How long every reading must be that low. 0 to 86_400_000. Default: `forMs`. */
+  readonly clearForMs?: number
+  /** The pause between two readings. 10 to 86_400_000. Default: a quarter of `forMs`, within 1 to 15 s. */
+  readonly everyMs?: number
+  readonly notify?: AlertReceiver
+}
+
+/** The snapshot section `alerts/<name>`. */
+export interface AlertView extends Reading {
+  readonly name: string
+  /** `pending`: too high, but not yet for `forMs`. */
+  readonly state: 'quiet' | 'pending' | 'raised'
+  readonly above: number
+  readonly forMs: number
+  /** When it was last raised or cleared, or else defined. Wall clock. */
+  readonly sinceMs: number
+}
+
+interface Reading {
+  readonly value?: number
+  /** Why there is no value. */
+  readonly error?: string
+}
+
+const dayMs = 86_400_000
+const readTimeoutMs = 10_000
+/** With so many calls of `when` unanswered, no further one is made. */
+const unansweredMax = 10
+const largest = Number.MAX_SAFE_INTEGER
+
+/** Defines an alert. It reads from `node.start()` on. */
+export function alert(node: HoldfastNode, name: string, options: AlertOptions): Running {
+  requireNode(node)
+  requireText('name of the alert', name, 200)
+  const of = `of the alert "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { when, above, forMs, notify } = options
+  requireFunction(`when ${of}`, when)
+  requireNumber(`above ${of}`, above, -largest, largest)
+  requireInteger(`forMs ${of}`, forMs, 0, dayMs)
+  const {
+    clearAt = above - Math.abs(above) / 10,
+    clearForMs = forMs,
+    everyMs = Math.min(15_000, Math.max(1_000, Math.round(forMs / 4))),
+  } = options
+  requireNumber(`clearAt ${of}`, clearAt, Number.NEGATIVE_INFINITY, above)
+  requireInteger(`clearForMs ${of}`, clearForMs, 0, dayMs)
+  requireInteger(`everyMs ${of}`, everyMs, 10, dayMs)
+  if (notify !== undefined) {
+    requireFunction(`notify.webhook.send ${of}`, notify?.webhook?.send)
+    requireText(`notify.to ${of}`, notify.to, 2_000)
+  }
+  const rule = { ...options, clearAt, clearForMs, everyMs }
+  return node.part('alert', name, options, () => alertPart(node, name, rule))
+}
+
+type Rule = AlertOptions & Thresholds & { readonly everyMs: number }
+
+function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
+  const { observer, runtime } = node
+  const { clock, timers } = runtime
+  const { above, forMs } = rule
+  const over = new AbortController()
+  const read = reader(timers, rule.when)
+  const outgoing = rule.notify && notifications(node, name, rule.notify)
+  let state: AlertState = { isRaised: false }
+  let reading: Reading = {}
+  let sinceMs = clock.wallMs()
+  let timer: Timer | undefined
+
+  const withdraw = observer.snapshot(`alerts/${name}`, (): AlertView => {
+    const unraised = state.changingSinceMs === undefined ? 'quiet' : 'pending'
+    return { name, state: state.isRaised ? 'raised' : unraised, above, forMs, sinceMs, ...reading }
+  })
+
+  function announce(): void {
+    sinceMs = clock.wallMs()
+    outgoing?.add({
+      name,
+      process: runtime.identity.process,
+      state: state.isRaised ? 'raised' : 'cleared',
+      value: reading.value ?? null,
+      above,
+      at: new Date(sinceMs).toISOString(),
+    })
+    const event = state.isRaised ? 'alertRaised' : 'alertCleared'
+    observer.event(event, { name, above, ...reading })
+    node.emit(event, { name, value: reading.value ?? Number.NaN })
+  }
+
+  async function evaluate(): Promise<void> {
+    reading = await read()
+    if (over.signal.aborted) return
+    timer = timers.schedule(rule.everyMs, () => void evaluate(), { background: true })
+    const wasRaised = state.isRaised
+    state = nextState(rule, state, reading.value, clock.monotonicMs())
+    if (state.isRaised !== wasRaised) announce()
+    void outgoing?.flush()
+  }
+
+  const stop: Part['stop'] = async (options) => {
+    const drainMs = drainMsOf(options)
+    over.abort(new ClosedError(`the alert "${name}" was stopped`))
+    timer?.cancel()
+    withdraw()
+    if (outgoing !== undefined) await settledWithin(timers, drainMs, outgoing.flush())
+  }
+
+  return {
+    // It stops before its webhook does, and before the things that it reads.
+    role: 'source',
+    signal: over.signal,
+    start: async () => void evaluate(),
+    stop,
+    [Symbol.asyncDispose]: () => stop(),
+  }
+}
+
+function reader(timers: Timers, when: AlertOptions['when']): () => Promise<Reading> {
+  const late = { error: `no answer within ${readTimeoutMs} ms` }
+  let unanswered = 0
+
+  async function call(): Promise<Reading> {
+    unanswered += 1
+    try {
+      const value = await when()
+      return Number.isFinite(value) ? { value } : { error: `the value is ${shownValue(value)}` }
+    } catch (error) {
+      return { error: String(error).slice(0, 300) }
+    } finally {
+      unanswered -= 1
+    }
+  }
+
+  return () =>
+    new Promise((resolve) => {
+      if (unanswered >= unansweredMax) return resolve(late)
+      const timer = timers.schedule(readTimeoutMs, () => resolve(late), { background: true })
+      void call()
+        .then(resolve)
+        .then(() => timer.cancel())
+    })
+}

@@ -1,0 +1,74 @@
+/**
+ * Notifications of an alert, on their way into a webhook's store. That store may be the very thing that is down, so they
+ * wait in memory and are sent again under the same id.
+ */
+import { outcomeOf } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+
+export interface AlertNotification {
+  readonly name: string
+  readonly process: string
+  readonly state: 'raised' | 'cleared'
+  /** `null`: there was no reading. */
+  readonly value: number | null
+  readonly above: number
+  /** ISO 8601. Webhooks keep no order: the later notification counts. */
+  readonly at: string
+}
+
+export interface AlertReceiver {
+  /** What `webhook()` of `holdfast/messaging` returns. */
+  readonly webhook: {
+    send(payload: AlertNotification, options: { to: string; id: string }): Promise<void>
+  }
+  readonly to: string
+}
+
+export interface Notifications {
+  add(notification: AlertNotification): void
+  /** Sends what waits, up to the first failure. Never rejects. */
+  flush(): Promise<void>
+}
+
+/** Beyond this the oldest is dropped. */
+const waitingMax = 100
+
+export function notifications(
+  { runtime, observer }: HoldfastNode,
+  name: string,
+  { webhook, to }: AlertReceiver,
+): Notifications {
+  const waiting = new Map<string, AlertNotification>()
+  let flushing: Promise<void> | undefined
+
+  function drop(id: string, error: unknown): void {
+    waiting.delete(id)
+    observer.event('alertNotificationDropped', { name, error: String(error) })
+  }
+
+  async function sendAll(): Promise<void> {
+    for (const [id, notification] of waiting) {
+      try {
+        await webhook.send(notification, { to, id })
+        waiting.delete(id)
+      } catch (error) {
+        if (outcomeOf(error) === 'invalid') drop(id, error)
+        else return observer.event('alertNotificationDelayed', { name, error: String(error) })
+      }
+    }
+  }
+
+  return {
+    add(notification) {
+      const [oldest = ''] = waiting.keys()
+      if (waiting.size >= waitingMax) drop(oldest, `${waitingMax} newer ones wait`)
+      waiting.set(`alert-${runtime.random.id('alert')}`, notification)
+    },
+    flush() {
+      flushing ??= sendAll().finally(() => {
+        flushing = undefined
+      })
+      return flushing
+    },
+  }
+}

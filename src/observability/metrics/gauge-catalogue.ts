@@ -1,0 +1,73 @@
+/**
+ * The gauge catalogue: which fields of which snapshot sections are metrics. Other sections are never read for a scrape.
+ */
+import type { Fields } from '../observer.ts'
+
+export interface Gauge {
+  readonly name: string
+  readonly help: string
+  /** One value, or one for each value of the label `state`. What is no number is left out. */
+  readonly of: ((snapshot: Fields) => unknown) | readonly string[]
+}
+
+export interface GaugeSection {
+  /** The label for what follows the slash in the section's name. */
+  readonly label?: string
+  /** `max`: every node sees the same thing, so their values must not be added. */
+  readonly aggregator: 'sum' | 'max'
+  readonly gauges: readonly Gauge[]
+}
+
+const gauge = (name: string, help: string, of: Gauge['of']): Gauge => ({ name, help, of })
+const oldest = ({ oldestMs }: Fields): number => Number(oldestMs) / 1_000
+const messageStates = ['ready', 'delayed', 'inFlight', 'blocked', 'dead']
+
+export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
+  // First, before the reads below take connections.
+  pools: {
+    label: 'pool',
+    aggregator: 'sum',
+    gauges: [
+      gauge('pool_connections', 'Open connections.', ['busy', 'idle']),
+      gauge('pool_connections_max', 'The size of the pool.', (pool) => pool.connectionsMax),
+      gauge('pool_waiting', 'Callers that wait for a connection.', (pool) => pool.waiting),
+    ],
+  },
+  queues: {
+    label: 'queue',
+    aggregator: 'max',
+    gauges: [
+      gauge('queue_messages', 'Messages in the queue.', messageStates),
+      gauge('queue_oldest_seconds', 'How long the oldest ready message has waited.', oldest),
+    ],
+  },
+  groups: {
+    label: 'group',
+    aggregator: 'max',
+    gauges: [
+      gauge('topic_waiting', 'Messages that the group has yet to handle.', (of) => of.waiting),
+      gauge('topic_oldest_seconds', 'How long the oldest unhandled message has waited.', oldest),
+    ],
+  },
+  consumers: {
+    label: 'consumer',
+    aggregator: 'sum',
+    gauges: [
+      gauge('consumer_in_flight', 'Messages that the consumer holds.', (of) => of.inHand),
+      gauge('consumer_concurrency', 'Messages that it may handle at once.', (of) => of.concurrency),
+    ],
+  },
+  rpc: {
+    aggregator: 'sum',
+    gauges: [gauge('rpc_server_calls', 'Calls in the server.', ['running', 'queued'])],
+  },
+  locks: {
+    aggregator: 'sum',
+    gauges: [gauge('leases_held', 'Leases that this process holds.', (locks) => locks.total)],
+  },
+  alerts: {
+    label: 'alert',
+    aggregator: 'max',
+    gauges: [gauge('alert_raised', '1 while it is raised.', (of) => Number(of.state === 'raised'))],
+  },
+}

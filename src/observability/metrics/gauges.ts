@@ -1,0 +1,101 @@
+/**
+ * Gauges, read from the snapshots of features during a scrape. An engine that does not answer costs the scrape its gauges and
+ * two seconds, and nothing else: an old value or a zero would look healthy.
+ */
+import { settledWithin } from '../../runtime/sleep.ts'
+import type { Fields, Labels, Observer } from '../observer.ts'
+import { type Gauge, type GaugeSection, gaugeSections } from './gauge-catalogue.ts'
+import type { MetricsContext } from './instruments.ts'
+import { noLabels, register, type Sample } from './registry.ts'
+import { SeriesTable, snakeCase } from './series.ts'
+
+interface Source {
+  readonly labels: Labels
+  readonly read: () => unknown
+  isReading: boolean
+}
+
+type Readings = readonly (readonly [Labels, Fields])[]
+
+const readTimeoutMs = 2_000
+/** For each kind of section: a thousand queues must not take all connections of a pool. */
+const concurrency = 4
+
+export function snapshotGauges(
+  context: MetricsContext,
+  count: Observer['count'],
+): Observer['snapshot'] {
+  const kinds = new Map<string, Set<Source>>()
+  for (const [kind, section] of Object.entries(gaugeSections)) {
+    const sources = new Set<Source>()
+    kinds.set(kind, sources)
+    // The gauges of a section, and scrapes that overlap, share one reading.
+    let reading: Promise<Readings> | undefined
+    const read = async (): Promise<Readings> => {
+      const asked = [...sources]
+      const readings = await readAll(context, asked)
+      count('metricReadsFailed', noLabels, asked.length - readings.length)
+      reading = undefined
+      return readings
+    }
+    for (const gauge of section.gauges) {
+      register(context.registry, {
+        ...gauge,
+        type: 'gauge',
+        aggregator: section.aggregator,
+        async collect() {
+          reading ??= read()
+          return samplesOf(gauge, section, await reading, context.seriesMax)
+        },
+      })
+    }
+  }
+  return (section, read) => {
+    const [kind = ''] = section.split('/', 1)
+    const sources = kinds.get(kind)
+    const label = gaugeSections[kind]?.label
+    const labels = label === undefined ? noLabels : { [label]: section.slice(kind.length + 1) }
+    const source = { labels, read, isReading: false }
+    sources?.add(source)
+    return () => void sources?.delete(source)
+  }
+}
+
+async function readAll({ timers }: MetricsContext, sources: readonly Source[]): Promise<Readings> {
+  const waiting = sources.filter(({ isReading }) => !isReading)
+  if (waiting.length === 0) return []
+  const readings: [Labels, Fields][] = []
+  async function work(): Promise<void> {
+    for (let source = waiting.pop(); source !== undefined; source = waiting.pop()) {
+      source.isReading = true
+      try {
+        readings.push([source.labels, { ...((await source.read()) as Fields) }])
+      } catch {
+        // The caller counts what is missing.
+      }
+      source.isReading = false
+    }
+  }
+  await settledWithin(timers, readTimeoutMs, Promise.all(Array.from({ length: concurrency }, work)))
+  waiting.length = 0
+  return [...readings]
+}
+
+function samplesOf(
+  { of }: Gauge,
+  { aggregator }: GaugeSection,
+  readings: Readings,
+  seriesMax: number,
+): readonly Sample[] {
+  const table = new SeriesTable(seriesMax * (typeof of === 'function' ? 1 : of.length))
+  function merge(labels: Labels, value: unknown): void {
+    if (typeof value !== 'number' || Number.isNaN(value)) return
+    const series = table.use(labels)
+    series.value = aggregator === 'sum' ? series.value + value : Math.max(series.value, value)
+  }
+  for (const [labels, snapshot] of readings) {
+    if (typeof of === 'function') merge(labels, of(snapshot))
+    else for (const state of of) merge({ ...labels, state: snakeCase(state) }, snapshot[state])
+  }
+  return table.collect(0).map(({ labels, value }) => ({ labels, value }))
+}

@@ -1,0 +1,34 @@
+/**
+ * A metric of the user's own, which goes wherever those of Holdfast go: to Prometheus, to OpenTelemetry, or nowhere.
+ */
+import { requireNode, requireNumber, requireOptions, requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Labels } from '../observer.ts'
+
+/** One name is a counter or a histogram: use one of the two methods. Numbers are 0 or more. */
+export interface Metric {
+  add(by: number, labels?: Labels): void
+  record(value: number, labels?: Labels): void
+}
+
+/** The unit is last in the name: in Prometheus `pricingMs` is `holdfast_pricing_seconds`. */
+export function metric(node: HoldfastNode, name: string): Metric {
+  requireNode(node)
+  requireText('name of the metric', name, 200)
+  const subject = `value of the metric "${name}"`
+  function check(value: number, labels: Labels | undefined): void {
+    requireNumber(subject, value, 0, Number.MAX_SAFE_INTEGER)
+    // Among labels, `signal` is a name like any other.
+    if (typeof labels?.signal !== 'string') requireOptions('labels', labels)
+  }
+  return {
+    add(by, labels) {
+      check(by, labels)
+      node.observer.count(name, labels, by)
+    },
+    record(value, labels) {
+      check(value, labels)
+      node.observer.measure(name, value, labels)
+    },
+  }
+}

@@ -1,0 +1,26 @@
+/**
+ * The observer behind `prometheus()`, on any clock: counters, histograms and gauges, and a count of warnings and errors.
+ */
+import { levelOf } from '../event-catalogue.ts'
+import type { Observer } from '../observer.ts'
+import { snapshotGauges } from './gauges.ts'
+import { instruments, type MetricsContext } from './instruments.ts'
+
+/** They begin at 0, because `increase()` does not see the first increment of a new series. */
+const rareCounters = ['leaseRenewalsFailed', 'leasesLost', 'metricReadsFailed']
+
+export type MetricsObserver = Pick<Observer, 'event' | 'count' | 'measure' | 'snapshot'>
+
+export function metricsObserver(context: MetricsContext): MetricsObserver {
+  const { count, measure } = instruments(context)
+  for (const name of rareCounters) count(name, undefined, 0)
+  return {
+    count,
+    measure,
+    snapshot: snapshotGauges(context, count),
+    event(event, fields) {
+      const level = levelOf(event, fields)
+      if (level === 'warn' || level === 'error') count('events', { event, level })
+    },
+  }
+}

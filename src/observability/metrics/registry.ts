@@ -1,0 +1,61 @@
+/**
+ * The part of a Prometheus client's registry that is used, declared so that we depend on no client. The client writes the
+ * text; Holdfast gives it collectors.
+ */
+import type { Labels } from '../observer.ts'
+import type { Exemplar } from './series.ts'
+
+/** A `Registry` of `@prometheus-io/client` or `prom-client`. */
+export interface PrometheusRegistry {
+  registerMetric(metric: never): void
+  getSingleMetric(name: string): unknown
+}
+
+export interface Sample {
+  readonly metricName?: string
+  readonly labels: Readonly<Record<string, string | number>>
+  readonly value: number
+  readonly exemplar?: Exemplar | undefined
+}
+
+export interface Collector {
+  /** Without the prefix and without `_total`. */
+  readonly name: string
+  readonly help: string
+  readonly type: 'counter' | 'gauge' | 'histogram'
+  /** How the client's `AggregatorRegistry` merges workers. Default `sum`. */
+  readonly aggregator?: 'sum' | 'max'
+  collect(): Promise<readonly Sample[]>
+  reset?(): void
+}
+
+export const prefix = 'holdfast_'
+export const noLabels: Labels = {}
+
+export function register(registry: PrometheusRegistry, collector: Collector): void {
+  const { help, type, aggregator = 'sum' } = collector
+  const metric = {
+    // A registry for OpenMetrics rewrites this field.
+    name: prefix + collector.name + (type === 'counter' ? '_total' : ''),
+    help,
+    type,
+    aggregator,
+    get: async () => ({
+      name: metric.name,
+      help,
+      type,
+      aggregator,
+      values: await collector.collect(),
+    }),
+    reset: () => collector.reset?.(),
+  }
+  registry.registerMetric(metric as never)
+}
+
+/** In OpenMetrics a counter and a histogram of one name collide, and so do `x_count` and a histogram `x`. */
+export function isTaken(registry: PrometheusRegistry, name: string): boolean {
+  const suffixed = ['', '_total', '_count', '_sum', '_bucket'].map((suffix) => name + suffix)
+  return [...suffixed, name.replace(/_(count|sum|bucket)$/, '')].some(
+    (each) => registry.getSingleMetric(prefix + each) !== undefined,
+  )
+}
