@@ -48,7 +48,16 @@ const config: UserConfig[] = defineConfig([
     root: 'examples/shop',
     dts: false,
     deps: {
-      neverBundle: [/^node:/, /^holdfast/, /^@?hono/, 'zod', 'pg', 'ioredis', 'prom-client'],
+      neverBundle: [
+        /^node:/,
+        /^holdfast/,
+        /^@?hono/,
+        /^@opentelemetry/,
+        'zod',
+        'pg',
+        'ioredis',
+        'prom-client',
+      ],
     },
     fixedExtension: false,
     logLevel: 'warn',

@@ -36,6 +36,11 @@ export const areas = {
     imports: ['errors', 'runtime:types', 'observability:types'],
   },
   resilience: { about: 'policies around a call', floor: 'mechanisms', imports: foundation },
+  'observability/tracing/recorder': {
+    about: 'keeps traces',
+    floor: 'mechanisms',
+    imports: foundation,
+  },
   'protocol-hosts': {
     about: 'run protocols on disk and network',
     floor: 'mechanisms',
@@ -137,9 +142,10 @@ export const machineFolders = [
   'src/adapters/',
   'src/console/server/',
 ]
-/** Single files of the same kind: they meet a test runner, a browser or zlib. */
+/** Single files of the same kind: they meet a test runner, a browser or one module of Node. */
 export const machineFiles = [
   'src/data/backup/object-format.ts',
+  'src/observability/tracing/recorder/async-context.ts',
   'src/testing/simulation-test.ts',
   'src/testing/scenarios/seed-budget.sim.ts',
   'src/observability/metrics/process-metrics.ts',

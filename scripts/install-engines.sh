@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 prometheus etcd zookeeper memcached nats kafka opensearch, or all)" >&2
+  echo "usage: $0 NAME…   (redis valkey postgres pgbouncer rabbitmq mariadb s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin, or all)" >&2
   exit 2
 }
 
@@ -20,6 +20,7 @@ packages_of() {
     mariadb) echo mariadb-server-core mariadb-client-core ;;
     s3) echo minio-server ;;
     prometheus) echo prometheus ;;
+    zipkin) echo default-jre-headless maven ;;
     etcd) echo etcd-server ;;
     zookeeper) echo zookeeper default-jre-headless ;;
     memcached) echo memcached ;;
@@ -39,14 +40,14 @@ install_minio() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 prometheus etcd zookeeper memcached nats kafka opensearch
+[ "$*" = all ] && set -- redis valkey postgres pgbouncer rabbitmq mariadb s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin
 
 missing=''
 needs_valkey=''
 from_maven=''
 for name in "$@"; do
   case "$name" in
-    kafka | opensearch) [ -d "/usr/local/lib/$name" ] || from_maven="$from_maven $name" ;;
+    kafka | opensearch | zipkin) [ -d "/usr/local/lib/$name" ] || from_maven="$from_maven $name" ;;
   esac
   packages=$(packages_of "$name") || usage
   for package in $packages; do
@@ -120,7 +121,12 @@ fetch_opensearch() {
     javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/OpenSearchNode.java"
 }
 
-# Debian has neither Kafka nor OpenSearch; Maven has their jars. A folder gets its name when it is whole.
+fetch_zipkin() {
+  mvn -q -B dependency:copy -Dartifact=io.zipkin:zipkin-server:3.5.1:jar:slim \
+    -Dmdep.stripVersion -DoutputDirectory="$1"
+}
+
+# Debian has no Kafka, OpenSearch or Zipkin; Maven has their jars. A folder gets its name when it is whole.
 for name in $from_maven; do
   "fetch_$name" "/usr/local/lib/$name.partial" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
   mv "/usr/local/lib/$name.partial" "/usr/local/lib/$name"

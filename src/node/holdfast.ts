@@ -99,6 +99,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     [Symbol.asyncDispose]: () => node.stop(),
   }
   if (options.runtime === undefined) offerProfiles(node)
+  observer.attach?.(node)
   return node
 }
 

@@ -13,3 +13,14 @@ export { type OpenTelemetryApi, openTelemetry } from './open-telemetry.ts'
 export { allowInspector } from './profiling/inspector.ts'
 export { type ProfileOptions, profile } from './profiling/profile.ts'
 export { span } from './span.ts'
+export type {
+  FoundTrace,
+  RecordedSpan,
+  RecordedTrace,
+  TraceQuery,
+} from './tracing/recorded-trace.ts'
+export {
+  type TraceRecorder,
+  type TraceRecorderOptions,
+  traceRecorder,
+} from './tracing/recorder/trace-recorder.ts'

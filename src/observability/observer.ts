@@ -3,7 +3,9 @@
  * counters and measurements for how much, spans for how long and because of what, and snapshots for what is
  * true right now. Nobody listening costs one call.
  */
+
 import { InvalidArgumentError } from '../errors.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 export interface Observer {
   /**
@@ -17,12 +19,14 @@ export interface Observer {
   measure(name: string, value: number, labels?: Labels): void
   /**
    * Runs `work` as one span of a trace. What the work returns or throws is passed on; a throw marks the span
-   * as failed.
+   * as failed. The work begins before this call returns.
+   * @param outer the same span as the observers before this one have made it. Only `tellAll` gives it.
    */
   span<Result>(
     name: string,
     options: SpanOptions,
     work: (span: Span) => Promise<Result>,
+    outer?: Span,
   ): Promise<Result>
   /**
    * Offers a view of live objects under `section`, read only when somebody looks. It must be quick,
@@ -36,6 +40,17 @@ export interface Observer {
    * @returns withdraws the offer.
    */
   command(name: string, options: { readonly access: CommandAccess }, run: Command): () => void
+  /** Called once by `holdfast()`, for an observer that needs the node's clock or offers commands. */
+  attach?(node: ObservedNode): void
+  /** Its spans take the ids of other tracers, so it is told last. */
+  readonly adoptsIds?: boolean
+}
+
+export interface ObservedNode {
+  readonly runtime: Runtime
+  readonly observer: Observer
+  /** Aborts when the node has stopped. */
+  readonly signal: AbortSignal
 }
 
 /** `act`: it changes something, or shows bodies, inputs or heaps. */
@@ -52,15 +67,24 @@ export interface SpanOptions {
   readonly attributes?: Fields
   /** What caused it, if that ran elsewhere: the `traceparent` that came with the call or the message. */
   readonly parent?: string | undefined
+  /** The `tracestate` that came with `parent`. */
+  readonly tracestate?: string | undefined
+  /** Of a batch, which has no one parent: the `traceparent` of each message. */
+  readonly links?: readonly string[]
 }
 
 export interface Span {
   /** W3C `traceparent`, to be sent along with what this span causes. `undefined` while nobody traces. */
   readonly traceparent: string | undefined
+  readonly tracestate?: string | undefined
+  /** The attribute `error.type` marks the span as failed. */
   set(name: string, value: string | number | boolean): void
+  /** For a name that is known only later, such as the route of a request. */
+  rename?(name: string): void
 }
 
-const noSpan: Span = { traceparent: undefined, set() {} }
+/** What the work gets while nobody looks at its span. */
+export const noSpan: Span = { traceparent: undefined, set() {} }
 
 /** For those who do not look. */
 export const silentObserver: Observer = {
@@ -80,7 +104,9 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
   if (!Array.isArray(observers) || observers.some((one) => typeof one !== 'object' || !one)) {
     throw new InvalidArgumentError('tellAll() got no list of observers; expected [logger(pino())]')
   }
-  const [first, ...rest] = observers as readonly Partial<Observer>[]
+  const [first, ...rest] = (observers as readonly Partial<Observer>[]).toSorted(
+    (one, other) => Number(one.adoptsIds ?? false) - Number(other.adoptsIds ?? false),
+  )
   if (first === undefined) return silentObserver
   const next = rest.length === 0 ? silentObserver : tellAll(rest)
   const failed = (name: string, error: unknown): void =>
@@ -111,6 +137,10 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
       next.measure(name, value, labels)
     },
     span: spansOf(first, next),
+    attach(node) {
+      first.attach?.(node)
+      next.attach?.(node)
+    },
     snapshot: (...offer) => withdrawBoth(first.snapshot?.(...offer), next.snapshot(...offer)),
     command: (...offer) => withdrawBoth(first.command?.(...offer), next.command(...offer)),
   }
@@ -128,18 +158,29 @@ function spansOf(first: Partial<Observer>, next: Observer): Observer['span'] {
   if (first.span === undefined) return next.span
   const span: Observer['span'] = first.span.bind(first)
   if (next.span === silentObserver.span) return span
-  return (name, options, work) =>
-    span(name, options, (outer) =>
-      next.span(name, options, (inner) => work(bothSpans(outer, inner))),
-    )
+  return (name, options, work, before) => {
+    const within = (outer: Span) => {
+      if (outer === noSpan) return next.span(name, options, work, before)
+      const tracing = before?.traceparent === undefined ? outer : before
+      return next.span(name, options, (inner) => work(bothSpans(outer, inner)), tracing)
+    }
+    return span(name, options, within, before)
+  }
 }
 
 function bothSpans(one: Span, other: Span): Span {
+  if (other === noSpan) return one
+  const { traceparent, tracestate } = one.traceparent === undefined ? other : one
   return {
-    traceparent: one.traceparent ?? other.traceparent,
+    traceparent,
+    tracestate,
     set(name, value) {
       one.set(name, value)
       other.set(name, value)
+    },
+    rename(name) {
+      one.rename?.(name)
+      other.rename?.(name)
     },
   }
 }

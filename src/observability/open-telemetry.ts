@@ -2,15 +2,19 @@
  * Bridge to OpenTelemetry: spans become its spans, counters and measurements its metrics, and events stand on the
  * span in which they happen. Your SDK samples and exports them.
  */
+
 import { InvalidArgumentError } from '../errors.ts'
 import { levelOf } from './event-catalogue.ts'
 import type { Fields, Labels, Observer, Span, SpanOptions } from './observer.ts'
 import { readTraceparent, type TraceContext, writeTraceparent } from './traceparent.ts'
+import { errorMessageOf, errorTypeOf } from './tracing/conventions.ts'
+import { comesFromOutside, readTracestate } from './tracing/propagation.ts'
 
 type Attributes = Record<string, string | number | boolean>
 
 interface TelemetrySpan {
-  spanContext(): TraceContext
+  spanContext(): TraceContext & { readonly traceState?: { serialize(): string } }
+  updateName(name: string): unknown
   setAttribute(name: string, value: string | number | boolean): unknown
   addEvent(name: string, attributes?: Attributes): unknown
   recordException(error: Error): void
@@ -25,12 +29,14 @@ interface Meter {
 
 /** The part of `@opentelemetry/api` 1.x that is used, declared so that nobody else needs the package. */
 export interface OpenTelemetryApi<Context> {
+  readonly ROOT_CONTEXT: Context
   readonly context: { active(): Context }
+  createTraceState?(header: string): unknown
   readonly trace: {
     getTracer(name: string): {
       startActiveSpan<Result>(
         name: string,
-        options: { kind?: number; attributes?: Attributes },
+        options: { kind?: number; attributes?: Attributes; links?: { context: TraceContext }[] },
         context: Context,
         work: (span: TelemetrySpan) => Result,
       ): Result
@@ -67,38 +73,52 @@ export function openTelemetry<Context>(
       histograms(name).record(value, { ...labels }),
     span(name, options, work) {
       const { kind = 'internal', attributes = {} } = options
-      const described = { kind: kinds[kind], attributes: attributesOf(attributes) }
+      const links = (options.links ?? [])
+        .flatMap((link) => readTraceparent(link) ?? [])
+        .map((context) => ({ context }))
+      const described = { kind: kinds[kind], attributes: attributesOf(attributes), links }
       const tracer = api.trace.getTracer('holdfast')
       return tracer.startActiveSpan(name, described, causeOf(api, options), (span) =>
-        within(span, work),
+        within(span, options, work),
       )
     },
   }
 }
 
 /** What came with the call or the message is the cause; without it, whatever runs here. */
-function causeOf<Context>(
-  { context, trace }: OpenTelemetryApi<Context>,
-  { parent }: SpanOptions,
-): Context {
-  const remote = readTraceparent(parent)
-  const here = context.active()
-  return remote === undefined ? here : trace.setSpanContext(here, { ...remote, isRemote: true })
+function causeOf<Context>(api: OpenTelemetryApi<Context>, options: SpanOptions): Context {
+  const remote = readTraceparent(options.parent)
+  const here = comesFromOutside(options) ? api.ROOT_CONTEXT : api.context.active()
+  if (remote === undefined) return here
+  const state = readTracestate(options.tracestate)
+  const parent = { ...remote, isRemote: true, traceState: state && api.createTraceState?.(state) }
+  return api.trace.setSpanContext(here, parent)
 }
 
 async function within<Result>(
   span: TelemetrySpan,
+  options: SpanOptions,
   work: (span: Span) => Promise<Result>,
 ): Promise<Result> {
   try {
     return await work({
       traceparent: traceparentOf(span),
-      set: (name, value) => void span.setAttribute(name, value),
+      tracestate: readTracestate(span.spanContext().traceState?.serialize()),
+      set(name, value) {
+        span.setAttribute(name, value)
+        if (name === 'error.type') span.setStatus({ code: failedStatus })
+      },
+      rename: (name) => void span.updateName(name),
     })
   } catch (error) {
-    const failure = error instanceof Error ? error : new Error(String(error))
-    span.recordException(failure)
-    span.setStatus({ code: failedStatus, message: failure.message })
+    const type = errorTypeOf(error, options)
+    const message = errorMessageOf(error)
+    if (type === undefined) span.setAttribute('refused', message)
+    else {
+      span.setAttribute('error.type', type)
+      span.recordException(error instanceof Error ? error : new Error(message))
+      span.setStatus({ code: failedStatus, message })
+    }
     throw error
   } finally {
     span.end()

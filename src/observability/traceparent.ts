@@ -16,7 +16,7 @@ const form = /^([\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(-.*)?$/
 
 /** @returns `undefined` for what the standard says to ignore: the work then begins a trace of its own. */
 export function readTraceparent(header: string | undefined): TraceContext | undefined {
-  if (header === undefined || header.length > 512) return undefined
+  if (typeof header !== 'string' || header.length > 512) return undefined
   const [, version, traceId = '', spanId = '', flags = '', more] = form.exec(header) ?? []
   // Later versions may add parts at the end; version 00 has none, and ff is forbidden.
   if (version === undefined || version === 'ff' || (version === '00' && more !== undefined)) {

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { type HoldfastNode, holdfast, refuse } from 'holdfast'
 import { type Sessions, sessions } from 'holdfast/data'
 import { sqlite } from 'holdfast/drivers/sqlite'
+import { span, traceRecorder } from 'holdfast/observability'
 import { limiter, tokenBucket } from 'holdfast/resilience'
 import { sleep } from 'holdfast/runtime'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
@@ -15,6 +16,7 @@ import { idempotency } from 'holdfast/transactions'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../src/errors.ts'
+import { outline, traceId, traceparent } from '../tracing/fixture.ts'
 import { type Call, frameworks, type Login } from './frameworks.ts'
 
 const patiently = { timeout: 120_000, interval: 10 }
@@ -26,6 +28,7 @@ function latch() {
 }
 
 describe.each(Object.entries(frameworks))('%s', (_name, start) => {
+  const traces = traceRecorder()
   let folder: string
   /** It outlives the node, so that the last case can still ask the closed store. */
   let runtime: ReturnType<typeof nodeRuntime>
@@ -42,7 +45,12 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'holdfast-adapters-'))
     runtime = nodeRuntime()
-    node = holdfast({ namespace: 'web', otherwise: sqlite(join(folder, 'web.db')), runtime })
+    node = holdfast({
+      namespace: 'web',
+      otherwise: sqlite(join(folder, 'web.db')),
+      runtime,
+      observe: [traces],
+    })
     const schema = z.object({
       user: z.string().refine((user) => user !== bannedUser),
       cart: z.array(z.unknown()),
@@ -116,6 +124,16 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
   ])('%s is a problem document with the status %i', async (error, status) => {
     handler = () => Promise.reject(error)
     expect(await post('plain')).toMatchObject(problem(status, error.code))
+  })
+
+  it('TR-2: a request is a span that holds its handler, behind a body parser and other middleware', async () => {
+    handler = () => span(node, 'handler', () => Promise.reject(new UnavailableError('busy')))
+    const headers = { traceparent, 'content-type': 'application/json' }
+    const body = JSON.stringify(['a'.repeat(90_000)])
+    await (await fetch(new URL('/plain?secret', url), { method: 'POST', headers, body })).text()
+    await expect.poll(() => outline(traces), patiently).toEqual(['POST /plain!', '.handler!'])
+    const attributes = { 'url.path': '/plain', 'http.response.status_code': 503 }
+    expect(traces.read(traceId)?.spans[0]).toMatchObject({ kind: 'server', attributes })
   })
 
   it('a bug shows nothing, and errors of the framework keep their status', async () => {

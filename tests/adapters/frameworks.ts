@@ -84,6 +84,7 @@ export const frameworks: Record<string, (application: Application) => Promise<Se
     const { node, logins, ready, handle } = application
     const app = new Hono()
     app.onError((error, c) => c.text('', error instanceof HTTPException ? error.status : 500))
+    app.use(forHono.traced(node))
     app.use(async (c, next) => {
       c.header('x-outer', 'kept')
       await next()
@@ -106,6 +107,7 @@ export const frameworks: Record<string, (application: Application) => Promise<Se
     const { node, logins, ready, handle } = application
     const app = express()
     app.use(
+      forExpress.traced(node),
       outer,
       express.json(),
       forExpress.health(node, { ready }),
@@ -129,6 +131,7 @@ export const frameworks: Record<string, (application: Application) => Promise<Se
     const { node, logins, ready, handle } = application
     const app = fastify()
     app.setErrorHandler(forFastify.problems())
+    app.addHook('onRequest', forFastify.traced(node))
     app.addHook('onRequest', async (_request, reply) => void reply.header('x-outer', 'kept'))
     app.addHook('onRequest', forFastify.health(node, { ready }))
     app.addHook('onRequest', forFastify.withSession(logins))
@@ -164,7 +167,9 @@ export const frameworks: Record<string, (application: Application) => Promise<Se
         return Route
       },
     )
-    const imports = [forNest.HoldfastModule.forRoot({ node, sessions: logins, ready })]
+    const imports = [
+      forNest.HoldfastModule.forRoot({ node, sessions: logins, ready, traced: true }),
+    ]
     const app = await NestFactory.create(
       { module: class {}, imports, controllers },
       { logger: false, abortOnError: false },

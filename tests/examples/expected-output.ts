@@ -180,6 +180,12 @@ reserved for order
   'topic.mjs': `
 billing got placed, paid
 search got placed, paid`,
+  'tracing.mjs': `
+> check out: ok
+>> send traced-parcels: ok
+>>> process traced-parcels: no box is left
+>>> process traced-parcels: ok
+>>>> print label: ok`,
   'transactional-message.mjs': `
 sold out
 paid and told: soap

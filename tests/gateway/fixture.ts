@@ -1,4 +1,5 @@
 /** A fixture: a gateway on a real port, real servers behind it, and clients that send what they are told. */
+
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import {
@@ -18,6 +19,7 @@ import fc from 'fast-check'
 import { onTestFinished, vi } from 'vitest'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../src/node/index.ts'
+import type { Observer } from '../../src/observability/observer.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { subscribers } from '../../src/runtime/notifier.ts'
 import { endpointAt } from '../../src/services/endpoint.ts'
@@ -67,6 +69,7 @@ export async function front(
   addresses: readonly string[],
   route: Partial<Route> = {},
   options: Partial<GatewayOptions> | ((node: HoldfastNode) => Partial<GatewayOptions>) = {},
+  observers: readonly Partial<Observer>[] = [],
 ): Promise<Front> {
   const events: string[] = []
   const views = new Map<string, () => unknown>()
@@ -79,7 +82,7 @@ export async function front(
   const node = holdfast({
     otherwise: sqlite(join(folder, 'gateway.db')),
     namespace: 'gateway',
-    observe: [{ snapshot, event: (name) => void events.push(name) }],
+    observe: [{ snapshot, event: (name) => void events.push(name) }, ...observers],
   })
   onTestFinished(() => node.stop({ drainMs: 0 }))
   const changes = subscribers()

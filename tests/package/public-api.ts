@@ -10,7 +10,13 @@ import { sqlite, sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
 import * as zookeeperDriver from '../../src/drivers/zookeeper/index.ts'
 import { refuse } from '../../src/errors.ts'
 import { holdfast } from '../../src/node/index.ts'
-import { logger, openTelemetry, span, tellAll } from '../../src/observability/index.ts'
+import {
+  logger,
+  openTelemetry,
+  span,
+  tellAll,
+  traceRecorder,
+} from '../../src/observability/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { policy, retry, timeout } from '../../src/resilience/index.ts'
 import { bearerTokens } from '../../src/services/index.ts'
@@ -205,6 +211,23 @@ function ofPolicies(node: HoldfastNode): { calls: Calls; objects: Record<string,
     logger: row(logger, () => [only(console)]),
     openTelemetry: row(openTelemetry, () => [only({ trace: { getTracer: work } })]),
     tellAll: row(tellAll, () => [{ good: [], legal: ['a list'] }]),
+    traceRecorder: row(traceRecorder, () => [
+      options({
+        slowMs: optional(only(1)),
+        tracesMax: optional(only(1)),
+        sampleShare: optional(only(1)),
+      }),
+    ]),
+    'traceRecorder().read': row(traceRecorder().read, () => [text()]),
+    'traceRecorder().find': row(traceRecorder().find, () => [
+      options({
+        text: optional({ good: 'a', legal: ['empty text', '"__proto__"'] }),
+        tookMsMin: optional(only(1)),
+        failed: optional(only(true)),
+        order: optional(only('newest')),
+        limit: optional(only(1)),
+      }),
+    ]),
     span: row(span, () => [only(node), text(), only(work)]),
   }
   return { calls, objects: { 'policy()': careful } }

@@ -60,6 +60,7 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
       [`${prefix}idempotent`]: row(adapter.idempotent, () => idempotent),
       [`${prefix}withSession`]: row(adapter.withSession, () => [only(logins), options(cookie)]),
       [`${prefix}health`]: row(adapter.health, () => [only(node), options({ ready: callback })]),
+      [`${prefix}traced`]: row(adapter.traced, () => [only(node)]),
       [`${prefix}problems`]: row(adapter.problems, () => []),
     }),
   )
@@ -79,6 +80,7 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
         options({
           ...{ node: only(node), sessions: optional(only(logins)), ready: callback, ...cookie },
           ...{ drainMs: optional(only(50)), problems: optional(only(true)) },
+          traced: optional(only(true)),
         }),
       ].map(wrongOnly),
     ),

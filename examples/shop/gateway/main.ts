@@ -3,8 +3,9 @@
  */
 import { createHash } from 'node:crypto'
 import { serviceProcess } from 'holdfast/cli'
+import { traced } from 'holdfast/hono'
 import { onThisMachine } from '../shared/process-environment.ts'
-import { httpServer } from './http.ts'
+import { httpServer, shopApp } from './http.ts'
 import { routes } from './routes.ts'
 import { openGateway } from './start.ts'
 import { addVisits } from './visits.ts'
@@ -12,9 +13,12 @@ import { addVisits } from './visits.ts'
 const hash = (text: string): string => createHash('sha256').update(text).digest('hex')
 
 await serviceProcess(async (context) => {
-  const { node, api } = await openGateway({ ...(await onThisMachine(context)), hash })
+  const here = await onThisMachine(context)
+  const { node, api } = await openGateway({ ...here, hash })
   await node.start()
-  const server = await httpServer(addVisits(routes(api), node))
+  const app = shopApp()
+  if (here.tracers?.length) app.use(traced(node))
+  const server = await httpServer(addVisits(routes(api, app), node))
   context.onStop(server.close)
   return { httpAddress: server.address }
 })

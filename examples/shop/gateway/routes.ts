@@ -6,8 +6,7 @@ import { name, OrderRequest, waitMaxMs } from '../shared/contracts.ts'
 import { bodyOf, HttpError, headerOf, type ShopApp, type ShopRequest, shopApp } from './http.ts'
 import type { ShopApi } from './shop-api.ts'
 
-export function routes(api: ShopApi): ShopApp {
-  const app = shopApp()
+export function routes(api: ShopApi, app: ShopApp = shopApp()): ShopApp {
   app.post('/api/orders', (c) => place(api, c))
   app.get('/api/orders/:orderId', async (c) => {
     const orderId = text(c.req.param('orderId'))

@@ -29,7 +29,7 @@ export async function processorUsage(
   }
 }
 
-function statOf(pid: number): { readonly parent: number; readonly usedMs: number } {
+export function statOf(pid: number): { readonly parent: number; readonly usedMs: number } {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')

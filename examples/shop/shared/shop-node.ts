@@ -19,6 +19,7 @@ export interface ShopContext
   readonly drivers?: PortDrivers
   /** How the services are served, if the registry asks for it. */
   readonly served?: ServeOptions
+  readonly tracers?: HoldfastOptions['observe']
   /** Default: the real machine. */
   readonly runtime?: Runtime
   /** `SHOP_ORDER_VERSION`, `SHOP_WAITING_MAX`, `HOLDFAST_SHOP_BUG`. Default: none is set. */
@@ -32,7 +33,16 @@ export interface ShopNodeOptions extends Pick<HoldfastOptions, 'listen'> {
 
 /** The registry, the locks and the queues of the shop live in one file; each service has its own besides. */
 export function shopNode(
-  { instance, dataFolder, observer, runtime, drivers, onStop, allowOperator }: ShopContext,
+  {
+    instance,
+    dataFolder,
+    observer,
+    runtime,
+    drivers,
+    onStop,
+    allowOperator,
+    tracers = [],
+  }: ShopContext,
   { recordsOf, ...options }: ShopNodeOptions = {},
 ): HoldfastNode {
   const node = holdfast({
@@ -43,7 +53,7 @@ export function shopNode(
     ...options,
     ...drivers,
     process: instance,
-    observe: [observer],
+    observe: [observer, ...tracers],
     ...(runtime ? { runtime } : {}),
   })
   onStop(() => node.stop())

@@ -111,7 +111,7 @@ function nodeExchange<Request extends NodeRequest>(
 /** One listener for all steps: Node warns at ten. */
 const closings = new WeakMap<ServerResponse, Promise<void>>()
 
-function closed(response: ServerResponse): Promise<void> {
+export function closed(response: ServerResponse): Promise<void> {
   if (response.destroyed) return Promise.resolve()
   const closing =
     closings.get(response) ?? new Promise((resolve) => response.once('close', resolve))

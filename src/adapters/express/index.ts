@@ -1,6 +1,7 @@
 /**
  * Middleware for Express 5. It imports only Express's types.
  */
+
 import type { ErrorRequestHandler, Request, RequestHandler } from 'express'
 import type { Sessions } from '../../data/sessions/sessions.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -14,6 +15,7 @@ import { limitedStep } from '../core/limited.ts'
 import { callbackMiddleware, sendReply } from '../core/node-exchange.ts'
 import { errorReply, isHttpError } from '../core/problems.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
+import { tracedMiddleware } from '../core/traced.ts'
 
 export type { RequestValues } from '../core/exchange.ts'
 export type { RequestSession } from '../core/session.ts'
@@ -71,4 +73,9 @@ export function problems(): ErrorRequestHandler {
     if (reply.status === 500 && request.app.get('env') !== 'test') console.error(error)
     sendReply(response, reply)
   }
+}
+
+/** Makes each request a span, in the trace of its `traceparent`. Put it first. */
+export function traced(node: HoldfastNode): RequestHandler {
+  return tracedMiddleware(node)
 }

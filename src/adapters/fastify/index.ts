@@ -1,6 +1,7 @@
 /**
  * Hooks for Fastify 5: give them to `addHook('onRequest', …)`, or to a route. It imports only Fastify's types.
  */
+
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Sessions } from '../../data/sessions/sessions.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -14,6 +15,7 @@ import { limitedStep } from '../core/limited.ts'
 import { callbackMiddleware, sendReply } from '../core/node-exchange.ts'
 import { errorReply, isHttpError } from '../core/problems.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
+import { tracedMiddleware } from '../core/traced.ts'
 
 export type { RequestValues } from '../core/exchange.ts'
 export type { RequestSession } from '../core/session.ts'
@@ -69,4 +71,9 @@ export function problems(): (error: unknown, request: FastifyRequest, reply: Fas
     if (problem.status >= 500) request.log.error({ err: error }, 'the request failed')
     sendReply(reply, problem)
   }
+}
+
+/** Makes each request a span, in the trace of its `traceparent`. Put it first. */
+export function traced(node: HoldfastNode): Hook {
+  return tracedMiddleware(node)
 }

@@ -1,7 +1,9 @@
 /**
  * The exchange over Hono's context. Handlers find its values with `c.get(…)`.
  */
+
 import type { Context, MiddlewareHandler, Next } from 'hono'
+import type { ServedRequest } from '../../observability/tracing/conventions.ts'
 import {
   bodyBytesMax,
   type Exchange,
@@ -30,6 +32,17 @@ export function middleware(step: Step<Context>): MiddlewareHandler {
 export function replaceError(context: Context): void {
   if (context.error === undefined || context.res.status !== 500) return
   replace(context, errorReply(context.error, states.get(context) ?? {}))
+}
+
+export function servedRequest({ req, env }: Context): ServedRequest {
+  // On Node's server, `req.header` would first copy all headers into a `Headers`.
+  const parsed: Readonly<Record<string, string>> | undefined = env?.incoming?.headers
+  return {
+    method: req.method,
+    target: req.path,
+    isSecure: req.url.startsWith('https:'),
+    header: (name) => (parsed === undefined ? req.header(name) : parsed[name]),
+  }
 }
 
 function honoExchange(

@@ -1,8 +1,11 @@
 /**
  * Middleware for Hono. It imports only Hono's types.
  */
+
 import type { Context, MiddlewareHandler } from 'hono'
 import type { Sessions } from '../../data/sessions/sessions.ts'
+import { httpServerSpan } from '../../observability/tracing/conventions.ts'
+import { requireNode } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
@@ -12,7 +15,7 @@ import { type HealthOptions, healthStep } from '../core/health.ts'
 import { type IdempotentOptions, idempotentStep } from '../core/idempotent.ts'
 import { limitedStep } from '../core/limited.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
-import { middleware, replaceError } from './exchange.ts'
+import { middleware, replaceError, servedRequest } from './exchange.ts'
 
 export type { RequestValues } from '../core/exchange.ts'
 export type { RequestSession } from '../core/session.ts'
@@ -58,4 +61,14 @@ export function problems(): MiddlewareHandler {
     await next()
     replaceError(context)
   }
+}
+
+/** Makes each request a span, in the trace of its `traceparent`. Put it first. */
+export function traced(node: HoldfastNode): MiddlewareHandler {
+  requireNode(node)
+  return (context, next) =>
+    httpServerSpan(node.observer, servedRequest(context), async () => {
+      await next()
+      return { status: context.res.status, route: context.req.routePath }
+    })
 }

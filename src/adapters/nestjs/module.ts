@@ -2,17 +2,18 @@
  * The NestJS module: provides the node, starts it with the application, and stops it in the shutdown hooks.
  * Consumers and cron jobs drain first. The node stops after the HTTP server, so the last requests can still use it.
  */
+
 import type { ArgumentsHost, DynamicModule, ExceptionFilter } from '@nestjs/common'
 import type { DiscoveryService, HttpAdapterHost } from '@nestjs/core'
 import type { Sessions } from '../../data/sessions/sessions.ts'
 import { ConfigurationError, HoldfastError } from '../../errors.ts'
 import { drainMsOf, requireBoolean, requireGiven, requireNode } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running, StopOptions } from '../../ports/node.ts'
-import type { Step } from '../core/exchange.ts'
 import { type HealthOptions, healthStep } from '../core/health.ts'
 import { callbackMiddleware, type NodeRequest, sendReply } from '../core/node-exchange.ts'
 import { errorReply } from '../core/problems.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
+import { tracedMiddleware } from '../core/traced.ts'
 import { load } from './packages.ts'
 import { type Worker, workerMark } from './worker-decorators.ts'
 
@@ -25,6 +26,8 @@ export interface HoldfastModuleOptions<Data>
   readonly sessions?: Sessions<Data>
   /** `false` leaves the errors of Holdfast to your own exception filters. Default `true`. */
   readonly problems?: boolean
+  /** Makes each request a span, in the trace of its `traceparent`. Default `false`. */
+  readonly traced?: boolean
 }
 
 /** The injection token of the node: `@Inject(HOLDFAST_NODE)`. */
@@ -35,18 +38,21 @@ export class HoldfastModule {
   /** A global module. It also answers `/healthz` and `/readyz`. For SIGTERM, call `app.enableShutdownHooks()`. */
   static forRoot<Data>(options: HoldfastModuleOptions<Data>): DynamicModule {
     requireGiven('options of HoldfastModule', options)
-    const { node, sessions, problems = true } = options
+    const { node, sessions, problems = true, traced = false } = options
     requireNode(node)
     requireBoolean('problems', problems)
+    requireBoolean('traced', traced)
     const drainMs = drainMsOf(options)
     const steps = [healthStep(node, options)]
     if (sessions !== undefined) steps.push(sessionStep(sessions, options))
+    const middleware = steps.map((step) => callbackMiddleware<NodeRequest>(step))
+    if (traced) middleware.unshift(tracedMiddleware(node))
     const { APP_FILTER, DiscoveryModule, DiscoveryService, HttpAdapterHost } = load('@nestjs/core')
     const filter = { provide: APP_FILTER, inject: [HttpAdapterHost], useFactory: problemFilter }
     return {
       module: HoldfastModule,
       global: true,
-      imports: [DiscoveryModule, middlewareModule(steps)],
+      imports: [DiscoveryModule, middlewareModule(middleware)],
       exports: [HOLDFAST_NODE],
       providers: [
         { provide: HOLDFAST_NODE, useFactory: () => node },
@@ -62,7 +68,9 @@ export class HoldfastModule {
 }
 
 /** On the server itself, so that a global prefix does not move the probes. */
-function middlewareModule(steps: readonly Step[]): DynamicModule {
+function middlewareModule(
+  middleware: readonly ReturnType<typeof callbackMiddleware>[],
+): DynamicModule {
   class HoldfastMiddleware {
     readonly #host: HttpAdapterHost
     constructor(host: HttpAdapterHost) {
@@ -70,7 +78,7 @@ function middlewareModule(steps: readonly Step[]): DynamicModule {
     }
     configure(): void {
       const server = this.#host.httpAdapter
-      for (const step of steps.map((one) => callbackMiddleware<NodeRequest>(one))) {
+      for (const step of middleware) {
         if (server.getType() === 'fastify') server.getInstance().addHook('onRequest', step)
         else server.use(step)
       }

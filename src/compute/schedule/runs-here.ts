@@ -51,8 +51,10 @@ export function runsHere(
     const id = `${name}/${due.toISOString()}`
     const call = async (given: AbortSignal): Promise<unknown> => run({ due, id, signal: given })
     try {
-      if (bounded === undefined) await call(signal)
-      else await bounded.execute((attempt) => call(attempt.signal), { signal })
+      const attributes = { schedule: name, id }
+      await observer.span(`run ${name}`, { kind: 'consumer', attributes }, () =>
+        bounded ? bounded.execute((attempt) => call(attempt.signal), { signal }) : call(signal),
+      )
     } catch (error) {
       if (signal.aborted) return replaced.aborted
       observer.event('scheduledRunFailed', { name, id, error: String(error) })

@@ -17,6 +17,8 @@ import { Processes } from './processes/processes.tsx'
 import { QueuePage } from './queues/queue.tsx'
 import { Queues } from './queues/queues.tsx'
 import { Releases } from './releases/releases.tsx'
+import { TracePage } from './traces/trace.tsx'
+import { Traces } from './traces/traces.tsx'
 import { TransactionPage } from './transactions/transaction.tsx'
 import { Transactions } from './transactions/transactions.tsx'
 
@@ -28,6 +30,7 @@ const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
   queues: [Queues, QueuePage],
   transactions: [Transactions, TransactionPage],
   locks: [Locks],
+  traces: [Traces, TracePage],
   releases: [Releases],
   processes: [Processes, ProcessPage],
 }

@@ -9,6 +9,7 @@
  */
 
 import { ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+import { creationContext } from '../../observability/tracing/propagation.ts'
 import {
   drainMsOf,
   requireLength,
@@ -138,7 +139,7 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
       requireOptions('options', options)
       checkMessage(to.name, options)
       const { id = messageId(runtime), ...others } = options
-      const text = storedText({ payload, options: others }, encryption)
+      const text = storedText(node, to.name, id, { payload, options: others })
       const message = encryption.encrypt(text, ['outbox', name, target, id])
       const at = Math.round(runtime.clock.wallMs())
       return join(tx, function* (): TransactionPart<void> {
@@ -203,7 +204,22 @@ function otherDatabase(name: string): ConfigurationError {
 }
 
 /** @throws {InvalidArgumentError} it is no JSON, or too long. */
-export function storedText(message: StoredMessage, { isOn }: Encryption): string {
+export function storedText(
+  { observer, encryption }: HoldfastNode,
+  to: string,
+  id: string,
+  message: StoredMessage,
+): string {
+  const trace = creationContext(observer, to, id)
+  try {
+    if (trace !== undefined) return checkedText({ ...message, trace }, encryption)
+  } catch {
+    // A message that leaves no room for its trace goes without it.
+  }
+  return checkedText(message, encryption)
+}
+
+function checkedText(message: StoredMessage, { isOn }: Encryption): string {
   const { payload } = message
   let text: string | undefined
   try {

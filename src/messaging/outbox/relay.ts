@@ -4,7 +4,9 @@
  * Order: of one key, a message leaves only after the one before it was stored by its queue. So two relays at once,
  * while an old one has not noticed that it is over, send the same in the same order, and the queue keeps each id once.
  */
+
 import { ConfigurationError, isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
+import { causedBy, type TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -60,7 +62,7 @@ export function outboxRelay(
   /** @returns `done`: it is sent. `blocked`: those behind it must wait. */
   async function sendRow(row: OutboxRow): Promise<'done' | 'parked' | 'blocked'> {
     try {
-      await destinationOf(node, row.target).send(...messageOf(row, clock.wallMs()))
+      await sendStored(node, destinationOf(node, row.target), row)
       return 'done'
     } catch (error) {
       const isFinal = isRefusal(error) || outcomeOf(error) === 'invalid'
@@ -162,15 +164,21 @@ function inOrder(rows: readonly OutboxRow[]): ReadonlyMap<string, readonly Outbo
 export interface StoredMessage {
   readonly payload: unknown
   readonly options: SentLater
+  readonly trace?: TraceHeaders
 }
 
-/** A delay counts from the call of `send`, not from here. */
-export function messageOf(
+/** Sends it in the trace of the transaction that wrote it. A delay counts from the call of `send`, not from here. */
+export function sendStored(
+  { runtime, observer }: HoldfastNode,
+  to: Destination<unknown>,
   row: Pick<OutboxRow, 'id' | 'message' | 'at'>,
-  nowMs: number,
-): Parameters<Destination<unknown>['send']> {
-  const { payload, options } = JSON.parse(row.message) as StoredMessage
+): Promise<unknown> {
+  const nowMs = runtime.clock.wallMs()
+  const { payload, options, trace } = JSON.parse(row.message) as StoredMessage
   const { delayMs = 0, ...others } = options
   const leftMs = Math.max(0, Math.round(delayMs - Math.max(0, nowMs - row.at)))
-  return [payload, { ...others, id: row.id, ...(leftMs === 0 ? {} : { delayMs: leftMs }) }]
+  const span = causedBy(trace, 'consumer', { 'messaging.message.id': row.id })
+  return observer.span(`relay ${to.name}`, span, () =>
+    to.send(payload, { ...others, id: row.id, ...(leftMs === 0 ? {} : { delayMs: leftMs }) }),
+  )
 }

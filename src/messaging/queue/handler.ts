@@ -1,7 +1,10 @@
 /**
  * Handlers: how a message, or a batch of them, is given to the user's function, and what its answer means for each.
  */
+
 import { InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
+import { messageAttributes } from '../../observability/tracing/conventions.ts'
+import { causedBy } from '../../observability/tracing/propagation.ts'
 import type { Waiting } from '../../ports/node.ts'
 import type { Delivery as Delivered } from '../../ports/queue-store.ts'
 import type { HandlerCall } from './handler-call.ts'
@@ -68,8 +71,11 @@ export function singleWork<Payload>(
   { name, node }: QueueIdentity,
   payloads: Payloads<Payload>,
   handler: Handler<Payload>,
+  { destination, group }: { readonly destination: string; readonly group?: string } = {
+    destination: name,
+  },
 ): Work {
-  const spanName = `process ${name}`
+  const spanName = `process ${destination}`
 
   async function handle(call: HandlerCall, message: Delivered['message']): Promise<void> {
     const decoded = payloads.decode(message)
@@ -80,13 +86,8 @@ export function singleWork<Payload>(
 
   function process(call: HandlerCall): Promise<void> {
     const { message, attempt } = call.deliveries[0] as Delivered
-    const attributes = {
-      'messaging.system': 'holdfast',
-      'messaging.destination.name': name,
-      'messaging.message.id': message.id,
-      'holdfast.attempt': attempt,
-    }
-    const options = { kind: 'consumer', attributes, parent: message.headers?.traceparent } as const
+    const attributes = messageAttributes('process', destination, message.id, { attempt, group })
+    const options = causedBy(message.headers, 'consumer', attributes)
     return node.observer.span(spanName, options, () => handle(call, message))
   }
 
@@ -142,19 +143,18 @@ export function batchWork<Payload>(
         results[place] = { error }
       }
     }
-    const attributes = {
-      'messaging.system': 'holdfast',
-      'messaging.destination.name': name,
-      'messaging.batch.message_count': items.length,
-    }
+    const attributes = messageAttributes('process', name, items.length)
     if (items.length === 0) return results
     const batch = {
       get signal() {
         return call.signal
       },
     }
+    const links = items
+      .map(({ headers }) => headers.traceparent)
+      .filter((link) => link !== undefined)
     const answers = await node.observer
-      .span(spanName, { kind: 'consumer', attributes }, async () =>
+      .span(spanName, { kind: 'consumer', attributes, links }, async () =>
         answersOf(name, items.length, await handler(items, batch)),
       )
       .catch((error: unknown) => items.map(() => ({ error })))

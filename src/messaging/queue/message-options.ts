@@ -81,6 +81,12 @@ function checkHeaders(queue: string, headers: Readonly<Record<string, string>>):
   requireInteger(`characters in ${subject}`, length, 0, headersLengthMax)
 }
 
+/** Are these headers within the limits of a sender? */
+export function fits(headers: Readonly<Record<string, string>>): boolean {
+  const pairs = Object.entries(headers)
+  return pairs.length <= headersMax && pairs.flat().join('').length <= headersLengthMax
+}
+
 type Stored = { -readonly [Name in keyof QueueMessage]: QueueMessage[Name] }
 
 /** What the store is asked to keep. Ids are remembered only for those who gave one: it costs a note per message. */

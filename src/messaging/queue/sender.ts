@@ -11,12 +11,15 @@ import {
   outcomeOf,
 } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
+import { messageAttributes } from '../../observability/tracing/conventions.ts'
+import { causedBy } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireList, requireOptions } from '../../ports/arguments.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
 import {
   checkMessage,
+  fits,
   type MessageOptions,
   messageId,
   type RoomOptions,
@@ -54,7 +57,7 @@ export function sender<Payload>(
     id: string,
     body: string,
     options: MessageOptions,
-    { traceparent }: Span,
+    { traceparent, tracestate }: Span,
   ): QueueMessage {
     const stored = storedAs(id, body, options)
     const { headers } = options
@@ -64,6 +67,7 @@ export function sender<Payload>(
         ...headers,
         // The consumer's span hangs on this one, however much later it begins.
         ...(traceparent === undefined ? {} : { traceparent }),
+        ...(tracestate !== undefined && fits({ ...headers, tracestate }) ? { tracestate } : {}),
         ...(version === undefined ? {} : { [versionHeader]: version }),
       }
     }
@@ -105,12 +109,8 @@ export function sender<Payload>(
 
   function sendOne(id: string, payload: Payload, options: MessageOptions & RoomOptions) {
     const body = payloads.encode(payload)
-    const attributes = {
-      'messaging.system': 'holdfast',
-      'messaging.destination.name': name,
-      'messaging.message.id': id,
-    }
-    return observer.span(spanName, { kind: 'producer', attributes }, (span) => {
+    const attributes = messageAttributes('send', name, id)
+    return observer.span(spanName, causedBy(options.headers, 'producer', attributes), (span) => {
       const toSend =
         typeof body === 'string'
           ? message(id, body, options, span)
@@ -143,11 +143,7 @@ export function sender<Payload>(
       const bodies = list.map(({ payload }) => payloads.encode(payload))
       const isSoon = bodies.some((body) => typeof body !== 'string')
       const checked = isSoon ? Promise.all(bodies) : (bodies as readonly string[])
-      const attributes = {
-        'messaging.system': 'holdfast',
-        'messaging.destination.name': name,
-        'messaging.batch.message_count': list.length,
-      }
+      const attributes = messageAttributes('send', name, list.length)
       await observer.span(spanName, { kind: 'producer', attributes }, async (span) => {
         const stored = list.map((one, index) => {
           const made = (texts: readonly string[]): QueueMessage =>

@@ -3,7 +3,9 @@
  * with the reason for which the group gave it up, which makes it a dead letter of that queue. Only one that an operator
  * has put back goes to the handler: a record says so.
  */
+
 import { refuse } from '../../errors.ts'
+import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import type { StoredEntry } from '../../ports/log-store.ts'
 import type { Page, Running } from '../../ports/node.ts'
 import type { ConsumeOptions } from '../queue/consume-options.ts'
@@ -69,6 +71,7 @@ export function deadQueue<Payload>({
       const hasKeys = (await node.port('queues')).capabilities.orderByKey !== 'refused'
       const own = {
         ...(key === undefined || hasKeys ? {} : { [keyCopy]: key }),
+        ...traceHeaders(headers ?? {}),
         [reasonHeader]: reason,
         [attemptsHeader]: String(attempts),
         ...(version === undefined ? {} : { [versionCopy]: version }),

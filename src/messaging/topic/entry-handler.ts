@@ -32,7 +32,7 @@ export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleE
   const { node } = log
   const { timers, clock } = node.runtime
   const identity = { node, name: label }
-  const work = singleWork(identity, payloads, handler)
+  const work = singleWork(identity, payloads, handler, { destination: log.name, group: plan.name })
   const rule = { queue: identity, attemptsMax, backoff, parksKey: false }
 
   function attemptAt(message: StoredEntry, attempt: number): Promise<CallResult> {

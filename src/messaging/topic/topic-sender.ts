@@ -4,6 +4,9 @@
  */
 
 import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import type { Span } from '../../observability/observer.ts'
+import { messageAttributes } from '../../observability/tracing/conventions.ts'
+import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireList, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
 import { messageId } from '../queue/message-options.ts'
@@ -61,13 +64,14 @@ export function topicSender<Payload>(
     if (id !== undefined) requireText(`id of a message for topic "${name}"`, id, 200)
     if (key !== undefined) requireText(`key of a message for topic "${name}"`, key, 200)
   }
-  function entryOf(id: string, key: string | undefined, traceparent: string | undefined) {
+  function entryOf(id: string, key: string | undefined, span: Span) {
+    const trace = traceHeaders(span)
     const { version } = payloads
     const headers = {
-      ...(traceparent === undefined ? {} : { traceparent }),
+      ...trace,
       ...(version === undefined ? {} : { [versionHeader]: version }),
     }
-    const hasHeaders = traceparent !== undefined || version !== undefined
+    const hasHeaders = trace !== undefined || version !== undefined
     return { id, ...(key === undefined ? {} : { key }), ...(hasHeaders ? { headers } : {}) }
   }
 
@@ -78,14 +82,10 @@ export function topicSender<Payload>(
       if (over.aborted) throw over.reason
       const { key, id = messageId(runtime) } = options ?? {}
       const body = payloads.encode(payload)
-      const attributes = {
-        'messaging.system': 'holdfast',
-        'messaging.destination.name': name,
-        'messaging.message.id': id,
-      }
+      const attributes = messageAttributes('send', name, id)
       await observer
-        .span(`send ${name}`, { kind: 'producer', attributes }, ({ traceparent }) =>
-          append(body, entryOf(id, key, traceparent)),
+        .span(`send ${name}`, { kind: 'producer', attributes }, (span) =>
+          append(body, entryOf(id, key, span)),
         )
         .catch((error: unknown) => {
           throw outcomeOf(error) === 'unknown' ? perhapsSent(name, [[0, id]], error) : error
@@ -102,14 +102,10 @@ export function topicSender<Payload>(
       if (over.aborted) throw over.reason
       const bodies = await Promise.all(messages.map(({ payload }) => payloads.encode(payload)))
       const ids = messages.map(({ id }) => id ?? messageId(runtime))
-      const attributes = {
-        'messaging.system': 'holdfast',
-        'messaging.destination.name': name,
-        'messaging.batch.message_count': messages.length,
-      }
+      const attributes = messageAttributes('send', name, messages.length)
       await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
         const stored = messages.map(({ key }, index) =>
-          append(bodies[index] ?? '', entryOf(ids[index] ?? '', key, span.traceparent)),
+          append(bodies[index] ?? '', entryOf(ids[index] ?? '', key, span)),
         )
         const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
           result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],

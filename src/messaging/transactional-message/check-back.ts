@@ -10,7 +10,7 @@ import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Destination } from '../outbox/destination.ts'
-import { messageOf } from '../outbox/relay.ts'
+import { sendStored } from '../outbox/relay.ts'
 import { forget, type LocalOutcome, localOutcome } from './evidence.ts'
 
 /** As it is stored. */
@@ -55,7 +55,7 @@ export async function outcomeOfLocal(site: Site, half: string): Promise<LocalOut
 
 /** Safe to repeat: its destination remembers the id. */
 export async function publish(site: Site, { id, message, atMs }: HalfState): Promise<void> {
-  await site.to.send(...messageOf({ id, message, at: atMs }, nowMs(site)))
+  await sendStored(site.node, site.to, { id, message, at: atMs })
 }
 
 /** Only once the decision is settled: until then others may have to read it. */

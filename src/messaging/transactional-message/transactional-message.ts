@@ -238,7 +238,7 @@ function sender(
       const { id, ...others } = options
       requireText('id', id, 200)
       checkMessage(to.name, options)
-      const message = storedText({ payload, options: others }, node.encryption)
+      const message = storedText(node, to.name, id, { payload, options: others })
       if (over.signal.aborted) throw over.signal.reason
       const atMs = Math.round(runtime.clock.wallMs())
       const sent = open().then((opened) => run(opened, { id, message, atMs, failures: 0 }, work))

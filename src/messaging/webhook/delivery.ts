@@ -22,6 +22,8 @@ export interface Delivery {
   readonly id: string
   readonly to: string
   readonly body: string
+  /** The receiver is a stranger, so it gets no `tracestate`. */
+  readonly traceparent: string | undefined
   readonly signal: AbortSignal
 }
 
@@ -29,7 +31,7 @@ export interface Delivery {
 export async function deliver(
   { network, clock }: Pick<Runtime, 'network' | 'clock'>,
   { secrets, allow }: DeliveryOptions,
-  { id, to, body, signal }: Delivery,
+  { id, to, body, traceparent, signal }: Delivery,
 ): Promise<Attempted> {
   let failure: unknown
   try {
@@ -39,6 +41,7 @@ export async function deliver(
       const headers = {
         'content-type': 'application/json',
         'user-agent': 'holdfast',
+        ...(traceparent === undefined ? {} : { traceparent }),
         ...signedHeaders(secrets, id, clock.wallMs(), body),
       }
       const request = { method: 'POST', url: to, address, headers, body } as const

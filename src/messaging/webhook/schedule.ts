@@ -2,10 +2,11 @@
  * The retry schedule of webhooks: seconds, then hours, then days, since most receivers are back soon and some only
  * after a weekend. What an attempt leads to is decided here, without time or chance of its own.
  */
+import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { HttpAnswer } from '../../runtime/network.ts'
 
 /** As it is stored. Moments are wall clocks: a schedule spans processes. */
-export interface WebhookState {
+export interface WebhookState extends TraceHeaders {
   readonly to: string
   /** The very text that is signed and sent. */
   readonly body: string

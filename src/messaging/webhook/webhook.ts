@@ -7,7 +7,9 @@
  * Not promised: order, and only one delivery. An answer can be lost, so receivers let each `id` take effect once. And a
  * receiver may never come back: then the webhook is given up, and waits 30 days for `redrive`.
  */
+
 import { ClosedError, KeyReusedError } from '../../errors.ts'
+import { creationContext } from '../../observability/tracing/propagation.ts'
 import {
   drainMsOf,
   requireGiven,
@@ -156,7 +158,8 @@ function webhookPart<Payload>(
       const nowMs = runtime.clock.wallMs()
       const head = { type: name, version, timestamp: new Date(nowMs).toISOString() }
       const body = `${JSON.stringify(head).slice(0, -1)},"data":${data}}`
-      const state = { to, body, sinceMs: nowMs, failures: 0, attempts: 0 }
+      const trace = creationContext(node.observer, name, id)
+      const state = { to, body, sinceMs: nowMs, failures: 0, attempts: 0, ...trace }
       const begun = await (await open()).open(kind, id, () => state)
       if (begun.status === 'found') requireSame(begun.decision, { to, data, id })
     },

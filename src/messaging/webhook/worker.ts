@@ -2,6 +2,7 @@
  * The worker behind webhooks: a kind of decision that is tried when it is due, put off after a failure, and settled once
  * the receiver has it. See `schedule.ts` for what an attempt leads to.
  */
+import { causedBy } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
@@ -31,17 +32,31 @@ export function webhookKind(node: HoldfastNode, plan: WebhookPlan): WebhookKind 
   const { name, prefix, timeoutMs } = plan
   const places = receivers(clock)
 
-  async function attempt(own: Own, { to, body }: WebhookState): Promise<Attempted> {
+  async function attempt(own: Own, state: WebhookState): Promise<Attempted> {
+    const { to, body } = state
     const stopping = new AbortController()
     own.heed(() => {
       if (own.stopped !== undefined) stopping.abort(own.stopped)
     })
     const id = own.key.slice(prefix.length)
-    const attributes = { 'server.address': new URL(to).hostname, 'messaging.message.id': id }
+    // Not the whole URL: its path is often the receiver's secret.
+    const options = causedBy(state, 'client', {
+      'http.request.method': 'POST',
+      'http.request.resend_count': state.attempts || undefined,
+      'server.address': new URL(to).hostname,
+      'messaging.message.id': id,
+    })
     try {
-      return await observer.span(`webhook ${name}`, { kind: 'client', attributes }, () =>
-        deliver(runtime, plan, { id, to, body, signal: stopping.signal }),
-      )
+      return await observer.span(`webhook ${name}`, options, async ({ traceparent, set }) => {
+        const delivery = { id, to, body, traceparent, signal: stopping.signal }
+        const attempted = await deliver(runtime, plan, delivery)
+        if ('error' in attempted) set('error.type', 'unanswered')
+        else {
+          set('http.response.status_code', attempted.status)
+          if (attempted.status >= 300) set('error.type', String(attempted.status))
+        }
+        return attempted
+      })
     } finally {
       own.heed(undefined)
     }

@@ -48,6 +48,8 @@ export interface HttpExchange {
   readonly isReplayable: boolean
   /** The response has left, or the client has. */
   readonly isOver: boolean
+  /** Of the response, once it has begun. */
+  readonly status: number | undefined
   /** @param name in lower case. */
   header(name: string): string | undefined
   /** Calls once, when it is over. Never, if it is over already. */
@@ -70,6 +72,8 @@ export interface ForwardRequest {
   readonly address: string
   /** Names and values in turn. They take the place of all forwarding headers of the client. */
   readonly headers: readonly string[]
+  /** Takes the place of the client's trace context. */
+  readonly trace?: HttpHeaders | undefined
   /** Added to the response. */
   readonly cookie: string | undefined
   /** This response goes to the client: cancel all others now. */

@@ -2,12 +2,15 @@
  * Forwarding headers: who the client is. Anybody can write `X-Forwarded-For`, so only what our own proxies have appended
  * counts, and endpoints get one address that they can believe.
  */
+import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 
 export interface Origin {
   /** The IP address of the client. */
   readonly address: string
   readonly isSecure: boolean
+  /** Of the gateway's span. Without it, the client's own context goes on. */
+  readonly trace?: TraceHeaders
 }
 
 /** @param proxyHops how many proxies of ours each request has passed. */

@@ -3,6 +3,8 @@
  */
 
 import { CapabilityMissingError } from '../../errors.ts'
+import { httpServerSpan } from '../../observability/tracing/conventions.ts'
+import { type TraceHeaders, traceHeaders } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
@@ -104,14 +106,33 @@ export async function gatewayServer(
     return isStricter ? { ...found, limiter: meant.limiter } : found
   }
 
-  async function accept(exchange: HttpExchange): Promise<void> {
+  function accept(exchange: HttpExchange): void {
     requests.begin()
     exchange.onOver(requests.end)
+    void httpServerSpan(
+      observer,
+      exchange,
+      (span) =>
+        new Promise((resolve) => {
+          const routed: { path?: string } = {}
+          exchange.onOver(() => resolve({ status: exchange.status, route: routed.path }))
+          void answer(exchange, traceHeaders(span), routed)
+        }),
+    )
+  }
+
+  async function answer(
+    exchange: HttpExchange,
+    trace: TraceHeaders | undefined,
+    routed: { path?: string },
+  ): Promise<void> {
     try {
       const admitted = admit(exchange)
       if ('status' in admitted) return fail(exchange, admitted)
       const { limiter, handle } = admitted
-      const origin = originOf(exchange, proxyHops)
+      routed.path = admitted.path
+      const client = originOf(exchange, proxyHops)
+      const origin = trace === undefined ? client : { ...client, trace }
       const refusal = limiter && (await refusalOf(limiter, origin))
       if (refusal !== undefined) return fail(exchange, refusal)
       const handling = exchange.isOver ? undefined : handle(exchange, origin)

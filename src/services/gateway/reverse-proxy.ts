@@ -126,6 +126,7 @@ class ProxiedRequest implements Waiting {
     const forwarded = this.#exchange.forward({
       address: endpoint.address,
       headers: forwardingHeaders(this.#exchange.host, this.#origin),
+      trace: this.#origin.trace,
       cookie: pins ? this.#shared.pool.cookieFor(endpoint, this.#origin.isSecure) : undefined,
       responded: (status) => this.#responded(attempt, status),
       ended: (end) => this.#ended(attempt, end),

@@ -2,6 +2,7 @@
  * The calling side: an object with a method for each procedure. A call ends by its deadline, with an
  * answer or with an error that says whether it can have happened.
  */
+
 import {
   ClosedError,
   DeadlineExceededError,
@@ -9,6 +10,8 @@ import {
   outcomeOf,
 } from '../../errors.ts'
 import { type Observer, type Span, silentObserver } from '../../observability/observer.ts'
+import { rpcAttributes } from '../../observability/tracing/conventions.ts'
+import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -140,7 +143,7 @@ export function rpcClient<P extends Procedures>(
     const streams = streamPlanOf(target, codec, input, given.signal)
     const signals = given.signal === undefined ? noSignals : [given.signal]
     let outcome = 'ok'
-    const ask = ({ traceparent }: Span): Promise<Answer> =>
+    const ask = (span: Span): Promise<Answer> =>
       calls.run({
         service: service.name,
         idempotent: target.procedure.idempotent,
@@ -157,13 +160,15 @@ export function rpcClient<P extends Procedures>(
           keyed: given.id !== undefined,
           flags: target.flags | (given.urgent ? requestFlag.urgent : 0),
           headers: encodeHeaders(
-            traceparent === undefined ? given.headers : { ...given.headers, traceparent },
+            span.traceparent === undefined
+              ? given.headers
+              : { ...given.headers, ...traceHeaders(span) },
           ),
           payload: streams?.input === undefined ? codec.encode(input) : noBytes,
         },
       })
     try {
-      const attributes = { service: service.name, procedure: target.name, id }
+      const attributes = rpcAttributes(target.route, id)
       const answer = await observer.span(target.route, { kind: 'client', attributes }, ask)
       if (!ArrayBuffer.isView(answer)) return answer
       const value = readPayload(codec, target.outputSchema, answer, target.subject)

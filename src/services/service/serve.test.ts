@@ -104,7 +104,7 @@ describe('serve and client', () => {
       serve(node, greeter, { greet: (name) => name, ping: () => {} })
       await node.start()
       await client(node, greeter, { timeoutMs }).greet('Ada', { id: 'a' })
-      const attributes = { service: 'greeter', procedure: 'greet', id: 'a' }
+      const attributes = { 'rpc.method': 'greeter/greet', 'holdfast.call.id': 'a' }
       expect(spans).toMatchObject([
         { name: 'greeter/greet', kind: 'client', attributes },
         { name: 'greeter/greet', kind: 'server', attributes, parent: '00-trace-1' },

@@ -25,6 +25,7 @@ export type EngineName =
   | 'mariadb'
   | 's3'
   | 'prometheus'
+  | 'zipkin'
   | 'etcd'
   | 'zookeeper'
   | 'memcached'
@@ -58,6 +59,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     install: 'micromamba install -c conda-forge minio-server',
   },
   prometheus: { file: 'prometheus', packages: ['prometheus'] },
+  zipkin: {
+    file: 'zipkin-server-slim.jar',
+    packages: ['default-jre-headless', 'maven'],
+    folders: () => ['/usr/local/lib/zipkin'],
+    install: 'sudo scripts/install-engines.sh zipkin',
+  },
   etcd: { file: 'etcd', packages: ['etcd-server'] },
   zookeeper: {
     file: 'zookeeper.jar',

@@ -53,4 +53,5 @@ export { type RedisServerOptions, redisServer, valkeyServer } from './redis/redi
 export { s3Server } from './s3/s3-server.ts'
 export { type CertificateAuthority, certificateAuthority } from './tls/certificate-authority.ts'
 export { keepEngineLogs } from './workspace.ts'
+export { zipkinServer } from './zipkin/zipkin-server.ts'
 export { zookeeperEnsemble, zookeeperLeader, zookeeperServer } from './zookeeper-server.ts'

@@ -2,7 +2,9 @@
  * The transaction coordinator of a node: it gives TCC, two-phase and three-phase commits to the runner of decisions,
  * which finds what is due and keeps one owner for each.
  */
+
 import { ClosedError, KeyReusedError } from '../../errors.ts'
+import { causedBy } from '../../observability/tracing/propagation.ts'
 import type { End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import {
@@ -87,13 +89,13 @@ export class Coordinator {
       options: { version },
     } = plan
     const span = { kind: 'producer', attributes: { name, id, version } } as const
-    const opened = await observer.span(`begin ${name}`, span, ({ traceparent }) =>
+    const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) =>
       this.#runner.open(
         this.#kindOf(plan),
         id,
         (isOwned): CommitState => ({
           format: 1,
-          ...{ way, name, version, input, traceparent },
+          ...{ way, name, version, input, traceparent, tracestate },
           startedAtMs: runtime.clock.wallMs(),
           steps: plan.steps.map((step) => ({ name: step.name, status: 'waiting', attempts: 0 })),
           xid: isOwned ? newXid(runtime, 1) : undefined,
@@ -137,14 +139,14 @@ export class Coordinator {
   }
 
   async #work(own: Round['own'], isNew: boolean): Promise<void> {
-    const { name, version, traceparent: parent } = own.state
+    const { name, version } = own.state
     const round = new Round(
       this.#node,
       this.#planOf(own.state) as CommitPlan,
       own,
       this.#runner.deadlines,
     )
-    const span = { kind: 'consumer', parent, attributes: { name, id: round.id, version } } as const
+    const span = causedBy(own.state, 'consumer', { name, id: round.id, version })
     this.#rounds.add(round)
     try {
       await this.#node.observer.span(`run ${name}`, span, () => coordinate(round, isNew))

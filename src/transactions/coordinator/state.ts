@@ -17,6 +17,7 @@ export interface CommitState {
   readonly input: unknown
   readonly startedAtMs: number
   readonly traceparent?: string | undefined
+  readonly tracestate?: string | undefined
   readonly steps: readonly BranchState[]
   /** Names the one vote of this transaction. It is stored before any participant is called. */
   xid?: string | undefined

@@ -2,8 +2,10 @@
  * The saga engine: definitions on one side, stored instances on the other, and the runner of decisions in between,
  * which executes here what this process can. See `contract.ts` for what it promises.
  */
+
 import { ClosedError, InvalidArgumentError, KeyReusedError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
+import { causedBy, traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'
 import type { StopOptions } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
@@ -99,12 +101,11 @@ export function sagaEngine(
     const { deadlines } = runner
     const isDraining = (): boolean => runner.isDraining
     const site = { runtime, observer, deadlines, inputs, plan, id, pauseHereMs, isDraining, parked }
-    const { traceparent: parent } = own.state
     const attributes = { saga: plan.name, id, version: plan.version, epoch: String(own.epoch) }
     try {
       const { kind } = await observer.span(
         `run ${plan.name}`,
-        { kind: 'consumer', parent, attributes },
+        causedBy(own.state, 'consumer', attributes),
         () => execute(site, own, isNew),
       )
       if (kind === 'ended' || kind === 'parked') recent.push(lastOf(own))
@@ -132,10 +133,9 @@ export function sagaEngine(
     const opened = await observer.span(
       `begin ${name}`,
       { kind: 'producer', attributes },
-      ({ traceparent }): Promise<Begun<SagaState | null, SagaEnd>> => {
+      (span): Promise<Begun<SagaState | null, SagaEnd>> => {
         const nowMs = runtime.clock.wallMs()
-        const trace = traceparent === undefined ? {} : { traceparent }
-        const state = begin(plan, { ...kept, ...trace }, nowMs)
+        const state = begin(plan, { ...kept, ...traceHeaders(span) }, nowMs)
         // Who owns it from the start has its first intent stored with it.
         const stateOf = (isOwned: boolean): SagaState =>
           isOwned ? begun(state, { kind: 'run', index: 0 }, nowMs) : state

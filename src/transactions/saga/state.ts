@@ -21,6 +21,7 @@ export interface SagaState {
   readonly parked?: Parked
   /** W3C trace context of the call that began it. Absent if nobody traced, and in older records. */
   readonly traceparent?: string
+  readonly tracestate?: string
 }
 
 /** What is 0, `false` or never happened is left out: the document is written again with every step. */

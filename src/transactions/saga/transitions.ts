@@ -24,7 +24,7 @@ export type Ending =
 
 export function begin(
   plan: SagaPlan,
-  given: Pick<SagaState, 'input' | 'inputLength' | 'traceparent'>,
+  given: Pick<SagaState, 'input' | 'inputLength' | 'traceparent' | 'tracestate'>,
   nowMs: number,
 ): SagaState {
   const steps = plan.steps.map(({ name }) => fresh(name))

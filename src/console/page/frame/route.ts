@@ -5,7 +5,14 @@ import { type Signal, signal } from '@preact/signals'
 import type { IconName } from '../parts/icon.tsx'
 
 export interface Place {
-  readonly page: 'overview' | 'queues' | 'transactions' | 'locks' | 'processes' | 'releases'
+  readonly page:
+    | 'overview'
+    | 'queues'
+    | 'transactions'
+    | 'locks'
+    | 'processes'
+    | 'releases'
+    | 'traces'
   readonly name: string
   /** Pressed after `g`. */
   readonly key: string
@@ -16,6 +23,7 @@ export const places: readonly (Place & { readonly page: IconName })[] = [
   { page: 'queues', name: 'Queues', key: 'q' },
   { page: 'transactions', name: 'Transactions', key: 'x' },
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
+  { page: 'traces', name: 'Traces', key: 't' },
   { page: 'processes', name: 'Processes', key: 'p' },
   { page: 'releases', name: 'Releases', key: 'r' },
 ]

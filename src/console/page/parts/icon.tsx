@@ -19,6 +19,7 @@ const paths = {
   processes:
     'M5 5h6v6H5zM6.5 5V2.5M9.5 5V2.5M6.5 13.5V11M9.5 13.5V11M5 6.5H2.5M5 9.5H2.5M13.5 6.5H11M13.5 9.5H11',
   releases: 'M2 13.5h4v-4h4v-4h4v-3',
+  traces: 'M2 4h8M5 8h9M8 12h4',
   find: 'M7 2.5a4.5 4.5 0 1 0 0 9 4.5 4.5 0 0 0 0-9M10.5 10.5l3 3',
   theme: 'M8 2a6 6 0 1 0 6 6 4.5 4.5 0 0 1-6-6',
 } as const

@@ -67,7 +67,7 @@ export class ForwardedRequest implements Forwarded {
   #begin(agent: ConnectionPool): void {
     const { request, content, isWebSocket } = this.#downstream
     const { method, url: path } = request
-    const headers = headersOf(this.#downstream, this.#asked.headers)
+    const headers = headersOf(this.#downstream, this.#asked)
     const upstream = httpRequest({
       agent,
       host: this.#asked.address,
@@ -154,10 +154,17 @@ export class ForwardedRequest implements Forwarded {
   }
 }
 
-function headersOf(downstream: Downstream, forwarding: readonly string[]): string[] {
+function headersOf(
+  downstream: Downstream,
+  { headers: forwarding, trace }: ForwardRequest,
+): string[] {
   const { request, host, content, isWebSocket } = downstream
   const headers = ['host', host, ...forwarding]
-  appendRequestHeaders(headers, request.headers)
+  if (trace === undefined) appendRequestHeaders(headers, request.headers)
+  else {
+    const { tracestate: _, ...others } = request.headers
+    appendRequestHeaders(headers, { ...others, ...trace })
+  }
   const length = content === undefined ? '0' : request.headers['content-length']
   const isRead = request.method === 'GET' || request.method === 'HEAD'
   if (length === undefined) headers.push('transfer-encoding', 'chunked')

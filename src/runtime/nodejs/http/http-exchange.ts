@@ -161,6 +161,10 @@ class NodeExchange implements HttpExchange, Downstream {
     return this.content?.isComplete ?? true
   }
 
+  get status(): number | undefined {
+    return this.response.headersSent ? this.response.statusCode : undefined
+  }
+
   get isReplayable(): boolean {
     return this.content?.isReplayable ?? true
   }

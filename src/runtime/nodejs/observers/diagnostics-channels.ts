@@ -4,7 +4,13 @@
  * that nobody subscribed to costs one look.
  */
 import { type Channel, channel } from 'node:diagnostics_channel'
-import type { Fields, Observer, Span, SpanOptions } from '../../../observability/observer.ts'
+import {
+  type Fields,
+  noSpan,
+  type Observer,
+  type Span,
+  type SpanOptions,
+} from '../../../observability/observer.ts'
 
 /** What subscribers of a span get, the same object at each of its points. */
 export interface SpanMessage {
@@ -20,7 +26,6 @@ type SpanChannels = Readonly<Record<'start' | 'end' | 'asyncStart' | 'asyncEnd' 
 
 /** Names are for code. Should one hold data, memory stays bounded: Node itself forgets unused channels. */
 const channelsMax = 2_000
-const silent: Span = { traceparent: undefined, set() {} }
 
 export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
   const events = remembered((name) => channel(`holdfast:${name}`))
@@ -40,7 +45,7 @@ export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
         found.asyncStart.hasSubscribers ||
         found.asyncEnd.hasSubscribers ||
         found.error.hasSubscribers
-      return isHeard ? traced(found, name, options, work) : work(silent)
+      return isHeard ? traced(found, name, options, work) : work(noSpan)
     },
   }
 }

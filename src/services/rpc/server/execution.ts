@@ -2,8 +2,11 @@
  * The execution of an admitted call: its input is checked, passes the interceptors and reaches the
  * handler, and the result leaves as one answer or as a stream.
  */
+
 import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.ts'
 import type { Observer } from '../../../observability/observer.ts'
+import { rpcAttributes } from '../../../observability/tracing/conventions.ts'
+import { causedBy } from '../../../observability/tracing/propagation.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import type { Codec } from '../codec.ts'
 import { intercept } from '../interceptors.ts'
@@ -84,8 +87,7 @@ function traced(
 ): Promise<unknown> {
   const { callId: id, attempt, headers } = call.request
   const { service, procedure } = target.labels
-  const attributes = { service, procedure, id, attempt }
-  const options = { kind: 'server', parent: headers.traceparent, attributes } as const
+  const options = causedBy(headers, 'server', rpcAttributes(target.route, id, attempt))
   return context.observer.span(target.route, options, async () => {
     try {
       const view = new CallView(call, context.nowMs)
@@ -131,7 +133,7 @@ function handle(
 /** One caller must not get the answer that was kept for another, and headers may say who calls. */
 function cacheKeyOf({ request, session }: ServerCall): string {
   const { route, version, flags, callId } = request
-  const headers = { ...request.headers, traceparent: undefined }
+  const headers = { ...request.headers, traceparent: undefined, tracestate: undefined }
   const format = flags & ~requestFlag.urgent
   return JSON.stringify([route, version, format, session.caller, callId, headers])
 }

@@ -1,0 +1,92 @@
+// What observing costs the shop: the processor time of all its processes for one order, without the load client.
+//
+//   npm run build && node bench/peers/shop-observed.mjs [--rounds 10] [--orders 400] [--warm 2500] [--only none,traces]
+//
+// Nothing is sampled away: `traces` records every span of every order. `opentelemetry` is the peer and runs only when it is
+// named: the SDK with its batch processor, which exports every span to a real Zipkin whose time is not counted.
+// The shops run side by side and get their orders in turn. `rise` is the median over the rounds, each against its own `none`.
+import { Agent, request } from 'node:http'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { parseArgs } from 'node:util'
+import { statOf } from '../../build/shop/load/processor-usage.js'
+import { startShop } from '../../build/shop/load/shop-process.js'
+import { skus, users } from '../../build/shop/shared/catalog.js'
+import { zipkinServer } from '../../dist/testing/engines/index.js'
+import { check, median, root } from './lib.mjs'
+
+const defaults = { rounds: '10', orders: '400', warm: '2500', only: 'none,traces,metrics' }
+const options = Object.entries(defaults).map(([name, value]) => [
+  name,
+  { type: 'string', default: value },
+])
+const { values } = parseArgs({ options: Object.fromEntries(options) })
+const names = [...new Set(['none', ...values.only.split(',')])]
+const zipkin = names.includes('opentelemetry') ? await zipkinServer() : undefined
+const customers = 50
+const agent = new Agent({ keepAlive: true, timeout: 4_000 })
+const shops = []
+let keys = 0
+
+function post({ url }, path, body) {
+  const headers = {
+    'content-type': 'application/json',
+    'idempotency-key': `key-${keys++}`,
+    prefer: 'wait=30',
+  }
+  return new Promise((resolve, reject) => {
+    request(new URL(path, url), { method: 'POST', headers, agent }, (answer) =>
+      resolve(json(answer)),
+    )
+      .on('error', reject)
+      .end(JSON.stringify(body))
+  })
+}
+
+async function open(name) {
+  const environment =
+    name === 'opentelemetry'
+      ? { HOLDFAST_SHOP_OBSERVE: 'none', HOLDFAST_SHOP_ZIPKIN: zipkin.url }
+      : { HOLDFAST_SHOP_OBSERVE: name }
+  const started = await startShop({ dataFolder: join(root, name), port: 0, environment, log() {} })
+  const shop = { ...started, name, samples: [] }
+  shops.push(shop)
+  const processes = await (await fetch(new URL('/api/processes', shop.url))).json()
+  shop.pids = [shop.pid, ...processes.map(({ pid }) => pid)]
+  for (const sku of skus) await post(shop, '/api/admin/stock', { sku, quantity: 1e6 })
+  for (const userId of users) await post(shop, '/api/admin/accounts', { userId, balanceCents: 1e9 })
+  await msPerOrder(shop, Number(values.warm))
+}
+
+async function msPerOrder(shop, orders) {
+  const usedMs = () => shop.pids.reduce((sum, pid) => sum + statOf(pid).usedMs, 0)
+  const beforeMs = usedMs()
+  let next = 0
+  async function customer() {
+    for (let index = next++; index < orders; index = next++) {
+      const items = [{ sku: skus[(index * 7) % skus.length], quantity: 1 }]
+      const answer = await post(shop, '/api/orders', { userId: users[index % users.length], items })
+      check(answer.status === 'confirmed', JSON.stringify(answer))
+    }
+  }
+  await Promise.all(Array.from({ length: customers }, customer))
+  return (usedMs() - beforeMs) / orders
+}
+
+try {
+  for (const name of names) await open(name)
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const shop of round % 2 === 0 ? shops : shops.toReversed()) {
+      shop.samples.push(await msPerOrder(shop, Number(values.orders)))
+    }
+  }
+  for (const { name, samples } of shops) {
+    const rises = samples.map((ms, round) => +(100 * (ms / shops[0].samples[round] - 1)).toFixed(1))
+    const row = { subject: 'shop-observed', contestant: name, value: +median(samples).toFixed(3) }
+    console.log(JSON.stringify({ ...row, unit: 'ms/order', rise: `${median(rises)} %`, rises }))
+  }
+} finally {
+  agent.destroy()
+  await Promise.all(shops.map((shop) => shop.stop()))
+  await zipkin?.stop()
+}

@@ -1,0 +1,111 @@
+/**
+ * Scatter and gather for traces: every process has only its part, so all are asked. One that is silent is named, and the
+ * others' parts are shown.
+ */
+import { useEffect, useState } from 'preact/hooks'
+import type {
+  FoundTrace,
+  RecordedTrace,
+  TraceQuery,
+} from '../../../observability/tracing/recorded-trace.ts'
+import { ask, offers } from '../data/ask.ts'
+import type { ConsoleView } from '../data/view.ts'
+import { type AssembledTrace, assemble } from './assembled-trace.ts'
+
+export const tracesShown = 25
+
+export interface Gathered<Item> {
+  readonly items: readonly Item[]
+  readonly silent: readonly string[]
+}
+
+export const recordersOf = (view: ConsoleView): string[] =>
+  offers(view, 'traces/find').map(({ instance }) => instance)
+
+async function askAll<Item>(
+  instances: readonly string[],
+  command: string,
+  input: unknown,
+): Promise<Gathered<Item & { readonly instance: string }>> {
+  const silent: string[] = []
+  const answers = instances.map((instance) =>
+    ask<readonly Item[]>(instance, command, input).then(
+      (items) => items.map((item) => ({ ...item, instance })),
+      () => void silent.push(instance),
+    ),
+  )
+  return { items: (await Promise.all(answers)).flatMap((items) => items ?? []), silent }
+}
+
+export async function readTraces(
+  instances: readonly string[],
+  traceIds: readonly string[],
+): Promise<Gathered<AssembledTrace>> {
+  const { items, silent } = await askAll<RecordedTrace>(instances, 'traces/read', traceIds)
+  return { items: traceIds.flatMap((traceId) => assemble(traceId, items) ?? []), silent }
+}
+
+/** @param searched those of `instances` in which a trace must match. */
+export async function findTraces(
+  instances: readonly string[],
+  searched: readonly string[],
+  query: TraceQuery,
+): Promise<Gathered<AssembledTrace>> {
+  const by = query.order === 'newest' ? 'startMs' : 'tookMs'
+  const inOrder = (one: FoundTrace, other: FoundTrace): number => other[by] - one[by]
+  const found = await askAll<FoundTrace>(searched, 'traces/find', { ...query, limit: tracesShown })
+  const traceIds = new Set(found.items.toSorted(inOrder).map(({ traceId }) => traceId))
+  const answering = instances.filter((instance) => !found.silent.includes(instance))
+  const read = await readTraces(answering, [...traceIds].slice(0, tracesShown))
+  return { items: read.items.toSorted(inOrder), silent: [...found.silent, ...read.silent] }
+}
+
+const againMs = 2_000
+
+/** Asks when `key` changes, and again for as long as a process is silent or `isChanging` holds. */
+export function useGathered<Item>(
+  key: unknown,
+  gather: () => Promise<Gathered<Item>>,
+  isChanging: (item: Item) => boolean = () => false,
+): Gathered<Item> | undefined {
+  const [gathered, setGathered] = useState<Gathered<Item>>()
+  useEffect(() => {
+    let isCurrent = true
+    async function look(): Promise<void> {
+      const answer = await gather()
+      if (!isCurrent) return
+      setGathered(answer)
+      if (answer.silent.length === 0 && !answer.items.some(isChanging)) return
+      setTimeout(() => isCurrent && look(), againMs)
+    }
+    void look()
+    return () => {
+      isCurrent = false
+    }
+  }, [JSON.stringify(key)])
+  return gathered
+}
+
+export interface TraceLine {
+  readonly atMs: number
+  readonly level: string
+  readonly text: string
+  readonly process: string
+}
+
+export async function logLinesOf(view: ConsoleView, traceId: string): Promise<Gathered<TraceLine>> {
+  // The processes of one collection share its store, so one of them is enough.
+  const searches = offers(view, 'logs/').filter(({ name }) => name.endsWith('/find'))
+  const silent: string[] = []
+  const answers = [...new Map(searches.map(({ name, instance }) => [name, instance]))].map(
+    ([name, instance]) =>
+      ask<{ readonly lines: readonly TraceLine[] }>(instance, name, { trace: traceId }).catch(
+        ({ code }) => {
+          // Log lines are for those who may act; the others see the spans alone.
+          if (code !== 'forbidden') silent.push(`the logs of ${instance}`)
+          return { lines: [] }
+        },
+      ),
+  )
+  return { items: (await Promise.all(answers)).flatMap(({ lines }) => lines), silent }
+}

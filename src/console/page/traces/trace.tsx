@@ -1,0 +1,121 @@
+/**
+ * One trace: where its time went, and its spans across all processes. Any other text than a trace id is a search, so that
+ * other pages can link to the traces of an order.
+ */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ConsoleView } from '../data/view.ts'
+import { hrefOf } from '../frame/route.ts'
+import { Head, Panel } from '../parts/panel.tsx'
+import { clock, counted } from '../parts/quantity.tsx'
+import type { AssembledTrace } from './assembled-trace.ts'
+import { logLinesOf, readTraces, recordersOf, useGathered } from './trace-requests.ts'
+import { fineTime, placeOf, Silent, shareOf, slowMs } from './trace-words.tsx'
+import { Traces } from './traces.tsx'
+import { Waterfall } from './waterfall.tsx'
+
+interface Props {
+  readonly view: ConsoleView
+  readonly id: string
+}
+
+const up = ['traces', 'Traces'] as const
+
+export function TracePage({ view, id }: Props): JSX.Element {
+  if (/^[\da-f]{32}$/.test(id)) return <Trace view={view} id={id} />
+  return <Traces view={view} text={id.slice(0, 200)} />
+}
+
+function Trace({ view, id }: Props): JSX.Element {
+  const [showsLines, setShowsLines] = useState(true)
+  const recorders = recordersOf(view)
+  const read = useGathered(
+    recorders,
+    () => readTraces(recorders, [id]),
+    ({ isOpen }) => isOpen,
+  )
+  const trace = read?.items[0]
+  const lines = useGathered(trace?.rows.length, () => logLinesOf(view, id))
+  const silent = <Silent instances={[...(read?.silent ?? []), ...(lines?.silent ?? [])]} />
+  if (read === undefined) return <p class="q">Reading the trace …</p>
+  if (trace === undefined) {
+    const say = 'Each process keeps its last recent, slow and failed traces, until it ends.'
+    return (
+      <>
+        <Head up={up} title="This trace was not found" say={say} />
+        {silent}
+      </>
+    )
+  }
+  const choice = (
+    <label class="trace-lines">
+      <input type="checkbox" checked={showsLines} onChange={() => setShowsLines(!showsLines)} /> log
+      lines inline
+    </label>
+  )
+  return (
+    <>
+      <Title trace={trace} />
+      {silent}
+      <Costs trace={trace} />
+      <Panel id="spans" title="Spans" aside={choice}>
+        <Waterfall trace={trace} lines={showsLines ? (lines?.items ?? []) : undefined} />
+        {trace.hasGaps && (
+          <p class="more">Spans are missing: their process has ended, or has not kept them.</p>
+        )}
+      </Panel>
+    </>
+  )
+}
+
+function Title({ trace }: { readonly trace: AssembledTrace }): JSX.Element {
+  const { traceId, name, tookMs, isOpen, startMs, rows, processes, failures } = trace
+  const [most] = trace.costs
+  const took = `${name} ${isOpen ? 'has run for' : 'took'} ${fineTime(tookMs).join(' ')}`
+  const size = `${counted(rows.length, 'span')} in ${counted(processes, 'process', 'processes')}`
+  const errors = failures === 0 ? 'no error' : `${failures} failed`
+  return (
+    <Head
+      up={up}
+      title={most ? `${took}, ${shareOf(most)} of it in ${placeOf(most)}` : took}
+      say={
+        <>
+          Trace <code>{traceId}</code> · {clock(startMs)} · {size}, {errors}
+        </>
+      }
+    >
+      {most?.instance && (
+        <a class="btn go" href={hrefOf('processes', most.instance)}>
+          See what {most.instance} does
+        </a>
+      )}
+    </Head>
+  )
+}
+
+function Costs({ trace: { costs, tookMs } }: { readonly trace: AssembledTrace }): JSX.Element {
+  const shown = costs.filter(({ share }) => share >= 0.01)
+  const isCause = (index: number): boolean => index === 0 && tookMs >= slowMs
+  return (
+    <Panel id="costs" title="Where the time went">
+      <div class="trace-costs">
+        {shown.map((cost, index) => (
+          <i
+            key={placeOf(cost)}
+            class={`span-bar ${isCause(index) ? 'slow' : ''}`}
+            title={placeOf(cost)}
+            style={{ width: `${100 * cost.share}%` }}
+          />
+        ))}
+      </div>
+      <p class="trace-legend">
+        {shown.map((cost, index) => (
+          <span key={placeOf(cost)}>
+            <b class={isCause(index) ? 'warn' : ''}>{fineTime(cost.ms).join(' ')}</b> in{' '}
+            {placeOf(cost)}
+          </span>
+        ))}
+      </p>
+    </Panel>
+  )
+}

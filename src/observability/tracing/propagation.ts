@@ -1,0 +1,72 @@
+/**
+ * Context propagation: the W3C headers that go with a call, a message or a stored record, so that the work it causes
+ * joins the same trace. Baggage does not travel: it would let strangers write into the requests of inner services.
+ */
+
+import type { Fields, Observer, Span, SpanOptions } from '../observer.ts'
+import { messageAttributes } from './conventions.ts'
+
+/** As they are sent and stored. */
+export type TraceHeaders = { readonly traceparent?: string; readonly tracestate?: string }
+
+/** A span, the headers of a message, or a stored record. */
+type Carrier = Partial<Pick<Span, 'traceparent' | 'tracestate'>>
+
+/** @returns `undefined` while nobody traces. */
+export function traceHeaders({ traceparent, tracestate }: Carrier): TraceHeaders | undefined {
+  if (traceparent === undefined) return undefined
+  return tracestate === undefined ? { traceparent } : { traceparent, tracestate }
+}
+
+/** The options of a span whose cause came with these headers. */
+export function causedBy(
+  headers: Carrier | undefined,
+  kind: NonNullable<SpanOptions['kind']>,
+  attributes: Fields,
+): SpanOptions {
+  return { kind, attributes, parent: headers?.traceparent, tracestate: headers?.tracestate }
+}
+
+/** Marks the moment at which a message is made for later. It does not wait, so it fits a synchronous transaction. */
+export function creationContext(
+  observer: Pick<Observer, 'span'>,
+  destination: string,
+  id: string,
+): TraceHeaders | undefined {
+  const attributes = messageAttributes('create', destination, id)
+  let headers: TraceHeaders | undefined
+  observer
+    .span(`create ${destination}`, { kind: 'producer', attributes }, async (span) => {
+      headers = traceHeaders(span)
+    })
+    .catch(() => {})
+  return headers
+}
+
+/**
+ * Sockets and polling loops inherit the asynchronous context of the request that happened to open them. So work that comes
+ * from outside never takes the active span for its parent.
+ */
+export const comesFromOutside = ({ kind }: SpanOptions): boolean =>
+  kind === 'server' || kind === 'consumer'
+
+const member =
+  /^(?:[a-z][\da-z_*/-]{0,255}|[\da-z][\da-z_*/-]{0,240}@[a-z][\da-z_*/-]{0,13})=[ -+\--<>-~]{1,256}$/
+const tracestateLengthMax = 512
+
+/**
+ * A list that is too long loses its large members first, then its last ones.
+ * https://www.w3.org/TR/trace-context/#tracestate-header
+ * @returns `undefined` if it is empty or malformed.
+ */
+export function readTracestate(header: string | undefined): string | undefined {
+  if (typeof header !== 'string' || header.length > 16_384) return undefined
+  const members = header.split(',').flatMap((one) => one.trim() || [])
+  if (members.length > 32 || !members.every((one) => member.test(one))) return undefined
+  if (new Set(members.map((one) => one.split('=')[0])).size < members.length) return undefined
+  while (members.join().length > tracestateLengthMax) {
+    const largeOrLast = members.findLastIndex((one) => one.length > 128)
+    members.splice(largeOrLast, 1)
+  }
+  return members.join() || undefined
+}

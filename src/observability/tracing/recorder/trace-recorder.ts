@@ -1,0 +1,130 @@
+/**
+ * The trace recorder: an observer that keeps the recent, slow and failed traces of its process in memory. It needs no SDK
+ * and no server. The console asks all processes and puts their parts together.
+ *
+ * Not promised: a whole trace. Each process decides alone what it keeps, and forgets all when it ends.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import {
+  requireBoolean,
+  requireInteger,
+  requireList,
+  requireNumber,
+  requireOneOf,
+  requireOptions,
+  requireText,
+} from '../../../ports/arguments.ts'
+import type { Clock } from '../../../runtime/clock.ts'
+import { type Observer, silentObserver } from '../../observer.ts'
+import type { FoundTrace, RecordedTrace, TraceQuery } from '../recorded-trace.ts'
+import { asyncContext } from './async-context.ts'
+import type { SpanRecord } from './span-record.ts'
+import { type TraceBuffer, traceBuffer } from './trace-buffer.ts'
+import { tracer } from './tracer.ts'
+
+export interface TraceRecorderOptions {
+  /** A trace is slow if its part in this process takes so long. 1 to 86_400_000, default 500. */
+  readonly slowMs?: number
+  /** Of each kind: recent, slow, failed, still running. 1 to 1_000, default 100. */
+  readonly tracesMax?: number
+  /** The share of traces that is recorded, chosen by trace id. Of the others not even a failure is kept. 0 to 1, default 1. */
+  readonly sampleShare?: number
+}
+
+export interface TraceRecorder extends Pick<Observer, 'span' | 'event' | 'attach' | 'adoptsIds'> {
+  find(query?: TraceQuery): readonly FoundTrace[]
+  /** @returns `undefined` if this process has nothing of it. */
+  read(traceId: string): RecordedTrace | undefined
+  /** The ids of the active span, for log lines: `pino({ mixin: traces.logFields })`. */
+  logFields(): { trace_id?: string; span_id?: string }
+}
+
+/** `holdfast({ observe: [traceRecorder()] })`. Each node needs one of its own. */
+export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder {
+  requireOptions('options of traceRecorder', options)
+  const { slowMs = 500, tracesMax = 100, sampleShare = 1 } = options
+  requireInteger('slowMs', slowMs, 1, 86_400_000)
+  requireInteger('tracesMax', tracesMax, 1, 1_000)
+  requireNumber('sampleShare', sampleShare, 0, 1)
+  const buffer = traceBuffer(tracesMax, slowMs)
+  const context = asyncContext<SpanRecord>()
+  let clock: Clock | undefined
+  let run = silentObserver.span
+
+  const recorder: TraceRecorder = {
+    adoptsIds: true,
+    attach({ runtime, observer, signal }) {
+      if (clock !== undefined) {
+        throw new ConfigurationError('two nodes have one traceRecorder(); expected one for each')
+      }
+      clock = runtime.clock
+      run = tracer(runtime, context, buffer, sampleShare)
+      offerCommands(observer, recorder)
+      signal.addEventListener('abort', () => {
+        run = silentObserver.span
+        context.disable()
+      })
+    },
+    span: (name, spanOptions, work, outer) => run(name, spanOptions, work, outer),
+    event(name, fields = {}) {
+      const span = context.getStore()
+      if (clock !== undefined && span?.isOpen) span.addEvent(clock.monotonicMs(), name, fields)
+    },
+    find(query = {}) {
+      const whole = checked(query)
+      return clock === undefined ? [] : find(buffer, clock, whole)
+    },
+    read(traceId) {
+      requireText('traceId', traceId, 32)
+      const trace = buffer.traces.get(traceId)
+      if (trace === undefined || clock === undefined) return undefined
+      const nowMs = clock.monotonicMs()
+      const bootMs = clock.wallMs() - nowMs
+      const spans = trace.spans.map((span) => span.read(nowMs, bootMs))
+      return { traceId, spans, dropped: trace.dropped }
+    },
+    logFields() {
+      const span = context.getStore()
+      return span === undefined ? {} : { trace_id: span.traceId, span_id: span.spanId }
+    },
+  }
+  return recorder
+}
+
+function offerCommands(observer: Observer, { find, read }: TraceRecorder): void {
+  observer.command('traces/find', { access: 'view' }, (query) => find(query ?? {}))
+  observer.command('traces/read', { access: 'view' }, (input) => {
+    const traceIds = input as readonly string[]
+    requireList('trace ids', traceIds, 50)
+    return traceIds.flatMap((traceId) => read(traceId) ?? [])
+  })
+}
+
+function checked(query: TraceQuery): Required<TraceQuery> {
+  requireOptions('query', query)
+  const { text = '', tookMsMin = 0, failed = false, order = 'slowest', limit = 50 } = query
+  if (text !== '') requireText('text', text, 200)
+  requireInteger('tookMsMin', tookMsMin, 0, 86_400_000)
+  requireBoolean('failed', failed)
+  requireOneOf('order', order, ['slowest', 'newest'])
+  requireInteger('limit', limit, 1, 1_000)
+  return { text, tookMsMin, failed, order, limit }
+}
+
+function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>): FoundTrace[] {
+  const nowMs = clock.monotonicMs()
+  const bootMs = clock.wallMs() - nowMs
+  const words = query.text.toLowerCase().match(/\S+/g)
+  const found: FoundTrace[] = []
+  for (const { traceId, spans, startMs, endMs, open, hasFailed } of traces.values()) {
+    const tookMs = (open > 0 ? nowMs : endMs) - startMs
+    if (tookMs < query.tookMsMin || (query.failed && !hasFailed)) continue
+    if (words !== null) {
+      const text = [traceId, ...spans.map((span) => span.text())].join(' ').toLowerCase()
+      if (!words.every((word) => text.includes(word))) continue
+    }
+    found.push({ traceId, startMs: bootMs + startMs, tookMs })
+  }
+  const by = query.order === 'slowest' ? 'tookMs' : 'startMs'
+  return found.sort((one, other) => other[by] - one[by]).slice(0, query.limit)
+}

@@ -1,0 +1,29 @@
+/**
+ * One Zipkin server that keeps its spans in memory. It accepts spans before they can be read, so ask until they are there.
+ */
+import { enginePath } from '../available.ts'
+import { type EngineServer, runningServer, startServer } from '../engine-server.ts'
+import { freePorts } from '../ports.ts'
+import { dataFolder } from '../workspace.ts'
+
+export async function zipkinServer(): Promise<EngineServer> {
+  const running = runningServer('zipkin')
+  if (running !== undefined) return running
+  const [port = 0] = await freePorts(1)
+  const url = `http://127.0.0.1:${port}`
+  const listen = ['ip=127.0.0.1', `port=${port}`, 'protocols[0]=http']
+  return startServer({
+    name: 'zipkin',
+    url,
+    port,
+    folder: dataFolder('zipkin'),
+    file: 'java',
+    args: [
+      ...['-Xmx192m', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-XX:TieredStopAtLevel=1'],
+      '-Dcom.linecorp.armeria.useJdkDnsResolver=true', // its own resolver listens on every address
+      ...['-jar', enginePath('zipkin'), ...listen.map((one) => `--armeria.ports[0].${one}`)],
+    ],
+    answers: async () => (await fetch(`${url}/health`, { signal: AbortSignal.timeout(5_000) })).ok,
+    startWithinMs: 240_000,
+  })
+}
