@@ -20,7 +20,9 @@ const config: UserConfig[] = defineConfig([
     // `scripts/declarations.mjs` writes them.
     dts: false,
     fixedExtension: false,
-    deps: { neverBundle: [/^node:/, '@photostructure/sqlite', /^@(connectrpc|bufbuild)\//] },
+    deps: {
+      neverBundle: [/^node:/, '@photostructure/sqlite', 'kysely', /^@(connectrpc|bufbuild)\//],
+    },
     logLevel: 'warn',
   },
   {
@@ -57,6 +59,7 @@ const config: UserConfig[] = defineConfig([
         'pg',
         'ioredis',
         'prom-client',
+        '@photostructure/sqlite',
       ],
     },
     fixedExtension: false,

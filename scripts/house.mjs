@@ -164,6 +164,7 @@ export const packagesOf = {
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/decisions/0054-profiles-and-the-inspector-are-commands.md
   'src/data/cache/': /^lru-cache$/,
+  'src/data/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
   'src/services/access/': /^jose$/,
   'src/compute/schedule/': /^croner$/,
   'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,

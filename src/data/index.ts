@@ -12,6 +12,7 @@ export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
 export type { CacheOptions, SaveOptions } from './cache/options.ts'
 export type { WarmOptions } from './cache/warm-up.ts'
+export type { Resharding, ReshardingInput } from './resharding/resharding.ts'
 export type { HighlightPart } from './search/analyzer.ts'
 export type { FieldKind } from './search/fields.ts'
 export { searchEngines } from './search/search-engines.ts'
@@ -32,3 +33,20 @@ export {
   type SealedCookieOptions,
   sealedCookie,
 } from './sessions/token-stores.ts'
+export {
+  byHash,
+  byList,
+  byPrefix,
+  byRange,
+  byRing,
+  composite,
+  type ShardPlacement,
+} from './sharding/placement.ts'
+export type { ShardKey } from './sharding/shard-key.ts'
+export {
+  type ShardedSelect,
+  type ShardedTables,
+  type Shards,
+  type ShardsOptions,
+  shards,
+} from './sharding/shards.ts'

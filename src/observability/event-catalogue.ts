@@ -50,6 +50,8 @@ const node: Section = {
     '[{policy}: ]the circuit opened, because too many calls failed or were slow; calls are refused for {openMs} ms',
   ),
   circuitClosed: info('[{policy}: ]the circuit closed; calls are made again'),
+  reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
+  reshardingEnded: info('{name}: the resharding has ended as {status}[: {reason}]'),
   searchCopyLost: warn(
     '{index}: copy {copy} of shard {shard} failed[: {error}]; the other copies answer until it has caught up',
   ),

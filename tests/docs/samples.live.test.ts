@@ -17,6 +17,7 @@ for (const [name, target] of [
   ['holdfast', root],
   ['prom-client', join(root, 'node_modules/prom-client')],
   ['hono', join(root, 'node_modules/hono')],
+  ['kysely', join(root, 'node_modules/kysely')],
   ['jose', join(root, 'node_modules/jose')],
   ['@opentelemetry', join(root, 'node_modules/@opentelemetry')],
   ['@photostructure', join(root, 'node_modules/@photostructure')],

@@ -22,7 +22,7 @@ import { printed } from './expected-output.ts'
 
 const source = join(root, 'examples')
 /** What examples import. */
-const shared = ['database.mjs', 'engine.mjs']
+const shared = ['database.mjs', 'engine.mjs', 'order-databases.mjs']
 const programs = readdirSync(source).filter(
   (name) => name.endsWith('.mjs') && !shared.includes(name),
 )
@@ -164,6 +164,12 @@ for (const [engine, start] of [
   ['mariadb', mariadbServer],
 ] as const) {
   engineSuite(engine, `with its tables in ${engine}`, () => {
+    it('sharding.mjs and resharding.mjs', async () => {
+      await using server = await start()
+      for (const name of ['sharding.mjs', 'resharding.mjs'])
+        expectPrinted(name, 'sqlite', '--database', server.url)
+    })
+
     it.each(['isolation.mjs', 'cached-database.mjs', 'security.mjs'])('%s', async (name) => {
       await using server = await start()
       expectPrinted(name, server.url, '--database', server.url)

@@ -152,6 +152,15 @@ committed`,
   'schedule.mjs': `
 a second apart: 1000 1000
 each once: true`,
+  'resharding.mjs': `
+committed: 21 of 21 buckets moved
+every order is there once: true
+c has orders: true`,
+  'sharding.mjs': `
+orders of user 7: 7 17 27
+user 9 spent 5700
+user 8 spent 5400
+refused: invalid-argument`,
   'search.mjs': `
 soap-1 [Kelp] [soap]
 soap-2 Dish [soap] with [kelp] and sea salt

@@ -26,6 +26,7 @@ import { rollouts } from './rollouts.mjs'
 import { search } from './search.mjs'
 import { security } from './security.mjs'
 import { logins } from './sessions.mjs'
+import { shards } from './shards.mjs'
 import { simulated } from './simulation.mjs'
 import { judges } from './verification.mjs'
 
@@ -56,6 +57,7 @@ export const mutants = [
   ...search,
   ...once,
   ...logins,
+  ...shards,
   ...security,
   ...commits,
   ...concurrencyControl,

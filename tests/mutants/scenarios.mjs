@@ -49,6 +49,7 @@ export const trials = {
   ),
   commit: scenario('src/testing/scenarios/commit/commit.sim.test.ts', 'money is conserved'),
   commitMatrix: test('src/testing/scenarios/commit/crash-matrix.sim.test.ts', 'TC-2'),
+  resharding: scenario('src/testing/scenarios/resharding/resharding.sim.test.ts', 'no row is lost'),
   logins: scenario('src/testing/scenarios/sessions/sessions.sim.test.ts', 'no session comes back'),
   ids: scenario('src/testing/scenarios/ids/ids.sim.test.ts', 'no id comes twice'),
   sagaBranches: scenario('src/testing/scenarios/saga/saga.sim.test.ts', 'with parallel branches'),

@@ -35,6 +35,7 @@ import { ofQueues } from './public-queues.ts'
 import { ofSearch } from './public-search.ts'
 import { ofServices } from './public-services.ts'
 import { ofSessions } from './public-sessions.ts'
+import { ofShards } from './public-shards.ts'
 import { ofTopics } from './public-topics.ts'
 
 const absent = { good: undefined, legal: [], either: ['undefined'] }
@@ -361,6 +362,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofCommits(node),
     ofSessions(node),
     ofSearch(node),
+    ofShards(node),
     ofJoined(node, db as Connection),
   ]
   return {

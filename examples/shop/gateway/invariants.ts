@@ -8,8 +8,14 @@
 import type { SqlDatabase } from 'holdfast/ports'
 import type { SqlRow, SqlStatement } from 'holdfast/runtime'
 
+/** What is asked of all orders. Sharded orders answer it in their own way. */
+export interface OrderQueries {
+  late(openedBeforeMs: number): Promise<readonly SqlRow[]>
+  ended(after: string, limit: number): Promise<readonly SqlRow[]>
+}
+
 export interface Books {
-  readonly orders: SqlDatabase
+  readonly orders: SqlDatabase | (SqlDatabase & OrderQueries)
   readonly stock: SqlDatabase
   readonly ledger: SqlDatabase
 }
@@ -80,8 +86,7 @@ async function nothingOversold({ stock }: Books): Promise<Check> {
 
 async function everyAcceptedOrderEnds({ orders }: Books, nowMs: number): Promise<Check> {
   const name = 'every-accepted-order-ends'
-  const sql = `SELECT COUNT(*) AS late FROM book WHERE state = 'open' AND opened_at_ms < ?1`
-  const [rows] = await snapshot(orders, [{ sql, parameters: [Math.round(nowMs) - endWithinMs] }])
+  const rows = await queriesOf(orders).late(Math.round(nowMs) - endWithinMs)
   const [late] = numbers(rows, 'late')
   const detail = late === 0 ? 'none waits too long' : `${late} wait for more than ${endWithinMs} ms`
   return { name, ok: late === 0, detail }
@@ -92,14 +97,7 @@ async function endedOrders({ orders, stock, ledger }: Books): Promise<Check> {
   let after = ''
   let compared = 0
   for (;;) {
-    const [page = []] = await snapshot(orders, [
-      {
-        sql: `SELECT order_id, state, total_cents, pieces FROM book
-              WHERE order_id > ?1 AND state IN ('confirmed', 'rejected')
-              ORDER BY order_id LIMIT ${pageSize}`,
-        parameters: [after],
-      },
-    ])
+    const page = await queriesOf(orders).ended(after, pageSize)
     const last = page.at(-1)
     if (last === undefined) break
     const until = String(last.order_id)
@@ -151,6 +149,22 @@ async function compare(
     }
   }
   return undefined
+}
+
+function queriesOf(orders: Books['orders']): OrderQueries {
+  if ('ended' in orders) return orders
+  const ask = async (sql: string, parameter: string | number) =>
+    (await snapshot(orders, [{ sql, parameters: [parameter] }]))[0] ?? []
+  return {
+    late: (beforeMs) =>
+      ask(`SELECT COUNT(*) AS late FROM book WHERE state = 'open' AND opened_at_ms < ?1`, beforeMs),
+    ended: (after, limit) =>
+      ask(
+        `SELECT order_id, state, total_cents, pieces FROM book
+         WHERE order_id > ?1 AND state IN ('confirmed', 'rejected') ORDER BY order_id LIMIT ${limit}`,
+        after,
+      ),
+  }
 }
 
 async function snapshot(

@@ -5,6 +5,7 @@ import type { HoldfastNode } from 'holdfast'
 import { sqliteDatabase } from 'holdfast/drivers/sqlite'
 import type { SqlDatabase } from 'holdfast/ports'
 import { ledgerTables } from '../account/ledger.ts'
+import type { OrderQueries } from '../gateway/invariants.ts'
 import { stockTables } from '../inventory/stock.ts'
 import { letterTables } from '../order/letters.ts'
 import { bookTables, receiptTables } from '../order/orders-table.ts'
@@ -24,13 +25,16 @@ export interface DatabasePlace {
   readonly dataFolder: string
   /** Where the tables are, if not in files. */
   readonly openTables?: (owner: Owner) => Promise<SqlDatabase>
+  /** The tables of the order service, if they are sharded. */
+  readonly shardedOrders?: SqlDatabase & OrderQueries
 }
 
 export function openDatabase(
   node: HoldfastNode,
   owner: Owner,
-  { dataFolder, openTables }: DatabasePlace,
+  { dataFolder, openTables, shardedOrders }: DatabasePlace,
 ): Promise<SqlDatabase> {
+  if (owner === 'order' && shardedOrders !== undefined) return Promise.resolve(shardedOrders)
   if (openTables !== undefined) return openTables(owner)
   return sqliteDatabase(node, {
     path: `${dataFolder}/${owner}.db`,

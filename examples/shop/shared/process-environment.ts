@@ -15,5 +15,15 @@ export async function onThisMachine(given: ServiceContext): Promise<ShopContext>
   // Long enough for a few elections on a busy machine: a service that lives is not to be taken for dead.
   const served = context.drivers.registry === 'cluster' ? { ttlMs: 10_000 } : {}
   const tracers = await tracersOf(context)
-  return { ...context, ...(await enginesOf(context)), served, tracers, environment: process.env }
+  const found = {
+    ...context,
+    ...(await enginesOf(context)),
+    served,
+    tracers,
+    environment: process.env,
+  }
+  const names = process.env.SHOP_ORDER_SHARDS?.split(',')
+  if (names === undefined || !['order', 'gateway'].includes(context.service)) return found
+  const { shardedOrders } = await import('../order/sharded-orders.ts')
+  return { ...found, shardedOrders: await shardedOrders(context, names) }
 }

@@ -5,6 +5,7 @@
 import { gaplessSequenceTables } from '../../coordination/ids/gapless-sequence.ts'
 import { fenceTables } from '../../coordination/lock/fence.ts'
 import { auditLogTables } from '../../data/audit-log/audit-table.ts'
+import { shardTables } from '../../data/sharding/ownership.ts'
 import { branchTables } from '../../drivers/shared/branches/branch-notes.ts'
 import { inboxTables } from '../../messaging/inbox/inbox.ts'
 import { outboxTables } from '../../messaging/outbox/outbox-table.ts'
@@ -21,6 +22,7 @@ const parts: Readonly<Record<string, PartTables>> = {
   gaplessSequence: gaplessSequenceTables,
   'keep(tx) of idempotency': answerTables,
   auditLog: auditLogTables,
+  shards: shardTables,
   participant: participantTables,
   'two-phase and three-phase commit': branchTables,
 }

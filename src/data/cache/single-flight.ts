@@ -75,5 +75,5 @@ export function untilAborted<Result>(
 }
 
 export function cancelled(signal: AbortSignal): CancelledError {
-  return new CancelledError('the wait for the cache was aborted', { cause: signal.reason })
+  return new CancelledError('the wait was aborted', { cause: signal.reason })
 }

@@ -10,7 +10,7 @@ import type { PartStatement, PartTables } from '../../ports/transaction.ts'
  * every open transaction, and needs rights that the user may not have.
  */
 export async function ensureTables(
-  database: DatabaseStore,
+  database: Pick<DatabaseStore, 'dialect' | 'run'>,
   probe: string,
   tables: PartTables,
 ): Promise<void> {
@@ -33,7 +33,10 @@ export async function ensureTables(
   )
 }
 
-async function isAnswered(database: DatabaseStore, look: PartStatement): Promise<boolean> {
+async function isAnswered(
+  database: Pick<DatabaseStore, 'run'>,
+  look: PartStatement,
+): Promise<boolean> {
   try {
     await database.run(look)
     return true

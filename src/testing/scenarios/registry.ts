@@ -19,6 +19,7 @@ import { paxosTrial, paxosTrialFaults } from './paxos/paxos.sim.ts'
 import { composedQueueTrial } from './queue/composed.sim.ts'
 import { queueTrial } from './queue/queue.sim.ts'
 import { raftTrial, raftTrialFaults } from './raft/raft.sim.ts'
+import { reshardingTrial } from './resharding/resharding.sim.ts'
 import { sharedLimitTrial } from './resilience/shared-limit.sim.ts'
 import { badDay } from './rpc/rpc.sim.ts'
 import { sagaTrial } from './saga/saga.sim.ts'
@@ -141,6 +142,11 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
     about: 'money and stock are conserved; every saga ends',
     options: { faults: 'all', durationMs: 5_000, livenessMs: 20_000_000 },
     scenario: sagaTrial(),
+  },
+  resharding: {
+    about: 'while buckets move, no row is lost, doubled or stale',
+    options: { faults: betweenMachines, durationMs: 6_000, livenessMs: 600_000 },
+    scenario: reshardingTrial(),
   },
   schedule: {
     about: 'each due time runs once, none is lost, nothing is early',

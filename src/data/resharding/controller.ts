@@ -1,0 +1,155 @@
+/**
+ * The controller of a resharding: the owner of its decision. It claims the map, runs the mover until the goal is reached,
+ * and turns it back when the resharding is cancelled or cannot succeed. A database that is down is waited for.
+ */
+import { ConfigurationError, outcomeOf, StoreBusyError } from '../../errors.ts'
+import type { End } from '../../ports/durable.ts'
+import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import { grownMs } from '../../runtime/backoff.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import {
+  openMap,
+  type ShardMap,
+  type ShardSet,
+  shardNamed,
+  writeMap,
+} from '../sharding/shard-map.ts'
+import { moveBuckets } from './mover.ts'
+import { fenceShards, PauseExceededError } from './mover-fence.ts'
+import { preflight } from './preflight.ts'
+
+export interface ReshardingState {
+  readonly format: 1
+  readonly databases: readonly string[]
+  readonly pauseMaxMs: number
+  /** For each bucket, its index in `databases`. */
+  readonly goal: readonly number[]
+  /** Only a process that has all of these may be the mover. */
+  readonly needs: { readonly databases: readonly string[]; readonly tables: readonly string[] }
+  readonly bucketsToMove: number
+  /** For people: a crash can lose the count of one group. */
+  readonly bucketsMoved: number
+  readonly attempts: number
+  readonly error?: string
+  /** Why turning back has failed. */
+  readonly stuck?: string
+}
+
+export const committed: End = { status: 'committed', results: undefined }
+
+type Own = Ownership<ReshardingState, End>
+
+const groupSizeMax = 16
+/** So many attempts in a row may give way to writers. Each halves the group. */
+const overrunsMax = 10
+const backoff = { baseMs: 50, capMs: 5_000 }
+
+export async function controlResharding(
+  set: ShardSet,
+  own: Own,
+  stopping: AbortSignal,
+): Promise<void> {
+  const { runtime, observer } = set.node
+  const lost = new AbortController()
+  own.heed(() => own.stopped && lost.abort(own.stopped))
+  const signal = AbortSignal.any([stopping, lost.signal])
+  let overruns = 0
+  let failures = 0
+
+  async function move(map: ShardMap, goal: readonly string[]): Promise<readonly string[]> {
+    const names = new Set([...map.owners, ...goalOf(own.state)])
+    const shards = await fenceShards(
+      [...names].map((name) => shardNamed(set, name)),
+      () => own.save({ ...own.state, attempts: own.state.attempts + 1 }),
+      signal,
+    )
+    return moveBuckets({
+      ...{ ...set, shards, goal, signal, kinds: map.kinds, pauseMaxMs: own.state.pauseMaxMs },
+      groupSize: Math.max(1, groupSizeMax >> overruns),
+      async moved(buckets) {
+        overruns = 0
+        failures = 0
+        observer.count('bucketsMoved', { name: set.name }, buckets)
+        const bucketsMoved = Math.max(
+          0,
+          own.state.bucketsMoved + (own.outcome ? -buckets : buckets),
+        )
+        await own.save({ ...own.state, bucketsMoved })
+      },
+    })
+  }
+
+  async function failed(cause: unknown): Promise<void> {
+    const error = (cause instanceof Error ? cause.message : String(cause)).slice(0, 500)
+    observer.event('reshardingInterrupted', { name: set.name, error })
+    if (cause instanceof PauseExceededError) overruns += 1
+    const state = { ...own.state, error }
+    if (outcomeOf(cause) !== 'invalid' && overruns < overrunsMax) return own.save(state)
+    overruns = 0
+    if (own.outcome === undefined)
+      await own.resolve({ status: 'rolled-back', reason: error }, state)
+    else await own.save({ ...state, stuck: state.stuck ?? error })
+  }
+
+  while (!signal.aborted) {
+    try {
+      if (own.outcome === undefined) {
+        await move(await claimMap(set, own), goalOf(own.state))
+        await own.resolve(committed, own.state)
+      }
+      return await conclude(set, own, move)
+    } catch (error) {
+      if (signal.aborted) break
+      await failed(error)
+      await sleep(runtime.timers, grownMs(backoff, ++failures), { signal }).catch(() => {})
+    }
+  }
+  if (own.stopped === undefined) await own.giveUp({ state: own.state, dueInMs: 0 })
+}
+
+const goalOf = ({ goal, databases }: ReshardingState): string[] =>
+  goal.map((at) => databases[at] ?? '')
+
+async function replaceMap(set: ShardSet, own: Own, map: ShardMap, version: bigint): Promise<void> {
+  // This write proves that the decision was still ours after the map was read.
+  await own.save(own.state)
+  if (!(await writeMap(set, map, version))) throw new StoreBusyError('the map has changed')
+}
+
+async function claimMap(set: ShardSet, own: Own): Promise<ShardMap> {
+  const { map, version } = await openMap(set)
+  if (map.resharding === own.key) return map
+  if (map.resharding !== undefined) throw new ConfigurationError(`${map.resharding} is under way`)
+  await preflight(set, map, goalOf(own.state))
+  await replaceMap(set, own, { ...map, resharding: own.key }, version)
+  return map
+}
+
+async function conclude(
+  set: ShardSet,
+  own: Own,
+  move: (map: ShardMap, goal: readonly string[]) => Promise<readonly string[]>,
+): Promise<void> {
+  const outcome = own.outcome as End
+  const { map, version } = await openMap(set)
+  if (map.resharding === own.key) {
+    const isCommitted = outcome.status === 'committed'
+    const owners = isCommitted
+      ? goalOf(own.state)
+      : await move(map, own.state.stuck ? [] : map.owners)
+    const { stuck, ...state } = own.state
+    if (stuck && String(owners) === String(map.owners)) await own.save(state)
+    await replaceMap(set, own, { ...map, owners, resharding: undefined }, version)
+  } else if (map.resharding === undefined) {
+    // The new version refuses the claim of an earlier owner that is still on its way.
+    await replaceMap(set, own, map, version)
+  }
+  await own.settle(outcome, own.state)
+  set.node.observer.event('reshardingEnded', { name: set.name, ...endOf(outcome, own.state) })
+}
+
+export function endOf(outcome: End, state: ReshardingState | null): End {
+  if (outcome.status === 'committed') return committed
+  if (state?.stuck === undefined) return outcome
+  return { status: 'mixed', reason: `${outcome.reason}; turning back failed: ${state.stuck}` }
+}

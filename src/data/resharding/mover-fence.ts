@@ -1,0 +1,94 @@
+/**
+ * The fence of the mover: each attempt raises a token in every database, and each of its transactions checks it first.
+ * So neither a mover that was paused nor a commit that got no answer can change anything later.
+ */
+import { LeaseLostError, LimitExceededError } from '../../errors.ts'
+import { advisoryKey } from '../sharding/fenced-transaction.ts'
+import { type Bucket, headOf } from '../sharding/ownership.ts'
+import { isContention, type Shard, type Steps } from '../sharding/shard.ts'
+
+/** The attempt could not keep writes from waiting longer than `pauseMaxMs`, and has given way to them. */
+export class PauseExceededError extends LimitExceededError {}
+
+/**
+ * Marks the databases as moving. @returns them, with a fenced `write`.
+ * @param proveOwnership fails unless the caller is the mover now, which is after the old tokens were read.
+ */
+export async function fenceShards(
+  shards: readonly Shard[],
+  proveOwnership: () => Promise<void>,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, Shard>> {
+  const heads = await Promise.all(shards.map((shard) => shard.run(headOf(shard), signal)))
+  await proveOwnership()
+  const fenced = new Map<string, Shard>()
+  for (const [at, shard] of shards.entries()) {
+    const old = Number(heads[at]?.rows[0]?.token)
+    await shard.write(underToken(shard, old, setMoving(shard, true)), signal)
+    fenced.set(shard.name, {
+      ...shard,
+      run: (statement) => shard.run(statement, signal),
+      read: (steps) => shard.read(steps, signal),
+      write: (steps) => shard.write(underToken(shard, old + 1, steps), signal),
+    })
+  }
+  return fenced
+}
+
+/** Raises the token, too. */
+export function* setMoving({ sql, scope }: Shard, isMoving: boolean): Steps<void> {
+  yield sql(
+    `UPDATE holdfast_shard SET moving = ${Number(isMoving)}, token = token + 1, version = version + 1 WHERE scope = ?`,
+    scope,
+  )
+}
+
+function* underToken<Result>(shard: Shard, token: number, steps: Steps<Result>): Steps<Result> {
+  const { text, values } = headOf(shard)
+  const { rows } = yield {
+    text: shard.dialect.name === 'sqlite' ? text : `${text} FOR UPDATE`,
+    values,
+  }
+  if (Number(rows[0]?.token) !== token)
+    throw new LeaseLostError(`"${shard.name}" has a newer mover`)
+  return yield* steps
+}
+
+export interface Transition extends Bucket {
+  readonly from: Bucket['state']
+  readonly buckets: readonly number[]
+  readonly pauseMaxMs: number
+}
+
+/** Changes the state of all these buckets or none, once the transactions that are open on them have ended. */
+export async function transition(
+  shard: Shard,
+  change: Transition,
+  ...then: Steps<void>[]
+): Promise<void> {
+  const { sql, scope, dialect } = shard
+  const { from, state, peer, moveId, buckets, pauseMaxMs } = change
+  const exceeded = (what: string): Error =>
+    new PauseExceededError(`${what} for more than pauseMaxMs (${pauseMaxMs}) in "${shard.name}"`)
+
+  function* steps(): Steps<void> {
+    // New transactions wait behind this one, so its own wait is limited.
+    if (dialect.name === 'postgres') {
+      const locks = buckets.map((bucket) => `pg_advisory_xact_lock(${advisoryKey}, ${bucket})`)
+      yield sql(
+        `SET LOCAL statement_timeout = ${pauseMaxMs}; SELECT ${locks}; SET LOCAL statement_timeout = DEFAULT`,
+      )
+    }
+    const limit = `SET STATEMENT max_statement_time = ${pauseMaxMs / 1_000} FOR `
+    const update = `UPDATE holdfast_shard_bucket SET state = ?, peer = ?, move_id = ?, pause_ms = ${pauseMaxMs}
+      WHERE scope = ? AND bucket IN (${buckets}) AND state = ?`
+    const text = dialect.name === 'mysql' ? limit + update : update
+    const { changed } = yield sql(text, state, peer, moveId, scope, from)
+    if (changed !== buckets.length) throw exceeded('the last copy held up a write')
+    for (const more of then) yield* more
+  }
+
+  await shard.write(steps()).catch((error: Error) => {
+    throw isContention(error.cause) ? exceeded('a transaction stayed open') : error
+  })
+}

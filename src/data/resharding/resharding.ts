@@ -1,0 +1,162 @@
+/**
+ * Online resharding: moves buckets between databases while they are read and written. It is a decision, so it ends one
+ * way and goes on in another process after a crash. This file has its five verbs.
+ */
+import { ClosedError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
+import {
+  requireGiven,
+  requireInteger,
+  requireList,
+  requireOneOf,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { Durable, DurableView, End } from '../../ports/durable.ts'
+import type { Part } from '../../ports/node.ts'
+import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
+import { decisions } from '../../primitives/decision/decision.ts'
+import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { openMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
+import { controlResharding, endOf, type ReshardingState } from './controller.ts'
+
+export interface ReshardingInput {
+  /** Those that are to hold buckets afterwards. */
+  readonly databases: readonly string[]
+  /** A write that has waited so long ends the pause, and the mover tries again. 10 to 10_000, default 1_000. */
+  readonly pauseMaxMs?: number
+}
+
+export type Resharding = Durable<ReshardingInput, End>
+
+export function reshardingPart(set: ShardSet): Part & { readonly verbs: Resharding } {
+  const { node, name } = set
+  const { runtime } = node
+  const prefix = `resharding/${name}/`
+  const over = new AbortController()
+  const shared = decisionRunnerOf(node)
+  const read = async (key: string) => (await verbs.find(key.slice(prefix.length)))?.end
+  const waiters = completionWaiters({ runtime, read, isHere: () => false })
+
+  const kind: DecisionKind<ReshardingState, End> = {
+    prefix,
+    concurrency: 4,
+    ttlMs: 5_000,
+    accepts: ({ format, needs }) =>
+      !over.signal.aborted &&
+      format === 1 &&
+      needs.databases.every((database) => set.shards.has(database)) &&
+      needs.tables.every((table) => set.tables.has(table)),
+    work: (own) => controlResharding(set, own, over.signal),
+    left: ({ key }) => waiters.left(key, undefined),
+  }
+
+  async function stored() {
+    over.signal.throwIfAborted()
+    const records = await node.port('records')
+    requireDueTimes(records, 'shards')
+    return decisions(runtime, records)
+  }
+
+  async function runner() {
+    await stored()
+    const made = await shared.runner()
+    made.add(kind)
+    return made
+  }
+
+  function keyOf(id: string): string {
+    requireText('id', id, 200)
+    return prefix + id
+  }
+
+  const verbs: Resharding = {
+    async begin(input, options) {
+      requireOptions('options', options)
+      const { id = runtime.random.id('resharding') } = options ?? {}
+      keyOf(id)
+      const state = await firstState(set, input)
+      const begun = await (await runner()).open(kind, id, () => state)
+      const first = begun.status === 'found' ? begun.decision.state?.databases : undefined
+      if (first === undefined || String(first) === String(state.databases)) return { id }
+      throw new KeyReusedError(
+        `the id "${id}" names the resharding to ${first}, not to ${state.databases}`,
+      )
+    },
+    async run(input, options) {
+      const { id } = await verbs.begin(input, options)
+      return verbs.wait(id, options).catch((cause: unknown) => {
+        const message = `the wait has ended, and the resharding "${id}" goes on`
+        throw new OutcomeUnknownError(message, { cause, details: { id } })
+      })
+    },
+    async wait(id, options) {
+      requireOptions('options', options)
+      return waiters.wait(keyOf(id), options?.signal)
+    },
+    async find(id) {
+      const key = keyOf(id)
+      const found = await (await stored()).find<ReshardingState | null, End>(key)
+      if (found === undefined) return undefined
+      const { state, outcome, status } = found
+      const view = { name, id, steps: state === null ? [] : [stepOf(state, outcome)] }
+      if (status !== 'settled' || outcome === undefined) return { ...view, status: 'running' }
+      return { ...view, status: 'ended', end: endOf(outcome, state) }
+    },
+    async cancel(id, reason) {
+      const key = keyOf(id)
+      requireText('reason', reason, 1_000)
+      const end: End = { status: 'rolled-back', reason }
+      const all = await stored()
+      const decided =
+        (await all.decide<unknown, End>(key, end, { when: (found) => found === undefined })) ??
+        (await all.decide<unknown, End>(key, end, { followUp: true }))
+      return decided?.outcome.status === 'rolled-back'
+    },
+  }
+
+  async function stop(): Promise<void> {
+    over.abort(new ClosedError(`the shards "${name}" were stopped`))
+    waiters.close()
+  }
+  const start = async (): Promise<void> => (await runner()).start()
+  return { verbs, role: 'worker', signal: over.signal, start, stop, [Symbol.asyncDispose]: stop }
+}
+
+async function firstState(set: ShardSet, input: ReshardingInput): Promise<ReshardingState> {
+  requireGiven('input of the resharding', input)
+  const { pauseMaxMs = 1_000 } = input
+  requireList('databases of the resharding', input.databases, 64)
+  for (const name of input.databases)
+    requireOneOf('a database of the resharding', name, [...set.shards.keys()])
+  requireInteger('pauseMaxMs', pauseMaxMs, 10, 10_000)
+  const databases = [...new Set(input.databases)].sort()
+  const { owners } = (await openMap(set)).map
+  const goal = set.placement.assign(databases, owners)
+  const needed = [...new Set([...owners, ...goal])].map((name) => shardNamed(set, name).name)
+  return {
+    format: 1,
+    databases,
+    pauseMaxMs,
+    goal: goal.map((name) => databases.indexOf(name)),
+    needs: { databases: needed, tables: [...set.tables.keys()] },
+    bucketsToMove: goal.filter((name, bucket) => name !== owners[bucket]).length,
+    bucketsMoved: 0,
+    attempts: 0,
+  }
+}
+
+function stepOf(
+  state: ReshardingState,
+  outcome: End | undefined,
+): DurableView<End>['steps'][number] {
+  const { bucketsToMove, attempts, error } = state
+  const moved = outcome?.status === 'committed' ? bucketsToMove : state.bucketsMoved
+  const name = outcome?.status === 'rolled-back' ? 'move back' : 'move'
+  return {
+    name,
+    status: `${moved} of ${bucketsToMove} buckets moved`,
+    attempts,
+    ...(error && { error }),
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * The catalog of a shard: the columns of the user's tables, the types of their keys, and the keys that they hold.
+ */
+import { ConfigurationError } from '../../errors.ts'
+import type { Shard, Steps } from './shard.ts'
+import { type CanonicalKey, canonicalKey, type KeyKind } from './shard-key.ts'
+
+/** The key columns of each table. A table comes after those that it refers to. */
+export type Tables = ReadonlyMap<string, readonly string[]>
+export type Catalog = ReadonlyMap<string, readonly Column[]>
+
+export interface Column {
+  readonly name: string
+  readonly type: string
+  readonly isGenerated: boolean
+  /** Can different texts be equal by its collation? Not known on SQLite. */
+  readonly isLoose: boolean
+}
+
+const columnsOf = {
+  postgres: `SELECT attname AS name, format_type(atttypid, atttypmod) AS type, attgenerated <> '' AS made,
+      NOT collisdeterministic AS loose
+    FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation
+    WHERE attrelid = to_regclass(quote_ident(?)) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`,
+  mysql: `SELECT column_name AS name, column_type AS type, is_generated <> 'NEVER' AS made,
+      collation_name NOT LIKE '%bin' AS loose
+    FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = ? ORDER BY ordinal_position`,
+  sqlite: 'SELECT name, type, hidden AS made, 0 AS loose FROM pragma_table_xinfo(?)',
+}
+
+export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
+  const catalog = new Map<string, Column[]>()
+  for (const table of tables.keys()) {
+    const { rows } = yield shard.sql(columnsOf[shard.dialect.name], table)
+    if (rows.length === 0) {
+      throw new ConfigurationError(
+        `shard "${shard.name}" has no table ${table}; create it in every database first`,
+      )
+    }
+    const columns = rows.map(({ name, type, made, loose }) => ({
+      name: String(name),
+      type: String(type).toLowerCase(),
+      isGenerated: Number(made) > 0,
+      isLoose: Number(loose) > 0,
+    }))
+    catalog.set(table, columns)
+  }
+  return catalog
+}
+
+const kindsOfTypes: readonly (readonly [RegExp, KeyKind])[] = [
+  [/^(tiny|small|medium|big)?int(eger)?(\(\d+\))?( unsigned)?$/, 'integer'],
+  [/^(text|varchar|char|character|character varying)(\(\d+\))?$/, 'text'],
+  [/^uuid$/, 'uuid'],
+  [/^date$/, 'date'],
+]
+
+/** @param known what other shards have. @throws {ConfigurationError} a key column is missing, or cannot be a key. */
+export function* readKeyKinds(
+  shard: Shard,
+  tables: Tables,
+  known: readonly KeyKind[],
+): Steps<readonly KeyKind[]> {
+  const catalog = yield* readCatalog(shard, tables)
+  const kinds = [...known]
+  for (const [table, keys] of tables) {
+    for (const [at, key] of keys.entries()) {
+      const subject = `shard key ${table}.${key} in "${shard.name}"`
+      const { type = 'missing', isLoose } =
+        catalog.get(table)?.find(({ name }) => name === key) ?? {}
+      const declared = kindsOfTypes.find(([pattern]) => pattern.test(type))?.[1]
+      const isSqlite = shard.dialect.name === 'sqlite'
+      const kind = isSqlite && declared === 'uuid' ? undefined : declared
+      if (kind === undefined || kind !== (kinds[at] ?? kind)) {
+        const expected = kinds[at] ?? `integer, text${isSqlite ? '' : ', uuid'} or date`
+        throw new ConfigurationError(`${subject} is ${type}; expected ${expected}`)
+      }
+      if (isLoose || (isSqlite && (yield* isLooseOnSqlite(shard, table, key)))) {
+        throw new ConfigurationError(
+          `${subject} has a collation that takes different texts for equal; expected a binary one, such as utf8mb4_bin`,
+        )
+      }
+      kinds[at] = kind
+    }
+  }
+  return kinds
+}
+
+function* isLooseOnSqlite({ sql }: Shard, table: string, key: string): Steps<boolean> {
+  const { rows } = yield sql(`SELECT "${key}" FROM "${table}" WHERE 0 UNION VALUES ('a'), ('A')`)
+  return rows.length < 2
+}
+
+/** `column < part` and the like. Integers are written out, because MariaDB may compare a text with them as floats. */
+export function compared(
+  column: string,
+  sign: string,
+  part: string | bigint,
+  values: unknown[],
+): string {
+  if (typeof part === 'bigint') return `${column} ${sign} ${part}`
+  values.push(part)
+  return `${column} ${sign} ?`
+}
+
+export const keysPerPage = 1_000
+
+/** The next keys of a table, in the order of its index. @throws {ConfigurationError} a row has no valid key. */
+export async function readKeys(
+  shard: Shard,
+  [table, keys]: readonly [string, readonly string[]],
+  kinds: readonly KeyKind[],
+  after?: CanonicalKey,
+): Promise<readonly CanonicalKey[]> {
+  const { quoted, keyText, name: dialect } = shard.dialect
+  const columns = keys.map(quoted)
+  const values: unknown[] = []
+  const from = after && compared(columns[0] ?? '', '>=', after[0] ?? '', values)
+  const later = after?.map((_, last) =>
+    after
+      .slice(0, last + 1)
+      .map((part, at) => compared(columns[at] ?? '', at === last ? '>' : '=', part, values))
+      .join(' AND '),
+  )
+  const select = (where: string): string =>
+    `SELECT ${columns.map((column, at) => `${keyText([column])} AS holdfast_${at}`)} FROM ${quoted(table)}
+     WHERE ${where} GROUP BY ${columns} ORDER BY ${columns} LIMIT ${keysPerPage}`
+  // Postgres sorts nulls last, where no comparison reaches them.
+  const nulls = `(${select(columns.map((column) => `${column} IS NULL`).join(' OR '))}) UNION ALL`
+  const first = dialect === 'postgres' ? `${nulls} (${select('1 = 1')})` : select('1 = 1')
+  const text = later ? select(`${from} AND (${later.join(' OR ')})`) : first
+  const { rows } = await shard.run(shard.sql(text, ...values))
+  try {
+    return rows.map((row) => canonicalKey(Object.values(row), kinds))
+  } catch (cause) {
+    const { message } = cause as Error
+    throw new ConfigurationError(`in ${table} of "${shard.name}", a ${message}`, { cause })
+  }
+}

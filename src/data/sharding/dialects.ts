@@ -1,0 +1,107 @@
+/**
+ * SQL dialects: what differs between Postgres, MariaDB and SQLite for shards.
+ *
+ * Rows travel between databases as SQL literals and never as JavaScript values, which would lose microseconds, the
+ * digits of large numbers, and types.
+ */
+import type { SqlDialect } from '../../ports/transaction.ts'
+import type { SqlValue } from '../../runtime/sql.ts'
+import { runSync, type SyncSqlite } from '../../runtime/sqlite.ts'
+import { type Mysql2Client, mariadbLiterals } from './mariadb-literals.ts'
+import { keySeparator } from './shard-key.ts'
+
+export type Row = Readonly<Record<string, unknown>>
+
+export interface Statement {
+  /** With the placeholders of its dialect. */
+  readonly text: string
+  readonly values: readonly unknown[]
+  /** The names of all its columns, if each value is to come as an SQL literal. */
+  readonly literals?: readonly string[]
+  /** In a union, unlike in an INSERT, MariaDB does not convert a literal to the charset of its column. */
+  readonly isForUnion?: boolean
+}
+
+export interface Answer {
+  readonly rows: readonly Row[]
+  readonly changed: number
+  /** Columns whose literals sort in another order than the column does. */
+  readonly unordered?: readonly string[]
+  /** Columns of JSON whose literals are plain text. */
+  readonly json?: readonly string[]
+}
+
+export interface Dialect {
+  readonly name: SqlDialect
+  run(tx: unknown, statement: Statement): Answer | Promise<Answer>
+  quoted(identifier: string): string
+  /** An expression for the stored text of a key. */
+  keyText(columns: readonly string[]): string
+  /** An INSERT that skips rows which are there. */
+  insertMissing(into: string): string
+}
+
+interface PgClient {
+  query(text: string, values: readonly unknown[]): Promise<{ rows: Row[]; rowCount: number | null }>
+}
+
+const quoted = (identifier: string): string => `"${identifier.replaceAll('"', '""')}"`
+const standard = {
+  quoted,
+  keyText: (columns: readonly string[]) =>
+    columns.map((column) => `CAST(${column} AS TEXT)`).join(` || '${keySeparator}' || `),
+  insertMissing: (into: string) => `INSERT INTO ${into} ON CONFLICT DO NOTHING`,
+}
+
+function textOf({ text, literals }: Statement, literal: (column: string) => string): string {
+  if (literals === undefined) return text
+  return `SELECT ${literals.map((column) => `${literal(column)} AS ${column}`)} FROM (${text}) AS found`
+}
+
+const postgresLiteral = (column: string): string =>
+  `format('%L::%s', ${column}, format_type(pg_typeof(${column}), -1))`
+
+/** `quote` ends a text at its first zero byte. */
+const sqliteLiteral = (column: string): string =>
+  `CASE WHEN typeof(${column}) = 'text' AND instr(CAST(${column} AS BLOB), x'00')
+   THEN 'CAST(' || quote(CAST(${column} AS BLOB)) || ' AS TEXT)' ELSE quote(${column}) END`
+
+export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
+  postgres: {
+    ...standard,
+    name: 'postgres',
+    run: (tx, statement) =>
+      (tx as PgClient)
+        .query(textOf(statement, postgresLiteral), statement.values)
+        .then(({ rows, rowCount }) => ({ rows, changed: rowCount ?? 0 })),
+  },
+  sqlite: {
+    ...standard,
+    name: 'sqlite',
+    run(tx, statement) {
+      const text = textOf(statement, sqliteLiteral)
+      const values = statement.values as SqlValue[]
+      if (values.length > 0 || !text.startsWith('INSERT'))
+        return runSync(tx as SyncSqlite, { text, values })
+      // `runSync` would take the word "returning" inside a literal for SQL.
+      return { rows: [], changed: Number((tx as SyncSqlite).prepare(text).run().changes) }
+    },
+  },
+  mysql: {
+    name: 'mysql',
+    quoted: (identifier) => `\`${identifier.replaceAll('`', '``')}\``,
+    keyText: (columns) =>
+      `CONVERT(CONCAT_WS('${keySeparator}', ${columns}) USING utf8mb4) COLLATE utf8mb4_bin`,
+    insertMissing: (into) => `INSERT IGNORE INTO ${into}`,
+    async run(tx, { text: sql, values, literals, isForUnion }) {
+      if (literals !== undefined)
+        return mariadbLiterals(tx as Mysql2Client, sql, values, isForUnion ? literals : [])
+      const [found] = await (tx as Mysql2Client).query({ sql, values, rowsAsArray: false })
+      if (Array.isArray(found)) return { rows: found, changed: 0 }
+      return { rows: [], changed: (found as { affectedRows: number }).affectedRows }
+    },
+  },
+}
+
+/** A row of literals, for `VALUES`. */
+export const tupleOf = (row: Row): string => `(${Object.values(row)})`

@@ -1,0 +1,99 @@
+/**
+ * A fenced transaction on the shard of one key. Its first statement locks the bucket's row for sharing, so the bucket
+ * cannot move before the commit, and a database that has given the bucket away refuses. No clock is involved.
+ */
+import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
+import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
+import { grownMs } from '../../runtime/backoff.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { type Bucket, noteKeys, thaw } from './ownership.ts'
+import type { Router } from './router.ts'
+import { isContention, runSteps, type Shard, type Steps, shardError } from './shard.ts'
+import { type CanonicalKey, keyText } from './shard-key.ts'
+import { shardNamed } from './shard-map.ts'
+
+const bucketRow = 'holdfast_shard_bucket b WHERE scope = ? AND bucket = ?'
+const polling = { baseMs: 2, capMs: 20 }
+
+/** Postgres lets new sharers of a row overtake a waiting mover for ever. Advisory locks have a fair line. */
+export const advisoryKey = "'holdfast_shard_bucket'::regclass::int"
+const fences = {
+  postgres: (bucket: number) =>
+    `SELECT state FROM pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), ${bucketRow} FOR SHARE OF b`,
+  mysql: () => `SELECT state FROM ${bucketRow} LOCK IN SHARE MODE`,
+  sqlite: () => `SELECT state FROM ${bucketRow}`,
+}
+
+/** Rolls back a transaction that the fence has not let in. */
+class Refused extends Error {}
+
+function* fence(shard: Shard, bucket: number, key: CanonicalKey): Steps<void> {
+  const { rows } = yield shard.sql(fences[shard.dialect.name](bucket), shard.scope, bucket)
+  const state = rows[0]?.state as Bucket['state'] | undefined
+  if (state === 'leaving') yield noteKeys(shard, 'change', new Map([[keyText(key), bucket]]))
+  else if (state !== 'owned') throw new Refused()
+}
+
+/** The work runs at most once. */
+export async function fencedTransaction<Result>(
+  router: Router,
+  key: CanonicalKey,
+  work: (tx: unknown) => Result | Promise<Result>,
+  options: DatabaseTransactionOptions | undefined,
+): Promise<Result> {
+  const { set } = router
+  const { clock, timers } = set.node.runtime
+  const bucket = set.placement.bucketOf(key)
+  const startMs = clock.monotonicMs()
+  const signal = options?.signal
+  let waits = 0
+  let hasBegun = false
+
+  function begin(tx: unknown): Result | Promise<Result> {
+    hasBegun = true
+    if (waits > 0) {
+      set.node.observer.measure('shardPauseMs', clock.monotonicMs() - startMs, { name: set.name })
+    }
+    return work(tx)
+  }
+
+  /** @param leftMs of the pause that is allowed. */
+  async function wait(leftMs = polling.capMs): Promise<void> {
+    await sleep(timers, Math.min(leftMs, grownMs(polling, ++waits)), { signal })
+  }
+
+  async function outwait(shard: Shard): Promise<void> {
+    const look = shard.sql(`SELECT state, pause_ms FROM ${bucketRow}`, shard.scope, bucket)
+    for (;;) {
+      const [row] = (await shard.run(look, signal)).rows
+      if (row?.state !== 'frozen') return void (await router.locate([bucket], signal))
+      const leftMs = startMs + Number(row.pause_ms) - clock.monotonicMs()
+      if (leftMs <= 0) return shard.write(thaw(shard, [bucket]), signal)
+      await wait(Math.ceil(leftMs))
+    }
+  }
+
+  do {
+    const name = router.owners[bucket] ?? ''
+    try {
+      const shard = shardNamed(set, name)
+      try {
+        return await shard.database.transaction((tx) => {
+          const passed = runSteps(shard.dialect, tx, fence(shard, bucket, key))
+          return passed instanceof Promise ? passed.then(() => begin(tx)) : begin(tx)
+        }, options)
+      } catch (error) {
+        if (!(error instanceof Refused)) throw error
+        await outwait(shard)
+      }
+    } catch (error) {
+      if (hasBegun) throw error
+      if (isContention(isHoldfastError(error) ? error.cause : error)) await wait()
+      else if (signal?.aborted || !(await router.reload())) throw shardError(name, error)
+    }
+  } while (clock.monotonicMs() - startMs < set.timeoutMs)
+  throw new DeadlineExceededError(
+    'not-applied',
+    `bucket ${bucket} of "${set.name}" took no transaction within ${set.timeoutMs} ms`,
+  )
+}

@@ -1,0 +1,184 @@
+/**
+ * Bucket ownership, as each database stores it beside the user's rows. This is the truth; a map only says where to ask.
+ *
+ *   source   owned → leaving ⇄ frozen → left
+ *   target           arriving ──────────────→ owned
+ *
+ * A move takes effect when the source commits `left`. Any process may take the two steps that end a pause: from
+ * `frozen` back to `leaving`, and after `left` from `arriving` to `owned`. So no write waits for a dead mover.
+ */
+import { ConfigurationError, outcomeOf } from '../../errors.ts'
+import type { PartTables } from '../../ports/transaction.ts'
+import { ensureTables } from '../../primitives/join/ensure-tables.ts'
+import type { Row, Statement } from './dialects.ts'
+import type { Shard, Steps } from './shard.ts'
+
+export interface Bucket {
+  readonly state: 'owned' | 'leaving' | 'frozen' | 'left' | 'arriving'
+  /** The other database of its last move. */
+  readonly peer: string
+  /** Names that move, in both databases. */
+  readonly moveId: string
+}
+
+export interface Holdings {
+  /** Grows whenever `isMoving` changes, or a bucket comes or goes. */
+  readonly version: number
+  /** Only while this is set can buckets come or go, and can the tables have rows of buckets that are not held. */
+  readonly isMoving: boolean
+  readonly placement: string
+  readonly buckets: ReadonlyMap<number, Bucket>
+}
+
+/** A process trusts holdings that are not moving for so long when it reads. The mover waits longer before it begins. */
+export const readLeaseMs = 250
+
+function tablesWith(serial: string, options = ''): string[] {
+  const [scope, key] = ['scope VARCHAR(255) NOT NULL', 'shard_key VARCHAR(255) NOT NULL']
+  return [
+    `CREATE TABLE IF NOT EXISTS holdfast_shard_bucket (
+  ${scope}, bucket INT NOT NULL, state VARCHAR(8) NOT NULL, peer VARCHAR(40) NOT NULL DEFAULT '',
+  move_id VARCHAR(80) NOT NULL DEFAULT '', pause_ms INT NOT NULL DEFAULT 0, PRIMARY KEY (scope, bucket))${options}`,
+    `CREATE TABLE IF NOT EXISTS holdfast_shard_change (
+  id ${serial}, ${scope}, bucket INT NOT NULL,
+  ${key}, UNIQUE (scope, bucket, shard_key, id))${options}`,
+    `CREATE TABLE IF NOT EXISTS holdfast_shard_copied (
+  ${scope}, bucket INT NOT NULL, ${key}, PRIMARY KEY (scope, shard_key))${options}`,
+    `CREATE TABLE IF NOT EXISTS holdfast_shard (
+  ${scope} PRIMARY KEY, name VARCHAR(40) NOT NULL, placement VARCHAR(255) NOT NULL,
+  version INT NOT NULL DEFAULT 0, moving INT NOT NULL DEFAULT 0, token INT NOT NULL DEFAULT 0, scanned TEXT)${options}`,
+  ]
+}
+
+export const shardTables: PartTables = {
+  postgres: tablesWith('BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY'),
+  mysql: tablesWith('BIGINT AUTO_INCREMENT PRIMARY KEY', ' ENGINE = InnoDB COLLATE utf8mb4_bin'),
+  sqlite: tablesWith('INTEGER PRIMARY KEY'),
+}
+
+export function ensureShardTables({ dialect, run }: Shard): Promise<void> {
+  return ensureTables({ dialect: dialect.name, run }, 'holdfast_shard', shardTables)
+}
+
+export const isHeld = (bucket: Pick<Bucket, 'state'> | undefined): boolean =>
+  bucket !== undefined && bucket.state !== 'left' && bucket.state !== 'arriving'
+
+export const headOf = ({ sql, scope }: Shard): Statement =>
+  sql('SELECT version, token, scanned FROM holdfast_shard WHERE scope = ?', scope)
+
+export const nextVersion = ({ sql, scope }: Shard): Statement =>
+  sql('UPDATE holdfast_shard SET version = version + 1 WHERE scope = ?', scope)
+
+/** `undefined`: the database has never been one of these shards. */
+export async function findHoldings(shard: Shard): Promise<Holdings | undefined> {
+  const text = `SELECT name, placement, version, moving, bucket, state, peer, move_id
+    FROM holdfast_shard LEFT JOIN holdfast_shard_bucket USING (scope) WHERE scope = ? ORDER BY bucket`
+  const { rows } = await shard.run(shard.sql(text, shard.scope)).catch((cause: unknown) => {
+    throw outcomeOf(cause) === 'invalid' ? notAShard(shard, cause) : cause
+  })
+  const [head] = rows
+  if (head === undefined) return undefined
+  if (head.name !== shard.name) {
+    throw new ConfigurationError(
+      `the database given as "${shard.name}" is shard "${head.name}" of ${shard.scope}; expected each database under its own name`,
+    )
+  }
+  const entry = ({ bucket, state, peer, move_id: moveId }: Row) =>
+    [Number(bucket), { state, peer, moveId } as Bucket] as const
+  return {
+    version: Number(head.version),
+    isMoving: Number(head.moving) === 1,
+    placement: String(head.placement),
+    buckets: new Map(rows.filter(({ state }) => state !== null).map(entry)),
+  }
+}
+
+export async function readHoldings(shard: Shard): Promise<Holdings> {
+  const holdings = await findHoldings(shard)
+  if (holdings === undefined) throw notAShard(shard)
+  return holdings
+}
+
+export function notAShard({ name, scope }: Shard, cause?: unknown): ConfigurationError {
+  return new ConfigurationError(
+    `the database given as "${name}" does not know its buckets of ${scope}; expected the one that had this name before${cause ? ` (${cause})` : ''}`,
+    { cause },
+  )
+}
+
+/** Makes the database a shard with these buckets, unless it is one already. */
+export function* enrol(shard: Shard, placement: string, buckets: readonly number[]): Steps<void> {
+  const { sql, scope, name, dialect } = shard
+  const head = dialect.insertMissing('holdfast_shard (scope, name, placement) VALUES (?, ?, ?)')
+  const { changed } = yield sql(head, scope, name, placement)
+  if (changed > 0 && buckets.length > 0) yield addBuckets(shard, buckets, 'owned')
+}
+
+export function addBuckets(
+  shard: Shard,
+  buckets: readonly number[],
+  state: Bucket['state'],
+): Statement {
+  const rows = buckets.map((bucket) => `(?, ${bucket}, '${state}')`)
+  const into = `holdfast_shard_bucket (scope, bucket, state) VALUES ${rows}`
+  return shard.sql(shard.dialect.insertMissing(into), ...buckets.map(() => shard.scope))
+}
+
+/** Call it only after the source was seen to have `left` for this move. Safe to repeat, and to come late. */
+export function* completeMove(
+  target: Shard,
+  buckets: readonly number[],
+  moveId: string,
+): Steps<void> {
+  // The head is always locked before the buckets.
+  yield target.sql('UPDATE holdfast_shard SET version = version WHERE scope = ?', target.scope)
+  const text = `UPDATE holdfast_shard_bucket SET state = 'owned'
+    WHERE scope = ? AND bucket IN (${buckets}) AND state = 'arriving' AND move_id = ?`
+  const { changed } = yield target.sql(text, target.scope, moveId)
+  if (changed > 0) yield nextVersion(target)
+}
+
+export function* thaw({ sql, scope }: Shard, buckets: readonly number[]): Steps<void> {
+  yield sql(
+    `UPDATE holdfast_shard_bucket SET state = 'leaving' WHERE scope = ? AND bucket IN (${buckets}) AND state = 'frozen'`,
+    scope,
+  )
+}
+
+/** Adds keys to the change log, or to the list of those that are in two databases. */
+export function noteKeys(
+  { sql, scope, dialect }: Shard,
+  table: 'change' | 'copied',
+  bucketsOfKeys: ReadonlyMap<string, number>,
+): Statement {
+  const rows = [...bucketsOfKeys.values()].map((bucket) => `(?, ${bucket}, ?)`)
+  const into = `holdfast_shard_${table} (scope, bucket, shard_key) VALUES ${rows}`
+  const values = [...bucketsOfKeys.keys()].flatMap((key) => [scope, key])
+  return sql(table === 'change' ? `INSERT INTO ${into}` : dialect.insertMissing(into), ...values)
+}
+
+/** Buckets that share their peer and their move. */
+export interface Move {
+  readonly peer: string
+  readonly moveId: string
+  readonly buckets: number[]
+}
+
+export function movesIn({ buckets }: Holdings, wanted: Bucket['state']): readonly Move[] {
+  const moves = new Map<string, Move>()
+  for (const [bucket, { state, peer, moveId }] of buckets) {
+    if (state !== wanted) continue
+    const move = moves.get(`${peer} ${moveId}`) ?? { peer, moveId, buckets: [] }
+    moves.set(`${peer} ${moveId}`, move)
+    move.buckets.push(bucket)
+  }
+  return [...moves.values()]
+}
+
+/** Those buckets of a move that the target still waits for. */
+export function arriving(target: Holdings | undefined, { buckets, moveId }: Move): number[] {
+  return buckets.filter((bucket) => {
+    const found = target?.buckets.get(bucket)
+    return found?.state === 'arriving' && found.moveId === moveId
+  })
+}

@@ -1,0 +1,67 @@
+/**
+ * Name resolution: spells out `*`, gives each column its table, and replaces aliases by what they stand for. After that,
+ * equal expressions have equal trees.
+ */
+import type { OrderByItemNode, SelectionNode } from 'kysely'
+import type { Catalog } from '../catalog.ts'
+import type { Route } from './route.ts'
+import { columnOf, is, type Node, raw, reference, rewritten, unsupported } from './tree.ts'
+
+export interface Resolved {
+  readonly outputs: readonly { readonly name: string; readonly node: Node }[]
+  readonly groups: readonly Node[]
+  readonly having: Node | undefined
+  readonly order: readonly OrderByItemNode[]
+}
+
+export function resolveNames({ query, sources }: Route, catalog: Catalog): Resolved {
+  const columns = sources.flatMap(({ alias, table }) =>
+    (catalog.get(table) ?? []).map(({ name }) => ({ alias, name, node: reference(alias, name) })),
+  )
+
+  const qualified = (expression: Node, aliases: Resolved['outputs']): Node =>
+    rewritten(expression, (node) => {
+      const { table, name } = columnOf(node) ?? {}
+      if (name === undefined) return undefined
+      if (table !== undefined) return reference(table, name)
+      const found = columns.filter((column) => column.name === name)
+      if (found.length === 1) return found[0]?.node
+      const meant = aliases.find((output) => output.name === name)?.node
+      if (meant !== undefined) return node === expression ? meant : raw`(${meant})`
+      throw unsupported(`a column ${name} that ${found.length} of its tables have`, 'exactly one')
+    })
+
+  function outputsOf({ selection }: SelectionNode): Resolved['outputs'] {
+    if (is(selection, 'AliasNode') && is(selection.alias, 'IdentifierNode')) {
+      return [{ name: selection.alias.name, node: qualified(selection.node, []) }]
+    }
+    const column = columnOf(selection)
+    if (column !== undefined) return [{ name: column.name, node: qualified(selection, []) }]
+    if (selection.kind === 'SelectAllNode') return columns
+    const table = is(selection, 'ReferenceNode') && selection.table?.table.identifier.name
+    const all = columns.filter(({ alias }) => alias === table)
+    if (all.length === 0) throw unsupported('a selection without a name', 'a column, or as(name)')
+    return all
+  }
+
+  const outputs = (query.selections ?? []).flatMap(outputsOf)
+  if (outputs.length === 0) throw unsupported('no selection', 'select() or selectAll()')
+
+  function item(node: Node): Node {
+    if (is(node, 'ValueNode')) throw unsupported('a position to group or order by', 'a name')
+    return qualified(node, outputs)
+  }
+
+  /** Here, and only here, an alias hides a column. */
+  function ordered(node: Node): Node {
+    const { table, name } = columnOf(node) ?? {}
+    return outputs.find((output) => table === undefined && output.name === name)?.node ?? item(node)
+  }
+
+  return {
+    outputs,
+    groups: (query.groupBy?.items ?? []).map(({ groupBy }) => item(groupBy)),
+    having: query.having && qualified(query.having.having, outputs),
+    order: (query.orderBy?.items ?? []).map((one) => ({ ...one, orderBy: ordered(one.orderBy) })),
+  }
+}

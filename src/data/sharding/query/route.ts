@@ -1,0 +1,124 @@
+/**
+ * Query routing: finds the shard keys to which a SELECT is confined, and refuses what could need rows of two shards in
+ * one place.
+ */
+import type { SelectQueryNode } from 'kysely'
+import type { Tables } from '../catalog.ts'
+import { columnOf, findBelow, is, type Node, unsupported } from './tree.ts'
+
+/** A table as the query names it. */
+export interface Source {
+  readonly alias: string
+  readonly table: string
+  readonly keys: readonly string[]
+}
+
+export interface Route {
+  readonly query: SelectQueryNode
+  readonly sources: readonly [Source, ...Source[]]
+  /** `undefined`: any key. */
+  readonly keys: readonly (readonly unknown[])[] | undefined
+}
+
+const elsewhere = 'such SQL in shard(key).transaction()'
+/** A query that names more goes to all shards. */
+const keysMax = 10_000
+
+const unroutable: ReadonlyMap<string, string> = new Map([
+  ['RawNode', 'raw SQL'],
+  ['SelectQueryNode', 'a subquery'],
+  ['WithNode', 'WITH'],
+  ['SetOperationNode', 'a set operation'],
+  ['ExplainNode', 'EXPLAIN'],
+])
+
+function isUnroutable(node: Node, parent: object): boolean {
+  if (!unroutable.has(node.kind)) return false
+  // Kysely keeps the direction of an order as raw SQL.
+  const isDirection = (parent as { direction?: Node }).direction === node
+  return !(isDirection && is(node, 'RawNode') && /^(asc|desc)$/.test(node.sqlFragments.join()))
+}
+
+/** @throws {InvalidArgumentError} */
+export function routeOf(query: Node, tables: Tables): Route {
+  if (!is(query, 'SelectQueryNode')) throw unsupported('a write', elsewhere)
+  const found = findBelow(query, isUnroutable)
+  if (found !== undefined) throw unsupported(`${unroutable.get(found.kind)}`, elsewhere)
+  if (query.endModifiers?.length) throw unsupported('a locking clause', elsewhere)
+  const froms = query.from?.froms ?? []
+  if (froms.length !== 1) throw unsupported(`${froms.length} tables after FROM`, 'one, and joins')
+  const sources: [Source, ...Source[]] = [sourceOf(froms[0] as Node, tables)]
+  for (const { joinType, table, on } of query.joins ?? []) {
+    const joined = sourceOf(table, tables)
+    const isColocated = joined.keys.every((_, at) => equates(on?.on, [joined], sources, at))
+    if (!isColocated || (joinType !== 'InnerJoin' && joinType !== 'LeftJoin')) {
+      throw unsupported(
+        `a join of ${joined.table} that can cross shards`,
+        `an inner or left join on the shard key ${joined.keys}`,
+      )
+    }
+    sources.push(joined)
+  }
+  let keys: (readonly unknown[])[] = [[]]
+  for (let at = 0; at < sources[0].keys.length; at++) {
+    const values = valuesOf(query.where?.where, sources, at)
+    if (!values || values.length * keys.length > keysMax) return { query, sources, keys: undefined }
+    const shorter = keys
+    keys = []
+    for (const key of shorter) for (const value of values) keys.push([...key, value])
+  }
+  return { query, sources, keys }
+}
+
+function sourceOf(node: Node, tables: Tables): Source {
+  const named = is(node, 'AliasNode') ? node.node : node
+  if (!is(named, 'TableNode') || named.table.schema !== undefined) {
+    throw unsupported('a schema or an expression as its source', 'the name of a table')
+  }
+  const table = named.table.identifier.name
+  const keys = tables.get(table)
+  if (keys === undefined) throw unsupported(`the table ${table}`, [...tables.keys()].join(' or '))
+  const alias = is(node, 'AliasNode') && is(node.alias, 'IdentifierNode') ? node.alias.name : table
+  return { alias, table, keys }
+}
+
+/** Is it this column of the shard key, in one of these tables? */
+export function isKey(node: Node, sources: readonly Source[], at: number): boolean {
+  const { table, name } = columnOf(node) ?? {}
+  return sources.some(({ alias, keys }) => keys[at] === name && (table ?? alias) === alias)
+}
+
+function equates(node: Node | undefined, one: Source[], other: Source[], at: number): boolean {
+  if (is(node, 'ParensNode')) return equates(node.node, one, other, at)
+  if (is(node, 'AndNode'))
+    return [node.left, node.right].some((side) => equates(side, one, other, at))
+  if (!is(node, 'BinaryOperationNode')) return false
+  const { leftOperand: left, operator, rightOperand: right } = node
+  if (!is(operator, 'OperatorNode') || operator.operator !== '=') return false
+  return (
+    (isKey(left, one, at) && isKey(right, other, at)) ||
+    (isKey(right, one, at) && isKey(left, other, at))
+  )
+}
+
+/** At least the values that this column of the key can have where the condition holds. `undefined`: any. */
+function valuesOf(
+  node: Node | undefined,
+  sources: Source[],
+  at: number,
+): readonly unknown[] | undefined {
+  if (is(node, 'ParensNode')) return valuesOf(node.node, sources, at)
+  if (is(node, 'AndNode') || is(node, 'OrNode')) {
+    const left = valuesOf(node.left, sources, at)
+    const right = valuesOf(node.right, sources, at)
+    if (is(node, 'OrNode')) return left && right && [...left, ...right]
+    return left && right && right.length < left.length ? right : (left ?? right)
+  }
+  if (!is(node, 'BinaryOperationNode') || !isKey(node.leftOperand, sources, at)) return undefined
+  const { operator, rightOperand: right } = node
+  if (!is(operator, 'OperatorNode')) return undefined
+  if (operator.operator === '=' && is(right, 'ValueNode')) return [right.value]
+  return operator.operator === 'in' && is(right, 'PrimitiveValueListNode')
+    ? right.values
+    : undefined
+}

@@ -1,0 +1,98 @@
+/**
+ * Kysely's operation tree: how to read, search and rewrite its nodes, which are plain objects.
+ */
+import type * as K from 'kysely'
+import { InvalidArgumentError } from '../../../errors.ts'
+
+export type Node = K.OperationNode
+type Known =
+  | K.AggregateFunctionNode
+  | K.AliasNode
+  | K.AndNode
+  | K.BinaryOperationNode
+  | K.ColumnNode
+  | K.FunctionNode
+  | K.IdentifierNode
+  | K.OperatorNode
+  | K.OrderByItemNode
+  | K.OrNode
+  | K.ParensNode
+  | K.PrimitiveValueListNode
+  | K.RawNode
+  | K.ReferenceNode
+  | K.SelectQueryNode
+  | K.TableNode
+  | K.ValueListNode
+  | K.ValueNode
+
+export function is<Kind extends Known['kind']>(
+  node: Node | undefined,
+  kind: Kind,
+): node is Extract<Known, { kind: Kind }> {
+  return node?.kind === kind
+}
+
+export function unsupported(found: string, expected: string): InvalidArgumentError {
+  return new InvalidArgumentError(`the query has ${found}; expected ${expected}`)
+}
+
+/** What these hold is a name or the user's data, and no node. */
+const isLeaf = ({ kind }: Node): boolean =>
+  kind === 'ValueNode' ||
+  kind === 'ReferenceNode' ||
+  kind === 'TableNode' ||
+  kind === 'PrimitiveValueListNode'
+
+/** The first node below this one that passes the test. */
+export function findBelow(
+  parent: object,
+  test: (node: Node, parent: object) => boolean,
+): Node | undefined {
+  for (const child of Array.isArray(parent) ? parent : Object.values(parent)) {
+    if (typeof child !== 'object' || child === null) continue
+    if (test(child, parent)) return child
+    const found = isLeaf(child) ? undefined : findBelow(child, test)
+    if (found !== undefined) return found
+  }
+  return undefined
+}
+
+/** Replaces nodes from the top down. A replacement is not searched again. */
+export function rewritten(node: Node, replace: (node: Node) => Node | undefined): Node {
+  function visit(child: unknown): unknown {
+    if (Array.isArray(child)) return child.map(visit)
+    return typeof child === 'object' && child !== null ? rewritten(child as Node, replace) : child
+  }
+  const replaced = replace(node)
+  if (replaced !== undefined || isLeaf(node)) return replaced ?? node
+  const entries = Object.entries(node).map(([name, child]) => [name, visit(child)])
+  return Object.fromEntries(entries)
+}
+
+/** Equal for equal expressions. */
+export const fingerprint = (node: Node): string =>
+  JSON.stringify(node, (_, value) => (typeof value === 'bigint' ? { bigint: `${value}` } : value))
+
+/** SQL of our own. Strings are put in as they are. */
+export function raw(fragments: readonly string[], ...parts: readonly (Node | string)[]): K.RawNode {
+  const parameters = parts.map((part) => (typeof part === 'string' ? raw([part]) : part))
+  return { kind: 'RawNode', sqlFragments: fragments, parameters }
+}
+
+export const identifier = (name: string): K.IdentifierNode => ({ kind: 'IdentifierNode', name })
+
+export function reference(table: string, column: string): K.ReferenceNode {
+  return {
+    kind: 'ReferenceNode',
+    table: {
+      kind: 'TableNode',
+      table: { kind: 'SchemableIdentifierNode', identifier: identifier(table) },
+    },
+    column: { kind: 'ColumnNode', column: identifier(column) },
+  }
+}
+
+export function columnOf(node: Node): { table: string | undefined; name: string } | undefined {
+  if (!is(node, 'ReferenceNode') || !is(node.column, 'ColumnNode')) return undefined
+  return { table: node.table?.table.identifier.name, name: node.column.column.name }
+}

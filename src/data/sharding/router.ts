@@ -1,0 +1,144 @@
+/**
+ * The router: what this process knows about where the buckets are. Nobody tells it of a move. The database that a bucket
+ * has left names the next one, and the router follows.
+ */
+import { UnavailableError } from '../../errors.ts'
+import { cancelled, untilAborted } from '../cache/single-flight.ts'
+import {
+  arriving,
+  completeMove,
+  type Holdings,
+  headOf,
+  isHeld,
+  movesIn,
+  notAShard,
+  readHoldings,
+  readLeaseMs,
+} from './ownership.ts'
+import type { Shard } from './shard.ts'
+import type { KeyKind } from './shard-key.ts'
+import { openMap, type ShardSet, type StoredMap, shardNamed } from './shard-map.ts'
+
+export interface View extends Holdings {
+  readonly shard: Shard
+  /** Monotonic time before which no row can have come or gone by a move. */
+  validUntilMs: number
+}
+
+export interface Router {
+  readonly set: ShardSet
+  readonly kinds: readonly KeyKind[]
+  readonly owners: readonly string[]
+  /** The shards that hold these buckets, if that is known. It may be out of date. */
+  known(buckets: readonly number[]): readonly View[] | undefined
+  /** Asks the databases until it is known. */
+  locate(buckets: readonly number[], signal?: AbortSignal): Promise<readonly View[]>
+  /** Has the view been true from its making until now? */
+  confirm(view: View): boolean | Promise<boolean>
+  /** Reads the map again, as a database that fails may have been retired. @returns whether it has changed. */
+  reload(): Promise<boolean>
+}
+
+const hopsMax = 100
+
+export function router(set: ShardSet, { map, version }: StoredMap): Router {
+  const owners = [...map.owners]
+  const { views, refresh, confirm } = shardViews(set)
+  const holds = (bucket: number): boolean =>
+    isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
+  const namesOf = (buckets: readonly number[]) => [
+    ...new Set(buckets.map((one) => owners[one] ?? '')),
+  ]
+  const known: Router['known'] = (buckets) =>
+    buckets.every(holds) ? namesOf(buckets).map((name) => views.get(name) as View) : undefined
+  let mapVersion = version
+  let reloading: Promise<boolean> | undefined
+
+  async function follow(name: string, buckets: readonly number[]): Promise<void> {
+    const view = await refresh(name)
+    const peers = new Set<string>()
+    for (const bucket of buckets) {
+      if (owners[bucket] !== name || isHeld(view.buckets.get(bucket))) continue
+      const { peer } = view.buckets.get(bucket) ?? {}
+      // The view may answer a question that was put before the bucket came.
+      const next = peer ?? (await readHoldings(view.shard)).buckets.get(bucket)?.peer
+      if (next === undefined) throw notAShard(view.shard)
+      owners[bucket] = shardNamed(set, next).name
+      peers.add(next)
+    }
+    for (const move of movesIn(view, 'left').filter(({ peer }) => peers.has(peer))) {
+      const target = await refresh(move.peer)
+      const waiting = arriving(target, move)
+      if (waiting.length > 0)
+        await target.shard.write(completeMove(target.shard, waiting, move.moveId))
+    }
+  }
+
+  async function reload(): Promise<boolean> {
+    const stored = await openMap(set).catch(() => undefined)
+    reloading = undefined
+    if (stored === undefined || stored.version === mapVersion) return false
+    mapVersion = stored.version
+    Object.assign(owners, stored.map.owners)
+    return true
+  }
+
+  return {
+    ...{ set, kinds: map.kinds, owners, known, confirm },
+    async locate(buckets, signal) {
+      let missing = buckets
+      for (let hop = 0; hop < hopsMax; hop++) {
+        if (signal?.aborted) throw cancelled(signal)
+        await untilAborted(
+          Promise.all(namesOf(missing).map((name) => follow(name, missing))),
+          signal,
+        )
+        const found = known(buckets)
+        if (found !== undefined) return found
+        missing = buckets.filter((bucket) => !holds(bucket))
+      }
+      throw new UnavailableError(`no database of "${set.name}" holds bucket ${missing[0]}`)
+    },
+    reload() {
+      reloading ??= reload()
+      return reloading
+    },
+  }
+}
+
+function shardViews(set: ShardSet) {
+  const { clock } = set.node.runtime
+  const views = new Map<string, View>()
+  const asking = new Map<string, Promise<View>>()
+
+  async function ask(name: string): Promise<View> {
+    const shard = shardNamed(set, name)
+    const askedMs = clock.monotonicMs()
+    let view = views.get(name)
+    if (!view || view.version !== Number((await shard.run(headOf(shard))).rows[0]?.version)) {
+      view = { ...(await readHoldings(shard)), shard, validUntilMs: Number.NEGATIVE_INFINITY }
+      views.set(name, view)
+    }
+    if (!view.isMoving) view.validUntilMs = askedMs + readLeaseMs
+    return view
+  }
+
+  function refresh(name: string): Promise<View> {
+    const answer = asking.get(name) ?? ask(name).finally(() => asking.delete(name))
+    asking.set(name, answer)
+    return answer
+  }
+
+  async function confirmLate(view: View, nowMs: number): Promise<boolean> {
+    // A question that is on its way was put too early to prove anything, but it may extend the lease.
+    await asking.get(view.shard.name)
+    return nowMs < view.validUntilMs || (await refresh(view.shard.name)) === view
+  }
+
+  function confirm(view: View): boolean | Promise<boolean> {
+    const nowMs = clock.monotonicMs()
+    return nowMs < view.validUntilMs || confirmLate(view, nowMs)
+  }
+
+  return { views, refresh, confirm }
+}

@@ -1,0 +1,48 @@
+/**
+ * Shard keys in canonical form. The type of the column decides it, so values that the database takes for equal go to
+ * one shard: `7`, `'007'` and `7n` in an integer column, and both cases of a UUID.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import { shownValue } from '../../ports/arguments.ts'
+
+export type ShardKey = string | number | bigint | readonly (string | number | bigint)[]
+export type KeyKind = 'integer' | 'text' | 'uuid' | 'date'
+/** One part for each column. Integers are bigints. */
+export type CanonicalKey = readonly (string | bigint)[]
+
+/** Stands between the parts of a stored key. */
+export const keySeparator = '\t'
+const lengthMax = 255
+
+const forms: Record<KeyKind, readonly [RegExp, expected: string]> = {
+  integer: [/^-?\d{1,20}$/, 'a whole number'],
+  // MariaDB ignores spaces at the end when it compares.
+  text: [/^[^\0\t]+(?<! )$/, 'a text that is not empty, without tabs or a space at its end'],
+  uuid: [/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i, 'a UUID with hyphens'],
+  date: [/^\d{4}-\d\d-\d\d$/, 'a day as YYYY-MM-DD'],
+}
+
+/** @throws {InvalidArgumentError} */
+export function canonicalKey(key: unknown, kinds: readonly KeyKind[]): CanonicalKey {
+  const parts: readonly unknown[] = Array.isArray(key) ? key : [key]
+  if (parts.length !== kinds.length) {
+    throw new InvalidArgumentError(`shard key has ${parts.length} parts; expected ${kinds.length}`)
+  }
+  let length = -1
+  return kinds.map((kind, index) => {
+    const part = parts[index]
+    const isPlain =
+      typeof part === 'string' || typeof part === 'bigint' || Number.isSafeInteger(part)
+    const text = isPlain ? String(part) : ''
+    const [form, described] = forms[kind]
+    length += text.length + 1
+    if (length > lengthMax || !form.test(text) || !text.isWellFormed()) {
+      const expected = length > lengthMax ? `at most ${lengthMax} characters` : described
+      throw new InvalidArgumentError(`shard key is ${shownValue(part)}; expected ${expected}`)
+    }
+    if (kind === 'integer') return BigInt(text)
+    return kind === 'uuid' ? text.toLowerCase() : text
+  })
+}
+
+export const keyText = (key: CanonicalKey): string => key.join(keySeparator)

@@ -1,0 +1,175 @@
+/**
+ * One shard as Holdfast itself uses it: statements and transactions with a time limit and typed errors. Work is a
+ * generator of statements, so the same code is synchronous on SQLite.
+ */
+import {
+  CancelledError,
+  InvalidArgumentError,
+  isHoldfastError,
+  UnavailableError,
+} from '../../errors.ts'
+import type { Database, DatabaseSession } from '../../ports/transaction.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { numbered } from '../../runtime/sql-text.ts'
+import { type Answer, type Dialect, dialects, type Statement } from './dialects.ts'
+
+export type Steps<Result> = Generator<Statement, Result, Answer>
+
+export interface Shard {
+  /** The namespace and the name of the `shards`, as their tables store it. */
+  readonly scope: string
+  readonly name: string
+  readonly database: Database<unknown>
+  readonly dialect: Dialect
+  /** A statement with `?` for each value. */
+  sql(text: string, ...values: readonly unknown[]): Statement
+  run(statement: Statement, signal?: AbortSignal): Promise<Answer>
+  /** Reads from one snapshot. */
+  read<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
+  /** One transaction at READ COMMITTED. After any error it may have committed: look before you go on. */
+  write<Result>(steps: Steps<Result>, signal?: AbortSignal): Promise<Result>
+}
+
+/** The server ends a transaction of ours that is silent for so long, so a stopped process keeps no locks. */
+const idleSeconds = 10
+
+const envelopes = {
+  postgres: (isolation: string) => ({
+    before: [
+      `BEGIN ISOLATION LEVEL ${isolation}; SET LOCAL idle_in_transaction_session_timeout = '${idleSeconds}s'`,
+    ],
+    after: ['COMMIT'],
+  }),
+  mysql: (isolation: string) => ({
+    before: [
+      `SET @holdfast_idle = @@idle_transaction_timeout, @holdfast_zone = @@time_zone, idle_transaction_timeout = ${idleSeconds}`,
+      `SET TRANSACTION ISOLATION LEVEL ${isolation}`,
+      'BEGIN',
+    ],
+    after: ['COMMIT', 'SET idle_transaction_timeout = @holdfast_idle, time_zone = @holdfast_zone'],
+  }),
+}
+
+export function shardOf(
+  identity: Pick<Shard, 'scope' | 'name' | 'database'>,
+  timers: Timers,
+  timeoutMs: number,
+): Shard {
+  const { name, database } = identity
+  const dialect = dialects[database.dialect]
+  const sql: Shard['sql'] = (text, ...values) => ({
+    text: dialect.name === 'postgres' && values.length > 0 ? numbered(text, '$') : text,
+    values,
+  })
+
+  /** A failure closes the connection, which rolls back. */
+  function connected<Result>(
+    work: (tx: unknown) => Result | Promise<Result>,
+    signal?: AbortSignal,
+  ) {
+    return new Promise<Result>((resolve, reject) => {
+      let session: DatabaseSession<unknown> | undefined
+      let isOver = false
+      function end(isClean: boolean): void {
+        if (isOver) return
+        isOver = true
+        timer.cancel()
+        signal?.removeEventListener('abort', abort)
+        session?.release(isClean)
+      }
+      function fail(cause: unknown): void {
+        end(false)
+        reject(shardError(name, cause))
+      }
+      const abort = (): void => fail(new CancelledError('aborted', { cause: signal?.reason }))
+      const timer = timers.schedule(timeoutMs, () => fail(`no answer within ${timeoutMs} ms`))
+      if (signal?.aborted) return abort()
+      signal?.addEventListener('abort', abort)
+      database.session().then(async (opened) => {
+        if (isOver) return opened.release(true)
+        session = opened
+        try {
+          resolve(await work(opened.tx))
+          end(true)
+        } catch (cause) {
+          fail(cause)
+        }
+      }, fail)
+    })
+  }
+
+  const transaction =
+    (isolation: string): Shard['read'] =>
+    (steps, signal) =>
+      connected(async (tx) => {
+        if (dialect.name === 'sqlite')
+          return database.transaction((own) => runSteps(dialect, own, steps))
+        const { before, after } = envelopes[dialect.name](isolation)
+        for (const text of before) await dialect.run(tx, sql(text))
+        const result = await runSteps(dialect, tx, steps)
+        for (const text of after) await dialect.run(tx, sql(text))
+        return result
+      }, signal)
+
+  return {
+    ...identity,
+    dialect,
+    sql,
+    run: (statement, signal) => connected((tx) => dialect.run(tx, statement), signal),
+    read: transaction('REPEATABLE READ'),
+    write: transaction('READ COMMITTED'),
+  }
+}
+
+/** Gives a promise only where the client does. */
+export function runSteps<Result>(
+  dialect: Dialect,
+  tx: unknown,
+  steps: Steps<Result>,
+  first: IteratorResult<Statement, Result> = steps.next(),
+): Result | Promise<Result> {
+  let step = first
+  while (!step.done) {
+    const answer = dialect.run(tx, step.value)
+    if (answer instanceof Promise) {
+      return answer.then((found) => runSteps(dialect, tx, steps, steps.next(found)))
+    }
+    step = steps.next(answer)
+  }
+  return step.value
+}
+
+interface ClientError {
+  readonly code?: string
+  readonly sqlState?: string
+  readonly errno?: number
+  readonly message?: string
+}
+
+/** Classes of SQLSTATE, and numbers of MariaDB that have none, which come again unless somebody changes something. */
+const lastingStates = /^(0A|21|22|23|42|44|45|54|P0)...$/
+const lastingNumbers = [1111, 1153, 1265, 1267, 1271, 1364]
+const passingOnSqlite = /locked|busy|is full|I\/O|unable to open|out of memory/i
+
+/** For statements that changed nothing of the user's. */
+export function shardError(shard: string, cause: unknown): Error {
+  if (isHoldfastError(cause)) return cause
+  const { code = '', sqlState = code, errno = 0, message = String(cause) } = cause as ClientError
+  const options = { cause, details: { shard } }
+  const isLasting = /SQLITE|^ERR_INVALID_ARG/.test(code)
+    ? !passingOnSqlite.test(message)
+    : lastingStates.test(sqlState) || lastingNumbers.includes(errno)
+  return isLasting
+    ? new InvalidArgumentError(`shard "${shard}" refused the statement: ${message}`, options)
+    : new UnavailableError(`shard "${shard}" is unavailable: ${message || code}`, options)
+}
+
+/** Did the statement lose against another transaction, or wait too long for it? */
+export function isContention(cause: unknown): boolean {
+  const { code = '', errno = 0, message = '' } = (cause ?? {}) as ClientError
+  return (
+    ['40001', '40P01', '57014'].includes(code) ||
+    [1020, 1213, 1969].includes(errno) ||
+    message.includes('database is locked')
+  )
+}

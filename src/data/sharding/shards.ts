@@ -1,0 +1,197 @@
+/**
+ * Sharding: the rows of some tables are spread over several databases by a key, and are read as from one.
+ *
+ * Not promised: one snapshot, one transaction or a unique index over several shards. Nothing checks the SQL inside
+ * `shard(key).transaction()`: it must touch only rows of that key.
+ */
+import { tool } from '../../coordination/ids/tool.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
+import {
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireList,
+  requireNode,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import type { Database } from '../../ports/transaction.ts'
+import { type Resharding, reshardingPart } from '../resharding/resharding.ts'
+import type { Tables } from './catalog.ts'
+import { dialects } from './dialects.ts'
+import { fencedTransaction } from './fenced-transaction.ts'
+import { type Placement, placementOf, type ShardPlacement } from './placement.ts'
+import { loadBuilder } from './query/builder.ts'
+import { type Query, scatterGather } from './query/scatter-gather.ts'
+import { type Router, router } from './router.ts'
+import { type Shard, shardOf } from './shard.ts'
+import { canonicalKey, type ShardKey } from './shard-key.ts'
+import { bucketsAt, openMap, type ShardSet } from './shard-map.ts'
+
+export interface ShardsOptions<Tx> {
+  /** 1 to 64, of one engine. The first start spreads the buckets over all; one that is added later waits for a resharding. */
+  readonly databases: Readonly<Record<string, Database<Tx>>>
+  readonly placement: ShardPlacement
+  /** The columns of the shard key in each table. Name a table after those that its foreign keys refer to. */
+  readonly tables: Readonly<Record<string, string | readonly string[]>>
+  /** How many rows or groups one shard may give to a merge. 1 to 100_000, default 10_000. */
+  readonly rowsMax?: number
+  /** For one answer of a shard, and for the search for a moving bucket; not for your work. 100 to 3_600_000, default 30_000. */
+  readonly timeoutMs?: number
+}
+
+/** Stands for Kysely, which is yours to install. For all its types, write `(tables: Kysely<YourTables>) => …`. */
+export interface ShardedTables {
+  selectFrom(table: string): ShardedSelect
+}
+
+export interface ShardedSelect {
+  select(columns: string | readonly string[]): ShardedSelect
+  where(column: string, operator: string, value: unknown): ShardedSelect
+  orderBy(column: string, direction?: 'asc' | 'desc'): ShardedSelect
+  limit(count: number): ShardedSelect
+  execute(): Promise<Record<string, unknown>[]>
+}
+
+export interface Shards<Tx> {
+  /** The database of this shard key, wherever the key is when a transaction begins. */
+  shard(key: ShardKey): Database<Tx>
+  /**
+   * Reads from the shards whose keys the query names, else from all, and answers as one database would.
+   * @throws {InvalidArgumentError} it cannot be routed or merged. @throws {UnavailableError} one of its shards failed.
+   */
+  query<Row, Builder = ShardedTables>(
+    build: (tables: Builder) => { execute(): Promise<Row[]> },
+    options?: Waiting,
+  ): Promise<readonly Row[]>
+  readonly resharding: Resharding
+}
+
+export function shards<Tx>(
+  node: HoldfastNode,
+  name: string,
+  options: ShardsOptions<Tx>,
+): Shards<Tx> {
+  requireNode(node)
+  requireName('name of the shards', name, /^[\w.-]+$/, 100)
+  const subject = `of the shards "${name}"`
+  requireGiven(`options ${subject}`, options)
+  const { databases, rowsMax = 10_000, timeoutMs = 30_000 } = options
+  requireDatabases(subject, databases)
+  const placement = placementOf(`placement ${subject}`, options.placement)
+  const tables = tablesOf(subject, options.tables, placement)
+  requireInteger(`rowsMax ${subject}`, rowsMax, 1, 100_000)
+  requireInteger(`timeoutMs ${subject}`, timeoutMs, 100, 3_600_000)
+  const owners = placement.assign(Object.keys(databases), [])
+
+  return node.part('shards', name, { ...options, placement: [placement.placement, owners] }, () => {
+    const scope = `${node.namespace}/${name}`
+    const all = Object.entries(databases).map(([name, database]) =>
+      shardOf({ scope, name, database }, node.runtime.timers, timeoutMs),
+    )
+    const shards = new Map(all.map((shard) => [shard.name, shard]))
+    return shardsPart<Tx>({ node, name, shards, placement, tables, rowsMax, timeoutMs })
+  }).methods
+}
+
+function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } {
+  const { node, name } = set
+  const { dialect } = ([...set.shards.values()][0] as Shard).database
+  const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
+  const { verbs: resharding } = node.part('resharding', name, {}, () => reshardingPart(set))
+  let opening: Promise<Router> | undefined
+  let query: Query | undefined
+
+  function open(): Promise<Router> {
+    opening ??= openMap(set).then(
+      (stored) => router(set, stored),
+      (error: unknown) => {
+        opening = undefined
+        throw error
+      },
+    )
+    return opening
+  }
+
+  const methods = (requireOpen: () => void): Shards<Tx> => ({
+    resharding,
+    shard(key) {
+      canonicalKey(key, anyText)
+      return {
+        dialect,
+        async transaction(work, options) {
+          requireFunction('work', work)
+          requireOptions('options', options)
+          requireOpen()
+          const opened = await open()
+          const canonical = canonicalKey(key, opened.kinds)
+          return fencedTransaction(opened, canonical, (tx) => work(tx as Tx), options)
+        },
+        async session() {
+          throw new CapabilityMissingError(
+            'a shard has no sessions, since its key can move; use transaction()',
+          )
+        },
+      }
+    },
+    async query(build, options) {
+      requireFunction('build', build)
+      requireOptions('options', options)
+      requireOpen()
+      query ??= scatterGather(await open(), await loadBuilder(dialect))
+      return (await query(build, options?.signal)) as never
+    },
+  })
+
+  const part = tool(`shards "${name}"`, (requireOpen) => ({ methods: methods(requireOpen) }), open)
+  const withdraw = node.observer.snapshot(`shards/${name}`, async () => {
+    const owners = (await opening)?.owners ?? []
+    const buckets = [...set.shards.keys()].map((shard) => [shard, bucketsAt(owners, shard).length])
+    return { name, placement: set.placement.placement, buckets: Object.fromEntries(buckets) }
+  })
+  part.signal.addEventListener('abort', withdraw)
+  return part
+}
+
+function requireName(subject: string, name: string, form: RegExp, lengthMax: number): void {
+  requireText(subject, name, lengthMax)
+  if (form.test(name)) return
+  throw new InvalidArgumentError(`${subject} is ${shownValue(name)}; expected it to match ${form}`)
+}
+
+function requireDatabases(subject: string, databases: ShardsOptions<unknown>['databases']): void {
+  requireGiven(`databases ${subject}`, databases)
+  requireList(`databases ${subject}`, Object.keys(databases), 64)
+  let allowed = Object.keys(dialects)
+  for (const [name, database] of Object.entries(databases)) {
+    requireName(`name of a database ${subject}`, name, /^[\w.-]+(\/[\w.-]+)*$/, 40)
+    if (typeof database?.session !== 'function') {
+      throw new InvalidArgumentError(
+        `database "${name}" ${subject} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+      )
+    }
+    requireOneOf(`dialect of the database "${name}" ${subject}`, database.dialect, allowed)
+    allowed = [database.dialect]
+  }
+}
+
+function tablesOf(
+  subject: string,
+  given: ShardsOptions<unknown>['tables'],
+  placement: Placement,
+): Tables {
+  requireGiven(`tables ${subject}`, given)
+  requireList(`tables ${subject}`, Object.keys(given), 100)
+  const tables = new Map(Object.entries(given).map(([table, keys]) => [table, [keys].flat()]))
+  let { columns } = placement
+  for (const [table, keys] of tables) {
+    requireName(`name of a table ${subject}`, table, /^\w+$/, 63)
+    requireInteger(`number of key columns of ${table}`, keys.length, columns ?? 1, columns ?? 3)
+    for (const key of keys) requireName(`shard key of ${table}`, key, /^\w+$/, 63)
+    columns = keys.length
+  }
+  return tables
+}

@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest'
+import { expectClean, simulate } from '../../index.ts'
+import { seedBudget } from '../seed-budget.sim.ts'
+import { reshardingTrial } from './resharding.sim.ts'
+
+const faults = [
+  'kill',
+  'pause',
+  'machine-crash',
+  'partition',
+  'stream-break',
+  'slow-network',
+] as const
+
+it('SH-3, OR-1, OR-2, OR-5: no row is lost, doubled or stale', async () => {
+  const seeds = seedBudget({ short: 2, long: 30 })
+  const report = await simulate(
+    { faults, durationMs: 6_000, livenessMs: 600_000, seeds },
+    reshardingTrial(),
+  )
+  expectClean(report, seeds / 2)
+  expect(report.reached.committed ?? 0).toBeGreaterThan(0)
+})

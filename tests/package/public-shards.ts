@@ -1,0 +1,67 @@
+/**
+ * The table of shards, for `public-api.ts`.
+ */
+import * as data from '../../src/data/index.ts'
+import { loadBuilder } from '../../src/data/sharding/query/builder.ts'
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import type { SyncSqlite } from '../../src/runtime/sqlite.ts'
+import { userDatabase } from '../../src/testing/scenarios/user-database.sim.ts'
+import {
+  type Made,
+  name,
+  notYet,
+  only,
+  optional,
+  options,
+  row,
+  signal,
+  text,
+  waiting,
+} from './public-api.ts'
+
+// Virtual time does not wait for an import.
+await loadBuilder('sqlite')
+
+export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
+  const databases = {
+    a: sqlite(userDatabase('CREATE TABLE orders (user_id TEXT)') as never as SyncSqlite),
+  }
+  const [placement, tables] = [data.byHash({ buckets: 2 }), { orders: 'user_id' }]
+  const orders = data.shards(node, 'orders', { databases, placement, tables })
+  const { resharding } = orders
+  const limit = optional(only(1_000))
+  const input = options({ databases: only(['a']), pauseMaxMs: limit })
+  const id = optional(text())
+  const lists = () => [only({ a: ['a', 'b'] })]
+  const calls = {
+    shards: row(data.shards, () => [
+      only(node),
+      name(),
+      options({
+        databases: only(databases),
+        placement: only(placement),
+        tables: only(tables),
+        rowsMax: limit,
+        timeoutMs: limit,
+      }),
+    ]),
+    byHash: row(data.byHash, () => [options({ buckets: only(8) })]),
+    byRing: row(data.byRing, () => []),
+    byRange: row(data.byRange, lists),
+    byList: row(data.byList, lists),
+    byPrefix: row(data.byPrefix, lists),
+    composite: row(data.composite, () => [only([placement, placement])]),
+    'shards().shard': row(orders.shard, () => [{ good: 'ann', legal: ['"__proto__"', '-1'] }]),
+    'shards().query': row(orders.query, () => [
+      only((all: data.ShardedTables) => all.selectFrom('orders').select('user_id').limit(1)),
+      waiting,
+    ]),
+    'resharding.begin': row(resharding.begin, () => [input, options({ id })]),
+    'resharding.run': row(resharding.run, () => [input, options({ id, signal })]),
+    'resharding.wait': row(resharding.wait, () => [notYet(text()), waiting]),
+    'resharding.find': row(resharding.find, () => [text()]),
+    'resharding.cancel': row(resharding.cancel, () => [text(), text()]),
+  }
+  return { calls, objects: { 'shards()': orders, resharding } }
+}

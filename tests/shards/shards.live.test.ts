@@ -1,0 +1,14 @@
+/** Shards and resharding on SQLite, Postgres and MariaDB. All cases of an engine share one server. */
+import { vi } from 'vitest'
+import { crashCases } from './crash-cases.ts'
+import { onEachEngine } from './fixture.ts'
+import { moveCases } from './move-cases.ts'
+import { queryCases } from './query-cases.ts'
+
+vi.setConfig({ testTimeout: 240_000 })
+
+onEachEngine((fixture) => {
+  queryCases(fixture)
+  moveCases(fixture)
+  crashCases(fixture)
+})
