@@ -12,6 +12,13 @@ export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
 export type { CacheOptions, SaveOptions } from './cache/options.ts'
 export type { WarmOptions } from './cache/warm-up.ts'
+export {
+  type ReadWriteSplit,
+  type ReadWriteSplitOptions,
+  readWriteSplit,
+} from './read-write-split/read-write-split.ts'
+export type { Replication } from './replication/replicated-database.ts'
+export { type ReplicationOptions, replication } from './replication/replication.ts'
 export type { Resharding, ReshardingInput } from './resharding/resharding.ts'
 export type { HighlightPart } from './search/analyzer.ts'
 export type { FieldKind } from './search/fields.ts'

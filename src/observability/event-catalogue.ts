@@ -316,6 +316,15 @@ const backups: Section = {
   backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; tried again'),
 }
 
+const replicas: Section = {
+  primaryChanged: warn('{name}: the primary moved from {from} to {to}; transactions follow it'),
+  failoverDelayed: error('{name}: a step of the failover failed[: {error}]; tried again'),
+  serverDiverged: error('{name}: {server} cannot follow {primary}; rewind it, or copy it anew'),
+  serverLost: warn('{name}: {server} fails its health check[: {error}]; checked again'),
+  serverFound: info('{name}: {server} passes its health check again'),
+  replicaLagged: warn('{name}: {server} lags by more than {lagMaxMs} ms; it gets no reads'),
+}
+
 const caches: Section = {
   cacheLost: warn('{cache}: its store does not answer[: {error}]; each process loads for itself'),
   cacheFound: info('{cache}: its store answers again'),
@@ -353,6 +362,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'TCC, two-phase and three-phase commit': commits,
   'Services and discovery': services,
   Backups: backups,
+  Replicas: replicas,
   Caches: caches,
   Engines: engines,
   Sessions: sessions,

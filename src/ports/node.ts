@@ -123,6 +123,13 @@ export interface Events {
     readonly id: string
     readonly reason: string
   }
+  readonly primaryChanged: { readonly name: string; readonly from: string; readonly to: string }
+  /** The server cannot follow the primary until it is rewound or copied anew. Only the coordinating process hears it. */
+  readonly serverDiverged: {
+    readonly name: string
+    readonly server: string
+    readonly primary: string
+  }
   readonly webhookGivenUp: { readonly name: string; readonly id: string; readonly reason: string }
   readonly transactionParked: { readonly name: string; readonly id: string; readonly step: string }
 }

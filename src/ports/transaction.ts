@@ -82,6 +82,8 @@ export interface Database<Tx> {
 export interface DatabaseTransactionOptions {
   /** Default: that of the connection. SQLite is always serializable. */
   readonly isolation?: Isolation
+  /** Postgres and MariaDB then refuse writes and row locks. SQLite ignores it. Default `false`. */
+  readonly readOnly?: boolean
   /** Closes the connection: before the commit, that rolls back. */
   readonly signal?: AbortSignal
 }

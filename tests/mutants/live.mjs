@@ -2,6 +2,7 @@
 /* biome-ignore-all lint/suspicious/noTemplateCurlyInString: mutants are source text. */
 import { backups } from './backups.mjs'
 import { blindDrivers } from './blind-drivers.mjs'
+import { onReplicas } from './replicas.mjs'
 
 const mutant = (id, trial, file, from, to, breaks) => ({ id, trial, file, from, to, breaks })
 
@@ -211,4 +212,4 @@ const postgres = [
   ),
 ]
 
-export const live = [...redis, ...postgres, ...backups, ...blindDrivers]
+export const live = [...redis, ...postgres, ...onReplicas, ...backups, ...blindDrivers]

@@ -21,6 +21,7 @@ import { once } from './idempotency.mjs'
 import { concurrencyControl } from './isolation.mjs'
 import { logs } from './logs.mjs'
 import { kernels } from './primitives.mjs'
+import { failover } from './replicas.mjs'
 import { rights } from './rights.mjs'
 import { rollouts } from './rollouts.mjs'
 import { search } from './search.mjs'
@@ -52,6 +53,7 @@ export const mutants = [
   ...features,
   ...rollouts,
   ...logs,
+  ...failover,
   ...proxying,
   ...caches,
   ...search,

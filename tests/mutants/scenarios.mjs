@@ -19,6 +19,10 @@ export const trials = {
   lock: scenario('src/testing/scenarios/lock/lock.sim.test.ts', 'no overlap, no money lost'),
   sharing: scenario('src/testing/scenarios/lock/sharing.sim.test.ts', 'never more holders'),
   leading: scenario('src/coordination/election/election.test.ts', 'under faults nobody leads'),
+  replication: scenario(
+    'src/testing/scenarios/replication/replication.sim.test.ts',
+    'no failover loses',
+  ),
   node: scenario('src/testing/scenarios/node/node.sim.test.ts', 'nodes that come and go'),
   queue: scenario('src/testing/scenarios/queue/queue.sim.test.ts', 'no loss, no phantom'),
   composed: scenario('src/testing/scenarios/queue/composed.sim.test.ts', 'a broker without ids'),
@@ -107,6 +111,8 @@ export const trials = {
   postgresQueues: test('src/drivers/postgres/queues.live.test.ts', 'queues in Postgres pg'),
   postgresQueueFaults: test('src/drivers/shared/queue-faults.live.test.ts', 'queues in postgres'),
   postgresLogs: test('src/drivers/postgres/logs/logs.live.test.ts', 'over pg'),
+  splitBrain: test('tests/replicas/split-brain.live.test.ts', ''),
+  splitting: test('tests/replicas/split.live.test.ts', 'RW-2'),
   postgresRates: test('src/drivers/postgres/rates/rates.live.test.ts', 'over pg'),
   postgresBusyPool: test(
     'src/drivers/postgres/server/own-connections.live.test.ts',

@@ -32,6 +32,7 @@ import { ofLimits } from './public-limits.ts'
 import { ofMetrics } from './public-metrics.ts'
 import { ofNotifications } from './public-notifications.ts'
 import { ofQueues } from './public-queues.ts'
+import { ofReplicas } from './public-replicas.ts'
 import { ofSearch } from './public-search.ts'
 import { ofServices } from './public-services.ts'
 import { ofSessions } from './public-sessions.ts'
@@ -360,6 +361,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofLimits(node),
     ofMetrics(node),
     ofCommits(node),
+    ofReplicas(node),
     ofSessions(node),
     ofSearch(node),
     ofShards(node),

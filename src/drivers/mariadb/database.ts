@@ -45,12 +45,12 @@ export function mariadbTransactions(pool: Mysql2Pool): Database<Mysql2Transactio
             { cause },
           )
         : mariadbError(cause, 'sent'),
-    async begin(ask, isolation) {
+    async begin(ask, isolation, readOnly) {
       // A deadlock ends the transaction. With autocommit, a statement that is queued behind it would commit alone.
       await ask('SET @holdfast_autocommit = @@autocommit, autocommit = 0')
       if (isolation) await ask(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
-      await ask('BEGIN')
-      await ask('SAVEPOINT holdfast')
+      await ask(readOnly ? 'START TRANSACTION READ ONLY' : 'BEGIN')
+      if (!readOnly) await ask('SAVEPOINT holdfast')
     },
     beforeCommit: (ask) => ask('RELEASE SAVEPOINT holdfast').then(() => undefined),
     isRolledBack: (cause) => errnoOf(cause) === deadlock,

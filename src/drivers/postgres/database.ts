@@ -67,7 +67,10 @@ export function postgresTransactions(client: PostgresClient): Database<PgTransac
             { cause },
           )
         : postgresError(cause),
-    begin: (ask, isolation) => ask(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : 'BEGIN'),
+    begin: (ask, isolation, readOnly) =>
+      ask(
+        `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation}` : ''}${readOnly ? ' READ ONLY' : ''}`,
+      ),
     async beforeCommit(ask) {
       const [own] = await ask(
         `SELECT txid_current_if_assigned()::text AS id, ${serverLife} AS life`,

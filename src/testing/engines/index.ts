@@ -26,6 +26,7 @@ export { type MemcachedServerOptions, memcachedServer } from './memcached-server
 export { natsCluster, natsServer } from './nats-server.ts'
 export { opensearchServer } from './opensearch/opensearch-server.ts'
 export { type PgbouncerOptions, pgbouncer } from './postgres/pgbouncer.ts'
+export { type PostgresGroup, postgresGroup } from './postgres/postgres-group.ts'
 export { type PostgresServerOptions, postgresServer } from './postgres/postgres-server.ts'
 export {
   type PostgresReplicated,

@@ -19,6 +19,7 @@ import { paxosTrial, paxosTrialFaults } from './paxos/paxos.sim.ts'
 import { composedQueueTrial } from './queue/composed.sim.ts'
 import { queueTrial } from './queue/queue.sim.ts'
 import { raftTrial, raftTrialFaults } from './raft/raft.sim.ts'
+import { replicationScenario } from './replication/replication.sim.ts'
 import { reshardingTrial } from './resharding/resharding.sim.ts'
 import { sharedLimitTrial } from './resilience/shared-limit.sim.ts'
 import { badDay } from './rpc/rpc.sim.ts'
@@ -142,6 +143,11 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
     about: 'money and stock are conserved; every saga ends',
     options: { faults: 'all', durationMs: 5_000, livenessMs: 20_000_000 },
     scenario: sagaTrial(),
+  },
+  replication: {
+    about: 'coordinators that race over a database with standbys: no acknowledged order is lost',
+    options: { faults: ['kill', 'pause', 'partition'], durationMs: 6_000, livenessMs: 120_000 },
+    scenario: replicationScenario,
   },
   resharding: {
     about: 'while buckets move, no row is lost, doubled or stale',

@@ -26,7 +26,7 @@ export type CommitInquiry = () => Promise<boolean | undefined>
 
 export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 'session'> {
   error(cause: unknown): HoldfastError
-  begin(ask: Ask, isolation: Isolation | undefined): Promise<unknown>
+  begin(ask: Ask, isolation: Isolation | undefined, readOnly: boolean): Promise<unknown>
   /** Fails if the server has rolled back already, after an error that the work caught. */
   beforeCommit(ask: Ask): Promise<CommitInquiry | undefined>
   /** Does this error of a COMMIT prove a rollback? */
@@ -51,7 +51,7 @@ export function pooledDatabase<Tx extends object>(engine: TransactionEngine<Tx>)
 async function transact<Tx extends object, Result>(
   engine: TransactionEngine<Tx>,
   work: (tx: Tx) => Result | Promise<Result>,
-  { isolation, signal }: DatabaseTransactionOptions,
+  { isolation, signal, readOnly = false }: DatabaseTransactionOptions,
 ): Promise<Result> {
   function notApplied(cause: unknown): never {
     const error = isHoldfastError(cause) ? cause : engine.error(cause)
@@ -79,9 +79,9 @@ async function transact<Tx extends object, Result>(
   let result: Result
   let inquire: CommitInquiry | undefined
   try {
-    await engine.begin(ask, isolation).catch(notApplied)
+    await engine.begin(ask, isolation, readOnly).catch(notApplied)
     result = await unlessAborted(signal, async () => work(tx)).finally(revoke)
-    inquire = await engine.beforeCommit(ask).catch(notApplied)
+    if (!readOnly) inquire = await engine.beforeCommit(ask).catch(notApplied)
   } catch (error) {
     await release('ROLLBACK')
     throw error

@@ -1,0 +1,84 @@
+/**
+ * Replication positions of Postgres and MariaDB, as counters that only grow: the timeline and the LSN, or the GTID
+ * sequence number of each domain. A server has a write if none of its counters is behind.
+ */
+import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { shownValue } from '../../ports/arguments.ts'
+import type { PartAnswer } from '../../ports/transaction.ts'
+
+export type Position = ReadonlyMap<string, bigint>
+
+/** Stands in for a position that could not be read. No replica ever has it. */
+export const primaryOnly: Position = new Map([['primary', 1n]])
+
+export function includes(position: Position, other: Position): boolean {
+  for (const [counter, value] of other) if ((position.get(counter) ?? 0n) < value) return false
+  return true
+}
+
+/** `v1.timeline-1.lsn-24156800`, which needs no escaping in a cookie or a URL: a format. */
+export function positionText(position: Position): string {
+  return ['v1', ...[...position].map((counter) => counter.join('-'))].join('.')
+}
+
+/** @throws {InvalidArgumentError} */
+export function parsePosition(text: string): Position {
+  if (typeof text === 'string' && /^v1(\.\w{1,10}-\d{1,20}){0,100}$/.test(text)) {
+    return countersOf(text.split('.').slice(1))
+  }
+  throw new InvalidArgumentError(
+    `atLeast is ${shownValue(text)}; expected a position that write() gave`,
+  )
+}
+
+/** A GTID has the id of a server in the middle. */
+function countersOf(texts: readonly string[]): Position {
+  const parts = texts.filter((text) => text !== '').map((text) => text.split('-'))
+  return new Map(parts.map(([counter = '', ...rest]) => [counter, BigInt(rest.at(-1) ?? 0)]))
+}
+
+/** Reads the answer to one of the `PositionQueries`. */
+export function positionOf([row]: PartAnswer['rows']): Position {
+  if (row !== undefined) return countersOf(String(row.position).split(','))
+  throw new UnavailableError(
+    'the server does not have the role that it is named for, or keeps no log',
+  )
+}
+
+/** Each gives no row on a server in another role. */
+export interface PositionQueries {
+  /** On the primary: includes every commit, flushed or not. */
+  readonly written: string
+  /** On the primary: what replicas can have by now. */
+  readonly flushed: string
+  readonly replayed: string
+  rows(tx: unknown, text: string): Promise<PartAnswer['rows']>
+}
+
+type Queryable<Answer> = { query(text: string): Promise<Answer> }
+
+// At the start of a page the insert position lies behind a header of 24 bytes, where no replica gets without more writes.
+const onPrimary = (lsn: string): string => `SELECT concat(
+    'timeline-', ('x' || left(pg_walfile_name(lsn), 8))::bit(32)::integer,
+    ',lsn-', lsn - '0/0' - CASE (lsn - '0/0') % current_setting('wal_block_size')::integer WHEN 24 THEN 24 ELSE 0 END
+  ) AS position FROM ${lsn} lsn WHERE current_setting('transaction_read_only') = 'off'`
+
+export const postgresPositions: PositionQueries = {
+  written: onPrimary('pg_current_wal_insert_lsn()'),
+  flushed: onPrimary('pg_current_wal_flush_lsn()'),
+  // Only `pg_monitor` may see the receiver. The checkpoint learns of a new timeline later, which errs on the safe side.
+  replayed: `SELECT concat(
+    'timeline-', coalesce(nullif((pg_stat_get_wal_receiver()).received_tli, 0), (pg_control_checkpoint()).timeline_id),
+    ',lsn-', pg_last_wal_replay_lsn() - '0/0'
+  ) AS position WHERE pg_is_in_recovery()`,
+  rows: async (tx, text) => (await (tx as Queryable<PartAnswer>).query(text)).rows,
+}
+
+const binaryLog = 'SELECT @@gtid_binlog_pos AS position FROM DUAL WHERE @@log_bin'
+
+export const mariadbPositions: PositionQueries = {
+  written: binaryLog,
+  flushed: binaryLog,
+  replayed: 'SELECT @@gtid_slave_pos AS position',
+  rows: async (tx, text) => (await (tx as Queryable<[PartAnswer['rows']]>).query(text))[0],
+}

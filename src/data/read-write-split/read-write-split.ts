@@ -1,0 +1,137 @@
+/**
+ * Read-write splitting: writes go to the primary, reads to replicas that are not too far behind.
+ *
+ * Promised: a read with `atLeast` includes the write that gave the position, in any process.
+ * Not promised: that the work of a read runs once, or that two reads without `atLeast` see time go forward.
+ */
+import {
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireList,
+  requireNode,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import type { Database } from '../../ports/transaction.ts'
+import { draining, inFlight } from '../replication/in-flight.ts'
+import { requireServer, reservedConnection } from '../replication/reserved-connection.ts'
+import {
+  mariadbPositions,
+  parsePosition,
+  positionOf,
+  positionText,
+  postgresPositions,
+  primaryOnly,
+} from './position.ts'
+import { readRouter } from './reads.ts'
+import { answerMs, type PoolSettings, ReplicaPool } from './replica-pool.ts'
+
+export interface ReadWriteSplitOptions<Tx> {
+  /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
+  readonly primary: Database<Tx>
+  /** 1 to 32. */
+  readonly replicas: readonly Database<Tx>[]
+  /** A replica that lacks a commit of this age gets no reads. 50 to 3_600_000. Default 1_000. */
+  readonly lagMaxMs?: number
+  /** One for each replica, 1 to 1_000. Default: equal shares. */
+  readonly weights?: readonly number[]
+  /** Reads of this process that may fall back to the primary at a time. 0 to 100_000. Default 1_000. */
+  readonly primaryReadsMax?: number
+}
+
+export interface ReadWriteSplit<Tx> extends Running {
+  /** One transaction on the primary, with all its reads. */
+  write<Result>(
+    work: (tx: Tx) => Result | Promise<Result>,
+    options?: Waiting,
+  ): Promise<{ readonly result: Result; readonly position: string }>
+  /**
+   * Runs again elsewhere if its replica fails, and on the primary if it writes or locks.
+   * @throws {LimitExceededError} no replica can answer, and `primaryReadsMax` is reached.
+   */
+  read<Result>(
+    work: (tx: Tx) => Result | Promise<Result>,
+    options?: { readonly atLeast?: string | undefined } & Waiting,
+  ): Promise<Result>
+  /** Includes all that was written or read so far. As `atLeast` of the next read, it makes reads monotonic. */
+  position(): Promise<string>
+}
+
+export function readWriteSplit<Tx>(
+  node: HoldfastNode,
+  name: string,
+  options: ReadWriteSplitOptions<Tx>,
+): ReadWriteSplit<Tx> {
+  requireNode(node)
+  requireText('name of the read-write split', name, 100)
+  const of = `of the read-write split "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { primary, replicas, lagMaxMs = 1_000, primaryReadsMax = 1_000 } = options
+  requireServer(`primary ${of}`, primary, ['postgres', 'mysql'])
+  requireList(`replicas ${of}`, replicas, 32)
+  for (const replica of replicas) requireServer(`a replica ${of}`, replica, [primary.dialect])
+  const { weights = replicas.map(() => 1) } = options
+  requireList(`weights ${of}`, weights, 32)
+  requireInteger(`number of weights ${of}`, weights.length, replicas.length, replicas.length)
+  for (const weight of weights) requireInteger(`a weight ${of}`, weight, 1, 1_000)
+  requireInteger(`lagMaxMs ${of}`, lagMaxMs, 50, 3_600_000)
+  requireInteger(`primaryReadsMax ${of}`, primaryReadsMax, 0, 100_000)
+  const queries = primary.dialect === 'postgres' ? postgresPositions : mariadbPositions
+  const settings = { name, primary, replicas, weights, lagMaxMs, queries }
+  return node.part('read-write split', name, options, () =>
+    splitPart(node, settings, primaryReadsMax),
+  )
+}
+
+function splitPart<Tx>(
+  node: HoldfastNode,
+  settings: PoolSettings<Tx>,
+  primaryReadsMax: number,
+): ReadWriteSplit<Tx> & Part {
+  const { runtime, observer } = node
+  const { name, primary, queries } = settings
+  const pool = new ReplicaPool(node, settings)
+  const route = readRouter(node, pool, settings, primaryReadsMax)
+  const calls = inFlight(`the read-write split "${name}"`)
+  const withdraw = observer.snapshot(`replicas/${name}`, () => {
+    const nowMs = runtime.clock.monotonicMs()
+    return pool.replicas.map(({ name, lag }) => ({
+      name,
+      isUsable: lag.isUsable(nowMs),
+      lagMs: Number.isFinite(lag.freshAtMs) ? Math.round(nowMs - lag.freshAtMs) : null,
+    }))
+  })
+
+  /** Never fails: a write that has committed must not look as if it had not. */
+  async function position(): Promise<string> {
+    // Not the connection of the checks, which may still lead to the primary from before a failover.
+    const connection = reservedConnection(runtime, primary)
+    const asked = connection.use(answerMs, (ask) => ask(queries.written).then(positionOf))
+    return positionText(await asked.catch(() => primaryOnly).finally(connection.close))
+  }
+
+  return {
+    start: () => pool.open(),
+    position: () => calls.run(undefined, position),
+    async write(work, options) {
+      requireFunction('work', work)
+      requireOptions('options', options)
+      return calls.run(options?.signal, async (signal) => {
+        const result = await primary.transaction(work, { signal })
+        return { result, position: await position() }
+      })
+    },
+    async read(work, options) {
+      requireFunction('work', work)
+      requireOptions('options', options)
+      const atLeast = options?.atLeast === undefined ? undefined : parsePosition(options.atLeast)
+      return calls.run(options?.signal, (signal) => route({ work, atLeast, signal }))
+    },
+    ...draining(runtime.timers, calls, () => {
+      withdraw()
+      pool.close()
+    }),
+  }
+}

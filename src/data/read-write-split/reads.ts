@@ -1,0 +1,97 @@
+/**
+ * Read routing: a read-only transaction on a replica, then on another, then on the primary. No SQL is parsed: the server
+ * refuses what a read-only transaction may not do.
+ */
+import { UnavailableError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { inFlight } from '../replication/in-flight.ts'
+import { includes, type Position, positionOf } from './position.ts'
+import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
+
+export interface Read<Tx, Result> {
+  work(tx: Tx): Result | Promise<Result>
+  readonly atLeast: Position | undefined
+  readonly signal: AbortSignal
+}
+
+const replicasTriedMax = 2
+/** At a higher level the snapshot would be older than the check of the position. */
+const reading = { readOnly: true, isolation: 'read committed' } as const
+
+export function readRouter<Tx>(
+  { observer }: HoldfastNode,
+  pool: ReplicaPool<Tx>,
+  { name, primary, queries }: PoolSettings<Tx>,
+  primaryReadsMax: number,
+): <Result>(read: Read<Tx, Result>) => Promise<Result> {
+  const onPrimary = inFlight(
+    `no replica of "${name}" can answer, and primaryReadsMax`,
+    primaryReadsMax,
+  )
+
+  /** `undefined`: the replica is behind, or has failed. */
+  async function onReplica<Result>({ database, reads }: Replica<Tx>, read: Read<Tx, Result>) {
+    const { work, atLeast } = read
+    let isOfWork = false
+    async function checked(tx: Tx) {
+      // On this very connection: after a restart a replica can be behind its last check.
+      if (atLeast && !includes(positionOf(await queries.rows(tx, queries.replayed)), atLeast)) {
+        throw new UnavailableError('the replica is behind')
+      }
+      try {
+        return { result: await work(tx) }
+      } catch (error) {
+        const isAlive = await queries.rows(tx, 'SELECT 1').then(() => true, isAbortedTransaction)
+        isOfWork = isAlive && !isRecoveryConflict(error)
+        throw error
+      }
+    }
+    try {
+      return await reads.run(read.signal, (signal) =>
+        database.transaction(checked, { ...reading, signal }),
+      )
+    } catch (error) {
+      if (isOfWork || read.signal.aborted) throw error
+      return undefined
+    }
+  }
+
+  async function readOnly<Result>(read: Read<Tx, Result>): Promise<Result> {
+    await pool.open()
+    for (const tried: Replica<Tx>[] = []; tried.length < replicasTriedMax; ) {
+      const replica = pool.pick(read.atLeast, tried)
+      if (replica === undefined) break
+      tried.push(replica)
+      const done = await onReplica(replica, read)
+      if (done === undefined) continue
+      observer.count('splitReads', { name, server: replica.name })
+      return done.result
+    }
+    return onPrimary.run(read.signal, (signal) => {
+      observer.count('splitReads', { name, server: 'primary' })
+      return primary.transaction(read.work, { ...reading, signal })
+    })
+  }
+
+  return (read) =>
+    readOnly(read).catch((error: unknown) => {
+      if (!isRefusedWrite(error)) throw error
+      return primary.transaction(read.work, { signal: read.signal })
+    })
+}
+
+/** Query builders put the error of the client into `cause`. */
+const hasSqlState =
+  (...states: readonly unknown[]) =>
+  (error: unknown): boolean =>
+    [error, (error as Error | undefined)?.cause].some((one) => {
+      const { code, sqlState } = (one ?? {}) as Readonly<Record<string, unknown>>
+      return states.includes(sqlState ?? code)
+    })
+
+const isAbortedTransaction = hasSqlState('25P02')
+const isRecoveryConflict = hasSqlState('40001', '40P01')
+const isRefusedWrite = (error: unknown): boolean =>
+  hasSqlState('25006')(error) || (error as { errno?: number } | undefined)?.errno === readOnlyServer
+/** MariaDB says this first to a user who may not write to a server with `read_only`. */
+const readOnlyServer = 1290

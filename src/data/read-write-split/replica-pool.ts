@@ -1,0 +1,162 @@
+/**
+ * A lag-aware pool of replicas: checks each server by a query in a loop of its own, and picks a replica by weight.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Database } from '../../ports/transaction.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
+import { type InFlight, inFlight } from '../replication/in-flight.ts'
+import { type ReservedConnection, reservedConnection } from '../replication/reserved-connection.ts'
+import { ReplicaLag, type Sample } from './lag.ts'
+import { includes, type Position, type PositionQueries, positionOf } from './position.ts'
+
+export interface PoolSettings<Tx> {
+  readonly name: string
+  readonly primary: Database<Tx>
+  readonly replicas: readonly Database<Tx>[]
+  readonly weights: readonly number[]
+  readonly lagMaxMs: number
+  readonly queries: PositionQueries
+}
+
+export interface Replica<Tx> {
+  readonly name: string
+  readonly database: Database<Tx>
+  readonly weight: number
+  readonly lag: ReplicaLag
+  /** Aborted when it stops answering. */
+  readonly reads: InFlight
+  readonly connection: ReservedConnection
+}
+
+/** A server that is silent for so long counts as away. */
+export const answerMs = 2_000
+const everyMsMax = 1_000
+
+export class ReplicaPool<Tx> {
+  readonly replicas: readonly Replica<Tx>[]
+  readonly #node: HoldfastNode
+  readonly #settings: PoolSettings<Tx>
+  readonly #primary: ReservedConnection
+  readonly #everyMs: number
+  readonly #stops: AbortController[] = []
+  readonly #lost = new Set<string>()
+  /** Of the last `lagMaxMs`, and never without the newest. */
+  #samples: readonly Sample[] = []
+  #unansweredSinceMs: number | undefined
+  #opening: Promise<void> | undefined
+  #isClosed = false
+
+  constructor(node: HoldfastNode, settings: PoolSettings<Tx>) {
+    this.#node = node
+    this.#settings = settings
+    this.#everyMs = Math.min(settings.lagMaxMs / 5, everyMsMax)
+    this.#primary = reservedConnection(node.runtime, settings.primary)
+    this.replicas = settings.replicas.map((database, index) => ({
+      name: `replicas[${index}]`,
+      database,
+      weight: settings.weights[index] ?? 1,
+      lag: new ReplicaLag(settings.lagMaxMs),
+      reads: inFlight(`a replica of "${settings.name}"`),
+      connection: reservedConnection(node.runtime, database),
+    }))
+  }
+
+  /** Begins the checks, once, and waits a moment for the first of them. */
+  open(): Promise<void> {
+    this.#opening ??= settledWithin(
+      this.#node.runtime.timers,
+      this.#everyMs,
+      this.#repeat(() => this.#samplePrimary()).then(() =>
+        Promise.all(this.replicas.map((replica) => this.#repeat(() => this.#check(replica)))),
+      ),
+    )
+    return this.#opening
+  }
+
+  /** Prefers those that are known to have `atLeast`. Any other may have got it since its last check. */
+  pick(atLeast: Position | undefined, tried: readonly Replica<Tx>[]): Replica<Tx> | undefined {
+    const { clock, random } = this.#node.runtime
+    const nowMs = clock.monotonicMs()
+    const usable = this.replicas.filter((one) => one.lag.isUsable(nowMs) && !tried.includes(one))
+    const known = usable.filter(
+      ({ lag }) => atLeast && lag.position && includes(lag.position, atLeast),
+    )
+    const choice = known.length > 0 ? known : usable
+    let left = random.fraction('replica') * choice.reduce((sum, { weight }) => sum + weight, 0)
+    return choice.find(({ weight }) => {
+      left -= weight
+      return left < 0
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const stop of this.#stops) stop.abort()
+    this.#primary.close()
+    for (const { connection } of this.replicas) connection.close()
+  }
+
+  async #repeat(check: () => Promise<void>): Promise<void> {
+    const { tasks, timers } = this.#node.runtime
+    const stop = new AbortController()
+    this.#stops.push(stop)
+    await check()
+    tasks.spawn('replica-check', async () => {
+      while (!this.#isClosed) {
+        await sleep(timers, this.#everyMs, { signal: stop.signal, background: true }).then(
+          check,
+          () => {},
+        )
+      }
+    })
+  }
+
+  async #samplePrimary(): Promise<void> {
+    const { queries, lagMaxMs } = this.#settings
+    const atMs = this.#node.runtime.clock.monotonicMs()
+    this.#unansweredSinceMs ??= atMs
+    const position = await this.#ask('primary', this.#primary, queries.flushed)
+    if (position === undefined) return
+    this.#unansweredSinceMs = undefined
+    this.#samples = [
+      ...this.#samples.filter((old) => atMs - old.atMs <= lagMaxMs),
+      { atMs, position },
+    ]
+  }
+
+  async #check({ name: server, connection, lag, reads }: Replica<Tx>): Promise<void> {
+    const { runtime, observer } = this.#node
+    const { name, queries, lagMaxMs } = this.#settings
+    const atMs = runtime.clock.monotonicMs()
+    const position = await this.#ask(server, connection, queries.replayed)
+    // While the primary is away, lag does not grow: reads go on.
+    const isAway = atMs - (this.#unansweredSinceMs ?? atMs) > lagMaxMs / 3
+    const awayMs = isAway ? atMs - (this.#samples.at(-1)?.atMs ?? atMs) : 0
+    const samples = this.#samples.map((sample) => ({ ...sample, atMs: sample.atMs + awayMs }))
+    const wasInUse = lag.checksMissing === 0
+    lag.record(position, samples, runtime.clock.monotonicMs())
+    if (position === undefined) reads.abort()
+    else if (wasInUse && lag.checksMissing > 0)
+      observer.event('replicaLagged', { name, server, lagMaxMs })
+  }
+
+  async #ask(
+    server: string,
+    connection: ReservedConnection,
+    text: string,
+  ): Promise<Position | undefined> {
+    const { observer } = this.#node
+    const { name } = this.#settings
+    try {
+      const position = await connection.use(answerMs, (ask) => ask(text).then(positionOf))
+      if (this.#lost.delete(server)) observer.event('serverFound', { name, server })
+      return position
+    } catch (error) {
+      if (!this.#lost.has(server) && !this.#isClosed) {
+        observer.event('serverLost', { name, server, error: String(error) })
+      }
+      this.#lost.add(server)
+      return undefined
+    }
+  }
+}

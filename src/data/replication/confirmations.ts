@@ -1,0 +1,65 @@
+/**
+ * Commit confirmation: waits until enough standbys have all that is visible on the primary. Callers share the questions.
+ *
+ * The answer to COMMIT does not prove that. Postgres reports success when its wait for a standby is cancelled, shows
+ * unconfirmed commits after a restart, and never waits for a transaction that has only read them.
+ */
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import type { Progress, ServerGroup } from './server.ts'
+
+interface Waiter {
+  /** From the first question that was asked after it came. */
+  position?: bigint
+  readonly endMs: number
+  end(isConfirmed: boolean): void
+}
+
+/** The function gives `false` after `ttlMs`, on abort, or if the primary is gone. */
+export function confirmations(
+  { clock, timers, tasks }: Runtime,
+  { confirmedBy, ttlMs }: ServerGroup,
+  progress: () => Promise<Progress>,
+): (signal: AbortSignal) => Promise<boolean> {
+  const waiters = new Set<Waiter>()
+  let isAsking = false
+
+  function settle(waiter: Waiter, { position, standbys }: Progress): void {
+    waiter.position ??= position
+    const needed = waiter.position
+    if (standbys.filter((has) => has >= needed).length >= confirmedBy) waiter.end(true)
+    else if (clock.monotonicMs() >= waiter.endMs) waiter.end(false)
+  }
+
+  async function ask(): Promise<void> {
+    for (let misses = 0; waiters.size > 0; ) {
+      if (misses > 2) await sleep(timers, Math.min(misses - 2, 50))
+      const batch = [...waiters]
+      const answer = await progress().catch(() => undefined)
+      for (const waiter of batch) {
+        if (answer === undefined) waiter.end(false)
+        else settle(waiter, answer)
+      }
+      misses = batch.every((waiter) => waiters.has(waiter)) ? misses + 1 : 0
+    }
+    isAsking = false
+  }
+
+  return (signal) =>
+    new Promise((resolve) => {
+      if (signal.aborted) return resolve(false)
+      const waiter: Waiter = {
+        endMs: clock.monotonicMs() + ttlMs,
+        end(isConfirmed) {
+          waiters.delete(waiter)
+          resolve(isConfirmed)
+        },
+      }
+      // The signal belongs to this one call, and goes with it.
+      signal.addEventListener('abort', () => waiter.end(false))
+      waiters.add(waiter)
+      if (isAsking) return
+      isAsking = true
+      tasks.spawn('commit-confirmation', ask)
+    })
+}

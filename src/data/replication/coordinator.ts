@@ -1,0 +1,136 @@
+/**
+ * The failover coordinator: under a lease it elects a primary, points standbys at it, and fences former primaries.
+ *
+ * A process keeps the lease only while it sees the primary. So one process with a broken network cannot depose a primary
+ * that another still reaches. The lease prevents needless elections; safety comes from the terms on the servers.
+ */
+import type { Permit, Rights } from '../../coordination/lock/rights.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { elect } from './election.ts'
+import type { Survey } from './quorum.ts'
+import type { ServerGroup, ServerStatus } from './server.ts'
+
+export interface View {
+  readonly survey: Survey
+  /** The newest that this process has heard of. */
+  readonly term: number
+  readonly primary: ServerStatus | undefined
+  /** For how long this term has been seen without a primary. */
+  readonly vacantMs: number
+}
+
+export interface Coordinator {
+  /** Acts in the background, unless it is still busy with an earlier view. */
+  consider(view: View): void
+  close(): Promise<void>
+}
+
+export function coordinator(
+  node: HoldfastNode,
+  group: ServerGroup,
+  lease: Rights<Permit>,
+  changed: () => void,
+): Coordinator {
+  const { clock, tasks } = node.runtime
+  const repair = repairs(node, group, changed)
+  let held: Permit | undefined
+  let isBusy = false
+  let isClosed = false
+  let electedMs = Number.NEGATIVE_INFINITY
+
+  async function release(): Promise<void> {
+    const last = held
+    held = undefined
+    await last?.[Symbol.asyncDispose]()
+  }
+
+  async function act({ survey, term, primary, vacantMs }: View): Promise<void> {
+    const beganMs = clock.monotonicMs()
+    const isDue = (term === 0 || vacantMs >= group.ttlMs) && beganMs - electedMs >= group.ttlMs
+    if (primary === undefined && !isDue) return release()
+    if (!held?.isHeld()) held = await lease.tryAcquire(group.name)
+    if (isClosed) return release()
+    if (held === undefined || clock.monotonicMs() - beganMs > group.ttlMs) return
+    if (primary !== undefined) {
+      await Promise.all(survey.map((one) => repair(one, primary).catch(report)))
+      return
+    }
+    await elect(group, survey, term + 1).catch(report)
+    electedMs = clock.monotonicMs()
+    changed()
+  }
+
+  let reportedMs = Number.NEGATIVE_INFINITY
+  function report(error: unknown): void {
+    if (isClosed || clock.monotonicMs() - reportedMs < group.ttlMs) return
+    reportedMs = clock.monotonicMs()
+    node.observer.event('failoverDelayed', { name: group.name, error: String(error) })
+  }
+
+  return {
+    consider(view) {
+      if (isBusy || isClosed) return
+      isBusy = true
+      tasks.spawn('failover', async () => {
+        await act(view).catch(report)
+        isBusy = false
+      })
+    },
+    close() {
+      isClosed = true
+      return release()
+    },
+  }
+}
+
+/** Well above the five seconds after which a standby of Postgres tries its connection again. */
+const stalledMs = 15_000
+
+/** Takes one server a step towards following the primary. */
+function repairs(
+  node: HoldfastNode,
+  group: ServerGroup,
+  changed: () => void,
+): (status: ServerStatus, primary: ServerStatus) => Promise<void> {
+  const reportedTerms = new Map<string, number>()
+  const joining = new Map<string, { readonly state: string; readonly sinceMs: number }>()
+
+  function diverged(server: string, primary: ServerStatus): void {
+    if (reportedTerms.get(server) === primary.logTerm) return
+    reportedTerms.set(server, primary.logTerm)
+    const event = { name: group.name, server, primary: primary.name }
+    node.observer.event('serverDiverged', event)
+    node.emit('serverDiverged', event)
+  }
+
+  function hasStalled({ name, promisedTerm, position }: ServerStatus): boolean {
+    const [state, nowMs] = [`${promisedTerm} ${position}`, node.runtime.clock.monotonicMs()]
+    const known = joining.get(name)
+    if (known?.state === state) return nowMs - known.sinceMs >= stalledMs
+    joining.set(name, { state, sinceMs: nowMs })
+    return false
+  }
+
+  return async (status, primary) => {
+    const { name, role, logTerm, promisedTerm } = status
+    const term = primary.logTerm
+    if (name === primary.name) return
+    if (role !== 'standby') {
+      if (role === 'primary' || promisedTerm < term) await group.server(name).fence(term)
+      return diverged(name, primary)
+    }
+    if (
+      promisedTerm === term &&
+      status.following === (logTerm === term ? 'confirming' : 'joining')
+    ) {
+      if (logTerm < term && hasStalled(status)) diverged(name, primary)
+      return
+    }
+    // Two promotions that know nothing of each other can choose the same timeline, so Postgres may not notice.
+    if (logTerm > 0 && !(await group.server(primary.name).hasTerm(logTerm))) {
+      return diverged(name, primary)
+    }
+    await group.server(name).follow(term, primary.address)
+    changed()
+  }
+}

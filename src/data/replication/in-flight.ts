@@ -1,0 +1,64 @@
+/**
+ * Calls in flight: each has a signal of its own, so that all can be aborted together without a listener for each on one
+ * long-lived signal.
+ */
+import { ClosedError, LimitExceededError } from '../../errors.ts'
+import { drainMsOf } from '../../ports/arguments.ts'
+import type { Running, StopOptions } from '../../ports/node.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+
+export interface InFlight {
+  /** @throws {LimitExceededError} `callsMax` are in flight. */
+  run<Result>(
+    caller: AbortSignal | undefined,
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result>
+  abort(): void
+  /** Refuses new calls. Resolves when those in flight have ended. */
+  close(): Promise<unknown>
+}
+
+export function inFlight(subject: string, callsMax = 100_000): InFlight {
+  const calls = new Map<AbortController, Promise<unknown>>()
+  let isClosed = false
+  return {
+    async run(caller, work) {
+      if (isClosed) throw new ClosedError(`${subject} was stopped`)
+      if (calls.size >= callsMax) {
+        throw new LimitExceededError(`${subject} allows ${callsMax} calls at a time`)
+      }
+      const own = new AbortController()
+      const abort = (): void => own.abort(caller?.reason)
+      if (caller?.aborted) abort()
+      caller?.addEventListener('abort', abort)
+      try {
+        const call = work(own.signal)
+        calls.set(own, call)
+        return await call
+      } finally {
+        calls.delete(own)
+        caller?.removeEventListener('abort', abort)
+      }
+    },
+    abort() {
+      for (const own of calls.keys()) own.abort()
+    },
+    close() {
+      isClosed = true
+      return Promise.allSettled(calls.values())
+    },
+  }
+}
+
+/** Stops by draining the calls, and then closes what they used. */
+export function draining(timers: Timers, calls: InFlight, close: () => unknown): Running {
+  const over = new AbortController()
+  async function stop(options?: StopOptions): Promise<void> {
+    await settledWithin(timers, drainMsOf(options), calls.close())
+    calls.abort()
+    over.abort()
+    await close()
+  }
+  return { signal: over.signal, stop, [Symbol.asyncDispose]: stop }
+}

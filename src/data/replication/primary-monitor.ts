@@ -1,0 +1,134 @@
+/**
+ * The monitor of the primary: surveys the servers in rounds, keeps the route to the primary, and shows each view to the
+ * coordinator. Every process has one, so transactions go on while the store of leases is away.
+ */
+import type { Permit, Rights } from '../../coordination/lock/rights.ts'
+import { CancelledError, UnavailableError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { type Notifier, notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
+import { type Coordinator, coordinator } from './coordinator.ts'
+import { newestTerm, primaryOf, type Survey } from './quorum.ts'
+import { type Route, routeTo } from './route.ts'
+import type { ServerGroup, ServerStatus } from './server.ts'
+import { type Surveyed, surveyor } from './survey.ts'
+
+export class PrimaryMonitor<Tx> {
+  /** To the last known primary. */
+  route: Route<Tx> | undefined
+  /** Does the route lead to a primary with enough standbys? */
+  isUsable = false
+  survey: Survey = []
+  readonly changes: Subscribers = subscribers()
+  readonly ask: () => Promise<Surveyed>
+  readonly #node: HoldfastNode
+  readonly #group: ServerGroup<Tx>
+  readonly #coordinator: Coordinator
+  readonly #wake: Notifier
+  readonly #rounds = subscribers()
+  readonly #over = new AbortController()
+  #opening: Promise<void> | undefined
+  #term = 0
+  #vacantSinceMs: number | undefined
+  #unusableSinceMs: number | undefined
+
+  constructor(node: HoldfastNode, group: ServerGroup<Tx>, lease: Rights<Permit>) {
+    this.#node = node
+    this.#group = group
+    this.#wake = notifier(node.runtime.timers)
+    this.#coordinator = coordinator(node, group, lease, this.#wake.notify)
+    this.ask = surveyor(node, group, this.#over.signal)
+  }
+
+  /** Begins the rounds, once. @throws {ConfigurationError} */
+  open(): Promise<void> {
+    this.#opening ??= this.ask().then(({ survey, mistakes }) => {
+      // One server that is set up wrongly does not keep processes away from a group that works.
+      if (mistakes.length > 0 && !primaryOf(this.#group, survey, newestTerm(survey))) {
+        this.#opening = undefined
+        throw mistakes[0]
+      }
+      this.#see(survey)
+      this.#node.runtime.tasks.spawn('primary-monitor', () => this.#run())
+    })
+    return this.#opening
+  }
+
+  /** The route has failed: callers wait for the next round. */
+  suspect(): void {
+    if (this.isUsable) this.#wake.notify()
+    this.isUsable = false
+  }
+
+  /** Waits for a route that fits, by default a usable one. */
+  async until(
+    endMs: number,
+    signal: AbortSignal | undefined,
+    fits: (route: Route<Tx>) => boolean = () => this.isUsable,
+  ): Promise<Route<Tx>> {
+    const { clock, timers } = this.#node.runtime
+    await this.open()
+    for (;;) {
+      if (signal?.aborted || this.#over.signal.aborted) {
+        throw new CancelledError('aborted before there was a primary', { cause: signal?.reason })
+      }
+      const timeoutMs = endMs - clock.monotonicMs()
+      if (timeoutMs <= 0) {
+        const { name, confirmedBy } = this.#group
+        throw new UnavailableError(`"${name}" has no primary with ${confirmedBy} or more standbys`)
+      }
+      if (this.route !== undefined && fits(this.route)) return this.route
+      const round = notifier(timers)
+      const unsubscribe = this.#rounds.add(round.notify)
+      await round.wait({ signal, timeoutMs: Math.min(timeoutMs, this.#group.ttlMs) })
+      unsubscribe()
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#over.abort()
+    this.#rounds.notify()
+    for (const name of this.#group.names) this.#group.server(name).close()
+    await this.#coordinator.close()
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#over
+    const { ttlMs } = this.#group
+    while (!signal.aborted) {
+      const timeoutMs = this.isUsable ? Math.min(ttlMs / 4, 1_000) : Math.min(ttlMs / 10, 200)
+      await this.#wake.wait({ timeoutMs, signal, background: true })
+      if (!signal.aborted) this.#see((await this.ask()).survey)
+    }
+  }
+
+  #see(survey: Survey): void {
+    if (this.#over.signal.aborted) return
+    const nowMs = this.#node.runtime.clock.monotonicMs()
+    const term = Math.max(this.#term, newestTerm(survey))
+    const primary = primaryOf(this.#group, survey, term)
+    // A new term without a primary is an election in progress, which gets its full time.
+    if (primary !== undefined || term > this.#term) this.#vacantSinceMs = undefined
+    if (primary === undefined) this.#vacantSinceMs ??= nowMs
+    this.#term = term
+    this.survey = survey
+    this.isUsable = primary !== undefined && primary.confirming >= this.#group.confirmedBy
+    this.#unusableSinceMs = this.isUsable ? undefined : (this.#unusableSinceMs ?? nowMs)
+    if (nowMs - (this.#unusableSinceMs ?? nowMs) >= this.#group.ttlMs) this.route?.abort()
+    if (primary !== undefined && term !== this.route?.term) this.#moveTo(primary)
+    this.#rounds.notify()
+    const vacantMs = nowMs - (this.#vacantSinceMs ?? nowMs)
+    this.#coordinator.consider({ survey, term, primary, vacantMs })
+  }
+
+  #moveTo({ name: to, logTerm }: ServerStatus): void {
+    const from = this.route?.primary
+    this.route?.abort()
+    this.route = routeTo(this.#node.runtime, this.#group, to, logTerm)
+    if (from === to) return
+    this.changes.notify()
+    if (from === undefined) return
+    const event = { name: this.#group.name, from, to }
+    this.#node.observer.event('primaryChanged', event)
+    this.#node.emit('primaryChanged', event)
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * Quorum rules of a failover, as pure functions of what the servers say. The proof is in
+ * docs/decisions/0058-the-servers-keep-the-terms.md.
+ */
+import type { ServerGroup, ServerStatus } from './server.ts'
+
+type Size = Pick<ServerGroup, 'names' | 'confirmedBy'>
+export type Survey = readonly ServerStatus[]
+
+/** A majority gives a term one primary. All but `confirmedBy` include one copy of each acknowledged commit. */
+export function votesNeeded({ names, confirmedBy }: Size): number {
+  const majority = Math.floor(names.length / 2) + 1
+  return confirmedBy === 0 ? majority : Math.max(majority, names.length - confirmedBy)
+}
+
+export function newestTerm(survey: Survey): number {
+  return Math.max(0, ...survey.flatMap((one) => [one.promisedTerm, one.logTerm]))
+}
+
+const wroteItsLog = ({ name, role, logPrimary = name }: ServerStatus): boolean =>
+  role !== 'standby' && logPrimary === name
+
+/** The newest term wins before the longest log: a deposed primary can have a long log that nobody has confirmed. */
+export function mostAdvanced(survey: Survey): ServerStatus | undefined {
+  return survey.toSorted(
+    (one, other) =>
+      other.logTerm - one.logTerm ||
+      Number(wroteItsLog(other)) - Number(wroteItsLog(one)) ||
+      Number(other.position - one.position),
+  )[0]
+}
+
+/** The server that these votes elect. A promotion cannot be undone, so none is made that could not confirm a commit. */
+export function winnerOf(size: Size, votes: Survey): ServerStatus | undefined {
+  const best = mostAdvanced(votes)
+  if (best === undefined || votes.length < votesNeeded(size)) return undefined
+  if (best.role !== 'standby') return best
+  // Before the first term nothing was confirmed: only the primary is known to have everything.
+  if (best.logTerm === 0) return undefined
+  return votes.filter(({ role }) => role === 'standby').length > size.confirmedBy ? best : undefined
+}
+
+/** The primary of `term`, if it is in office. */
+export function primaryOf(size: Size, survey: Survey, term: number): ServerStatus | undefined {
+  // Without confirmations nothing stops a deposed primary, so the silent servers must be too few to have elected another.
+  const silent = size.names.length - survey.length
+  if (size.confirmedBy === 0 && silent >= votesNeeded(size)) return undefined
+  return survey.find(
+    (one) =>
+      one.role === 'primary' &&
+      one.isAsElected &&
+      one.logPrimary === one.name &&
+      one.logTerm === term,
+  )
+}

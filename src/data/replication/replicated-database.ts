@@ -1,0 +1,115 @@
+/**
+ * A database that follows its primary, as a part of the node.
+ */
+import { lock } from '../../coordination/lock/lock.ts'
+import { requireFunction, requireOneOf, requireOptions } from '../../ports/arguments.ts'
+import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
+import { type Database, isolations } from '../../ports/transaction.ts'
+import { observedPart } from '../../primitives/registration/observed-part.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { switchOver } from './election.ts'
+import { draining, inFlight } from './in-flight.ts'
+import { PrimaryMonitor } from './primary-monitor.ts'
+import type { ServerGroup } from './server.ts'
+
+/** `primary` is empty until one is known. `session()` leads to the primary, but nothing on it is confirmed. */
+export interface Replication<Tx>
+  extends Running,
+    Database<Tx>,
+    Observed<{ readonly primary: string }> {
+  /**
+   * Moves the primary and loses no commit, also with `confirmedBy: 0`. The former primary stays read-only until it is rewound.
+   * @throws {UnavailableError} the server is away or behind. @throws {OutcomeUnknownError} it was interrupted.
+   */
+  switchTo(server: string): Promise<void>
+}
+
+const retryMs = 20
+
+export function replicatedDatabase<Tx>(
+  node: HoldfastNode,
+  group: ServerGroup<Tx>,
+): Replication<Tx> & Part {
+  const { runtime, observer } = node
+  const { name, ttlMs } = group
+  const lease = lock(node, `replication:${name}`, { ttlMs, fence: false })
+  const monitor = new PrimaryMonitor(node, group, lease)
+  const calls = inFlight(`the replication "${name}"`)
+  const observed = observedPrimary(node, name, monitor)
+  const withdraw = observer.snapshot(`replication/${name}`, () => ({
+    primary: monitor.route?.primary,
+    isUsable: monitor.isUsable,
+    servers: monitor.survey.map((status) => ({ ...status, position: String(status.position) })),
+  }))
+  /** Long enough for a failover. */
+  const deadlineMs = (): number => runtime.clock.monotonicMs() + 3 * ttlMs
+
+  return {
+    dialect: 'postgres',
+    start: observed.start,
+    current: observed.current,
+    watch: observed.watch,
+    async transaction(work, options = {}) {
+      requireFunction('work', work)
+      requireOptions('options', options)
+      if (options.isolation !== undefined) requireOneOf('isolation', options.isolation, isolations)
+      return calls.run(options.signal, async (signal) => {
+        for (const endMs = deadlineMs(); ; ) {
+          const route = await monitor.until(endMs, signal)
+          const done = await route.transaction(work, { ...options, signal })
+          if (done !== undefined) return done.result
+          monitor.suspect()
+          await sleep(runtime.timers, retryMs, { signal })
+        }
+      })
+    },
+    session: () =>
+      calls.run(undefined, async (signal) => {
+        const { primary } = await monitor.until(deadlineMs(), signal)
+        return group.server(primary).database.session()
+      }),
+    async switchTo(server) {
+      requireOneOf(`server of "${name}"`, server, group.names)
+      return calls.run(undefined, async (signal) => {
+        const follows = (): boolean =>
+          monitor.survey.some((one) => one.name === server && one.following === 'confirming')
+        // A standby may still be joining. If it never does, the switch says so.
+        await monitor.open()
+        await monitor
+          .until(deadlineMs(), signal, ({ primary }) => primary === server || follows())
+          .catch(() => {})
+        await switchOver(runtime, group, (await monitor.ask()).survey, server)
+        monitor.suspect()
+        // It has happened, whether this process gets to see it or not.
+        await monitor
+          .until(deadlineMs(), signal, ({ primary }) => primary === server)
+          .catch(() => {})
+      })
+    },
+    ...draining(runtime.timers, calls, async () => {
+      withdraw()
+      await Promise.all([monitor.close(), observed.stop()])
+    }),
+  }
+}
+
+function observedPrimary<Tx>(node: HoldfastNode, name: string, monitor: PrimaryMonitor<Tx>) {
+  const state = () => ({ primary: monitor.route?.primary ?? '' })
+  const observed = observedPart(node, {
+    subject: `replication "${name}"`,
+    unknown: state(),
+    async open() {
+      await monitor.open()
+      return {
+        state,
+        subscribe: monitor.changes.add,
+        async ready(signal?: AbortSignal) {
+          await monitor.until(Number.POSITIVE_INFINITY, signal, () => true)
+        },
+        close: () => monitor.close(),
+      }
+    },
+  })
+  // A transaction opens the monitor, too, so it can know the primary before anybody has looked.
+  return { ...observed, current: () => (monitor.route ? state() : observed.current()) }
+}

@@ -1,0 +1,81 @@
+/**
+ * Replication with one primary and automatic failover, on the streaming replication of Postgres.
+ *
+ * Promised with `confirmedBy` of 1 or more: no failover loses what a transaction that returned has written or read.
+ * Not promised: that a former primary becomes a standby by itself. That takes `pg_rewind`, which SQL cannot run.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import {
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Database } from '../../ports/transaction.ts'
+import { postgresMember } from './postgres-member.ts'
+import { type Replication, replicatedDatabase } from './replicated-database.ts'
+import { requireServer } from './reserved-connection.ts'
+import type { ReplicatedServer } from './server.ts'
+
+export interface ReplicationOptions<Tx> {
+  /** A primary and its standbys, 2 to 9, each `postgres(pool)` of a superuser. One connection of each pool is reserved. */
+  readonly servers: Readonly<Record<string, Database<Tx>>>
+  /** Standbys that must have a commit before it counts. 0: asynchronous. 1: semi-synchronous. `all`: synchronous. */
+  readonly confirmedBy: number | 'all'
+  /** How long the primary may be silent before it is replaced. 100 to 3_600_000. */
+  readonly ttlMs: number
+  /** `host:port` at which the other servers reach each. Default: where the server says that it took our connection. */
+  readonly addresses?: Readonly<Record<string, string>>
+}
+
+export function replication<Tx>(
+  node: HoldfastNode,
+  name: string,
+  options: ReplicationOptions<Tx>,
+): Replication<Tx> {
+  requireNode(node)
+  requireText('name of the replication', name, 80)
+  const of = `of the replication "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { servers, ttlMs, addresses = {} } = options
+  requireGiven(`servers ${of}`, servers)
+  const names = Object.keys(servers).sort()
+  requireInteger(`number of servers ${of}`, names.length, 2, 9)
+  for (const [server, database] of Object.entries(servers)) {
+    requireForm(
+      `name of a server ${of}`,
+      server,
+      /^[a-z0-9_-]{1,30}$/,
+      '1 to 30 of a-z, 0-9, _ and -',
+    )
+    requireServer(`server "${server}" ${of}`, database, ['postgres'])
+  }
+  const confirmedBy = options.confirmedBy === 'all' ? names.length - 1 : options.confirmedBy
+  requireInteger(`confirmedBy ${of}`, confirmedBy, 0, names.length - 1)
+  requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
+  requireOptions(`addresses ${of}`, addresses)
+  const addressOf = new Map(Object.entries(addresses))
+  for (const [server, address] of addressOf) {
+    requireOneOf(`server in addresses ${of}`, server, names)
+    requireForm(`address of "${server}" ${of}`, address, /^[\w.:-]{1,253}:\d{1,5}$/, 'host:port')
+  }
+  return node.part('replication', name, options, () => {
+    const shared = { names, confirmedBy, ttlMs }
+    const members = new Map<string, ReplicatedServer<Tx>>()
+    for (const [server, database] of Object.entries(servers)) {
+      const settings = { ...shared, name: server, address: addressOf.get(server) }
+      members.set(server, postgresMember(node.runtime, database, settings))
+    }
+    const server = (one: string) => members.get(one) as ReplicatedServer<Tx>
+    return replicatedDatabase(node, { ...shared, name, server })
+  })
+}
+
+function requireForm(subject: string, value: string, form: RegExp, expected: string): void {
+  if (typeof value === 'string' && form.test(value)) return
+  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
+}

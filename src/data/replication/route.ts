@@ -1,0 +1,66 @@
+/**
+ * The route to the primary of one term: runs transactions there, and lets no answer out before it is confirmed.
+ */
+import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { confirmations } from './confirmations.ts'
+import { inFlight } from './in-flight.ts'
+import type { ServerGroup } from './server.ts'
+
+export interface Route<Tx> {
+  readonly primary: string
+  readonly term: number
+  /** `undefined`: the work has not begun, and may go to the next primary. */
+  transaction<Result>(
+    work: (tx: Tx) => Result | Promise<Result>,
+    options: DatabaseTransactionOptions,
+  ): Promise<{ readonly result: Result } | undefined>
+  /** Ends the transactions in flight. */
+  abort(): void
+}
+
+export function routeTo<Tx>(
+  runtime: Runtime,
+  group: ServerGroup<Tx>,
+  primary: string,
+  term: number,
+): Route<Tx> {
+  const server = group.server(primary)
+  const subject = `the primary "${primary}" of "${group.name}"`
+  const calls = inFlight(subject)
+  const isConfirmed = confirmations(runtime, group, () => server.progress(term))
+  return {
+    primary,
+    term,
+    abort: calls.abort,
+    transaction: (work, options) =>
+      calls.run(options.signal, async (signal) => {
+        let hasBegun = false
+        async function admitted(tx: Tx) {
+          const isAdmitted = await server.admits(tx, term)
+          if (!isAdmitted || signal.aborted) throw new UnavailableError(`${subject} was deposed`)
+          hasBegun = true
+          return { result: await work(tx) }
+        }
+        async function failed(cause: unknown): Promise<undefined> {
+          const outcome = isHoldfastError(cause) ? cause.outcome : undefined
+          if (options.signal?.aborted) throw cause
+          if (!hasBegun && outcome !== 'invalid') return undefined
+          if (!hasBegun || outcome === 'unknown') throw cause
+          // An error is an answer, too: "duplicate key" tells a caller who tries again that the order is stored.
+          if (await isConfirmed(signal)) throw cause
+          throw new UnavailableError(`nothing was committed: ${subject} is gone or alone`, {
+            cause,
+          })
+        }
+        const done = await server.database
+          .transaction(admitted, { ...options, signal })
+          .catch(failed)
+        if (done === undefined || (await isConfirmed(signal))) return done
+        throw new OutcomeUnknownError(
+          `the commit on ${subject} was not confirmed; it may last or not`,
+        )
+      }),
+  }
+}

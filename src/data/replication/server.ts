@@ -1,0 +1,70 @@
+/**
+ * The contract of a replicated server: what failover asks of it.
+ *
+ * A term is the time in office of one primary. Each server keeps the newest term that it has heard of on its disk, as a
+ * promise, and refuses commands of older terms. Each primary writes its term into the replicated log before anything else.
+ */
+import type { Database } from '../../ports/transaction.ts'
+
+export interface ServerStatus {
+  readonly name: string
+  /** The same on all copies of one database. */
+  readonly system: string
+  /** Where standbys connect: `host:port`. */
+  readonly address: string
+  readonly promisedTerm: number
+  /** The last term in its log, and the primary of that term. 0 before the first. */
+  readonly logTerm: number
+  readonly logPrimary: string | undefined
+  /** The end of its log; on a standby, of what it has replayed. */
+  readonly position: bigint
+  /** A `fenced` server was a primary, and takes no writes. Only a rewind makes it a standby. */
+  readonly role: 'primary' | 'standby' | 'fenced'
+  /** Of a standby, in the promised term: `joining` gets the log, `confirming` also counts. */
+  readonly following: 'nobody' | 'joining' | 'confirming'
+  /** Of a primary: `false` if its settings were changed after its election. Another election restores them. */
+  readonly isAsElected: boolean
+  /** Of a primary: connected standbys that count. */
+  readonly confirming: number
+}
+
+export interface Progress {
+  /** Includes every commit that is visible on the primary. */
+  readonly position: bigint
+  /** How far each standby that counts has the log on its disk. */
+  readonly standbys: readonly bigint[]
+}
+
+/** Every method has a time limit. A command that fails may have been applied in part. */
+export interface ReplicatedServer<Tx> {
+  readonly database: Database<Tx>
+  status(): Promise<ServerStatus>
+  hasTerm(term: number): Promise<boolean>
+  /**
+   * Votes, once for each term: from now on it confirms nothing of older terms.
+   * @returns a status that includes all that it has ever confirmed.
+   */
+  seal(term: number): Promise<ServerStatus>
+  /** Becomes the primary, and writes the term into its log. */
+  lead(term: number): Promise<void>
+  /** Streams from this primary. It counts only if its log has the term already, which proves that it has not diverged. */
+  follow(term: number, address: string): Promise<void>
+  /** Refuses new transactions. Those in flight go on. */
+  fence(term: number): Promise<void>
+  /** Has every transaction ended? */
+  isIdle(): Promise<boolean>
+  /** First in a transaction: does it take writes in this term? */
+  admits(tx: Tx, term: number): Promise<boolean>
+  /** Fails unless it is still the primary of this term. */
+  progress(term: number): Promise<Progress>
+  close(): void
+}
+
+export interface ServerGroup<Tx = unknown> {
+  readonly name: string
+  /** Sorted. */
+  readonly names: readonly string[]
+  readonly confirmedBy: number
+  readonly ttlMs: number
+  server(name: string): ReplicatedServer<Tx>
+}

@@ -1,0 +1,52 @@
+/**
+ * The health check of a group: asks all servers for their status. A server that was silent last time is not waited for
+ * in full, so that it does not slow down its own replacement.
+ */
+import { ConfigurationError, outcomeOf } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { mostAdvanced, type Survey } from './quorum.ts'
+import type { ServerGroup, ServerStatus } from './server.ts'
+
+export interface Surveyed {
+  readonly survey: Survey
+  /** Errors of servers that were left out because of how they are set up. */
+  readonly mistakes: readonly unknown[]
+}
+
+export function surveyor(
+  { runtime, observer }: HoldfastNode,
+  group: ServerGroup,
+  signal: AbortSignal,
+): () => Promise<Surveyed> {
+  const silent = new Set<string>()
+  return async () => {
+    const answers: ServerStatus[] = []
+    const mistakes: unknown[] = []
+    async function ask(server: string): Promise<void> {
+      try {
+        answers.push(await group.server(server).status())
+        if (silent.delete(server)) observer.event('serverFound', { name: group.name, server })
+      } catch (error) {
+        if (outcomeOf(error) === 'invalid') mistakes.push(error)
+        if (silent.has(server) || signal.aborted) return
+        silent.add(server)
+        observer.event('serverLost', { name: group.name, server, error: String(error) })
+      }
+    }
+    await Promise.all(
+      group.names.map((name) =>
+        silent.has(name) ? settledWithin(runtime.timers, group.ttlMs / 20, ask(name)) : ask(name),
+      ),
+    )
+    const best = mostAdvanced(answers)
+    const survey = answers.filter(({ system }) => system === best?.system)
+    const primaries = answers.filter(({ role }) => role !== 'standby')
+    const isAmbiguous = best?.logTerm === 0 && primaries.length > 1
+    if (isAmbiguous || survey.length < answers.length) {
+      const message = `the servers of "${group.name}" are separate databases; expected one primary and its streaming standbys`
+      mistakes.push(new ConfigurationError(message))
+    }
+    return { survey: isAmbiguous ? [] : survey, mistakes }
+  }
+}
