@@ -111,7 +111,7 @@ export const areas = {
   console: {
     about: 'the page',
     floor: 'door',
-    imports: ['errors', 'runtime', 'observability', 'observability/profiling'],
+    imports: [...underFeatures, ...features, 'node', 'observability/profiling'],
   },
   'testing/simulator': {
     about: 'the world from a seed',
@@ -201,6 +201,7 @@ export const entryPoints = [
   'adapters/nestjs',
   'cli',
   'compute',
+  'console',
   'coordination',
   'data',
   'drivers/cluster',

@@ -4,13 +4,15 @@
  */
 
 import process from 'node:process'
-import { ConfigurationError, isHoldfastError, outcomeOf, refuse } from '../errors.ts'
-import { type Observer, silentObserver } from '../observability/observer.ts'
+import { offerOperatorCommands } from '../console/publishing/operator-commands.ts'
+import { publishActivity } from '../console/publishing/publish-activity.ts'
+import { processUsage } from '../console/server/process-usage.ts'
+import { ConfigurationError } from '../errors.ts'
+import { type Observer, tellAll } from '../observability/observer.ts'
 import { type Publications, publications } from '../observability/publications.ts'
 import type { HoldfastNode } from '../ports/node.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'
-import { processUsage } from './process-usage.ts'
-import type { FromChild, Operated, Operation, ToChild } from './up/ipc-messages.ts'
+import type { FromChild, ToChild } from './up/ipc-messages.ts'
 import { type DriverNames, defaultDriver } from './up/plan.ts'
 
 export interface ServiceContext {
@@ -23,7 +25,7 @@ export interface ServiceContext {
   readonly drivers: DriverNames
   /** Give it to what you open: its snapshots go to the console, its events to the log. */
   readonly observer: Observer
-  /** Lets the console retry, skip and force the parked transactions of this node, and drive its rollouts. */
+  /** Lets the console act on the parked transactions, rollouts, dead letters and configuration of this node. */
   allowOperator(node: HoldfastNode): void
   /** Runs at the end, the last one registered first. */
   onStop(close: () => Promise<void> | void): void
@@ -47,7 +49,7 @@ export async function serviceProcess(
   const closers: (() => Promise<void> | void)[] = []
   const published = publications()
   published.snapshot('process', processUsage())
-  let operable: HoldfastNode | undefined
+  publishActivity(published, { wallMs: Date.now, monotonicMs: () => performance.now() })
   const leave = leaving(closers)
   process.once('SIGTERM', () => leave('SIGTERM'))
   process.once('disconnect', () => leave('the supervisor is gone'))
@@ -55,12 +57,7 @@ export async function serviceProcess(
   process.on('SIGINT', () => {})
   // When the supervisor is gone nobody reads: that must not cut the drain short.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
-  process.on('message', (message: ToChild) => {
-    const { type, request } = message
-    if (type !== 'operate') void answer(message, published)
-    else
-      void operated(operable, message).then((result) => send({ type: 'operated', request, result }))
-  })
+  process.on('message', (message: ToChild) => void answer(message, published))
   const ready = await start({
     instance: variable('HOLDFAST_INSTANCE'),
     service: variable('HOLDFAST_SERVICE'),
@@ -73,15 +70,8 @@ export async function serviceProcess(
       queues: variable('HOLDFAST_QUEUES', defaultDriver),
       otherwise: variable('HOLDFAST_OTHERWISE', defaultDriver),
     },
-    observer: {
-      ...silentObserver,
-      event: standardErrorEvents().event,
-      snapshot: published.snapshot,
-      command: published.command,
-    },
-    allowOperator(node) {
-      operable = node
-    },
+    observer: tellAll([{ event: standardErrorEvents().event }, published]),
+    allowOperator: (node) => void offerOperatorCommands(node),
     onStop: (close) => closers.push(close),
   })
   send({ type: 'ready', ...ready })
@@ -113,32 +103,6 @@ async function answer(question: ToChild, published: Publications): Promise<void>
   } else if (question.type === 'command') {
     const result = await published.run(question, AbortSignal.timeout(question.timeoutMs))
     send({ type: 'commanded', request, result })
-  }
-}
-
-async function operated(
-  node: HoldfastNode | undefined,
-  { subject, body }: Operation,
-): Promise<Operated> {
-  try {
-    if (node === undefined) {
-      throw new ConfigurationError(
-        `this service has not called allowOperator(node)${subject === 'rollouts' ? '' : '; use "npx holdfast transactions"'}`,
-      )
-    }
-    if (subject === 'rollouts') {
-      const { operateRollout } = await import('../services/rollout/operator-actions.ts')
-      await operateRollout(node, body as never)
-      return {}
-    }
-    const { operate } = await import('../transactions/find-transactions/stored-transactions.ts')
-    if (await operate(node, body as never)) return {}
-    throw refuse('it is not parked at this step; nothing was changed')
-  } catch (error) {
-    const { code, message } = isHoldfastError(error)
-      ? error
-      : { code: 'error', message: String(error) }
-    return { error: { code, message, outcome: outcomeOf(error) } }
   }
 }
 

@@ -36,7 +36,8 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   let closed = false
   /** The engine behind each port that was asked for. */
   const served: Partial<Record<Port, string>> = {}
-  let withdraw: (() => void) | undefined
+  const capabilities: Partial<Record<Port, unknown>> = {}
+  let withdrawals: readonly (() => void)[] | undefined
 
   function namedFor(name: Port): Driver<never> | undefined {
     const own = Object.hasOwn(options, name) ? options[name] : undefined
@@ -90,13 +91,17 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
       }
       const store = (await open(driver))[name] as Stores[typeof name] | undefined
       served[name] = driver.name
-      withdraw ??= context.observer.snapshot('engines', () => served)
+      capabilities[name] = Object(store).capabilities
+      withdrawals ??= [
+        context.observer.snapshot('engines', () => served),
+        context.observer.command('engines/capabilities', { access: 'view' }, () => capabilities),
+      ]
       if (store !== undefined) return options.wrap?.(name, store) ?? store
       throw new CapabilityMissingError(`driver "${driver.name}" offers ${name}, but opened none`)
     },
     async close() {
       closed = true
-      withdraw?.()
+      for (const withdraw of withdrawals ?? []) withdraw()
       const results = await Promise.allSettled(
         [...opened.values()].map(async (opening) => {
           const stores = await opening.catch(() => undefined)

@@ -34,6 +34,7 @@ const node: Section = {
   ),
   observerFailed: error('an observer threw at {event}[: {error}]; the work it heard of goes on'),
   decryptionFailed: error('a stored value cannot be read[: {error}]; no handler gets it'),
+  operatorActed: info('an operator ran {command}[ on {name}][: {action}][ {id}]'),
   auditLogBroken: error('{name}: entry {brokenAt} of the audit log was changed or is missing'),
   taskFailed: error('the background task {task} failed[: {error}]'),
   attemptFailed: warn(

@@ -32,7 +32,11 @@ export interface CommandFailure {
 /** The output travels as JSON text, so that those who pass it on need not parse it. */
 export type CommandResult = { readonly json: string } | { readonly error: CommandFailure }
 
-export interface Publications extends Pick<Observer, 'snapshot' | 'command'> {
+type Listener = Pick<Observer, 'event' | 'count' | 'measure'>
+
+export interface Publications extends Listener, Pick<Observer, 'snapshot' | 'command'> {
+  /** Sets the one listener that derives sections from what happens. @returns removes it. */
+  listen(listener: Listener): () => void
   /** A section that fails is `{ error }`. */
   read(): Promise<Sections>
   /** Never rejects. The caller aborts `signal` when the time is over. */
@@ -51,6 +55,7 @@ export function publications(): Publications {
   const sections = new Map<string, { readonly read: () => unknown }>()
   const commands = new Map<string, { readonly access: CommandAccess; readonly run: Command }>()
   let running = 0
+  let listener: Listener | undefined
 
   async function run({ name, input, access }: CommandRequest, signal: AbortSignal) {
     const { runningMax, outputCharactersMax } = commandLimits
@@ -69,6 +74,15 @@ export function publications(): Publications {
   }
 
   return {
+    event: (name, fields) => listener?.event(name, fields),
+    count: (name, labels, by) => listener?.count(name, labels, by),
+    measure: (name, value, labels) => listener?.measure(name, value, labels),
+    listen(given) {
+      listener = given
+      return () => {
+        if (listener === given) listener = undefined
+      }
+    },
     snapshot: (section, read) => offer(sections, section, { read }),
     command: (name, { access }, run) => offer(commands, name, { access, run }),
     async read() {

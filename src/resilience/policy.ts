@@ -78,6 +78,11 @@ function policyPart(
   const executor = compose(...joinGates(executors))
   const alone = new PolicyCaller(undefined, over)
   const spanName = `policy ${name}`
+  const withdraw = observer.snapshot(`policies/${name}`, () => ({
+    name,
+    inFlight: running.count,
+    rules: rules.map((rule) => ('execute' in rule ? 'foreign' : rule.rule)),
+  }))
   let stopping: Promise<void> | undefined
 
   /** @throws the error itself, where another answer would hide it. */
@@ -99,6 +104,7 @@ function policyPart(
 
   async function stop(drainMs: number): Promise<void> {
     await running.drained(drainMs)
+    withdraw()
     over.abort(new ClosedError(`the policy "${name}" was stopped`))
   }
 

@@ -113,7 +113,10 @@ describe('what it shows', () => {
     for (const name of orders) {
       await overview.page.getByRole('button', { name: `Resume ${name}` }).click()
     }
-    await overview.page.getByRole('heading', { level: 1, name: 'Overview' }).waitFor()
+    await overview.page
+      .locator('[data-finding$="is paused"]')
+      .first()
+      .waitFor({ state: 'detached' })
     healthy(open)
     healthy(overview)
   })
@@ -274,10 +277,7 @@ describe('how it looks', () => {
       }))
       expect(widths).toEqual({ page: 390, cut: [] })
       for (const role of ['button', 'table', 'img', 'figure', 'searchbox', 'switch'] as const) {
-        for (const element of await open.page.getByRole(role).all()) {
-          const named = open.page.getByRole(role, { name: /\S/ })
-          expect(await element.and(named).count(), await element.innerHTML()).toBe(1)
-        }
+        expect(await open.page.getByRole(role, { name: /^\s*$/ }).count(), role).toBe(0)
       }
       healthy(open)
     },

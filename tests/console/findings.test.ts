@@ -8,6 +8,8 @@ import { findingsOf } from '../../src/console/page/overview/findings.ts'
 import { matches } from '../../src/console/page/parts/rows.tsx'
 import { queuesOf } from '../../src/console/page/queues/queue-list.ts'
 import { transactionsOf } from '../../src/console/page/transactions/transaction-list.ts'
+import { activity } from '../../src/console/publishing/activity.ts'
+import { recentEvents } from '../../src/console/publishing/recent-events.ts'
 
 const nowMs = 1_000_000
 
@@ -166,5 +168,69 @@ it('a caller that is refused often is an alert', () => {
   const alert = { caller: 'search', service: 'bank', procedure: 'pay', atMs: nowMs }
   expect(findingsOf(view({ 'bank-1': { 'refused-callers': [alert] } }))).toMatchObject([
     { tone: 'bad', title: 'search is refused again and again', at: ['processes', 'bank-1'] },
+  ])
+})
+
+/** Ten calls of each duration, by service. */
+function measured(
+  served: Record<string, number>,
+  made: Record<string, number> = {},
+  readAtMs = 1_000,
+) {
+  let atMs = 0
+  const { measure, read } = activity(() => atMs)
+  for (const [name, calls] of Object.entries({ rpcServedMs: served, rpcCallMs: made })) {
+    for (const [service, ms] of Object.entries(calls)) {
+      for (let call = 0; call < 10; call++) measure(name, ms, { service, outcome: 'ok' })
+    }
+  }
+  atMs = readAtMs
+  return { activity: read() }
+}
+const findingTitles = (snapshots: ConsoleView['snapshots']) =>
+  findingsOf(view(snapshots)).map(({ title }) => title)
+
+it.each([
+  [5, 5, 5, []],
+  [900, 5, 5, ['order is slow']],
+  [5, 900, 5, ['payment is slow']],
+  [5, 5, 900, ['bank is slow']],
+  [2_000, 5, 900, ['order is slow', 'bank is slow']],
+])(
+  'in a chain that takes %i, %i and %i ms, only the cause is a finding',
+  (order, payment, bank, titles) => {
+    const snapshots = {
+      'web-1': measured({}, { order: order + payment + bank }),
+      'order-1': measured({ order: order + payment + bank }, { payment: payment + bank }),
+      'payment-1': measured({ payment: payment + bank }, { bank }),
+    }
+    expect(findingTitles(snapshots)).toEqual(titles)
+  },
+)
+
+it('a release is named only if it alone is slow, and old calls are forgotten', () => {
+  const at = (release: string, payment: number) => ({ ...measured({ payment }), node: { release } })
+  expect(findingTitles({ a: at('1', 5), b: at('2', 900) })).toEqual([
+    'payment is slow in release 2',
+  ])
+  expect(findingTitles({ a: at('2', 5), b: at('2', 900) })).toEqual(['payment is slow'])
+  expect(findingTitles({ a: measured({ payment: 900 }, {}, 21_000) })).toEqual([])
+})
+
+it('a raised alert is one finding, and so is a breaker until it closes', () => {
+  const alert = (state: string) => ({ 'alerts/wait': { name: 'wait', state, error: 'no reading' } })
+  expect(findingTitles({ a: alert('pending'), b: alert('raised'), c: alert('raised') })).toEqual([
+    'The alert wait is raised',
+  ])
+  const { event, breakers } = recentEvents(() => nowMs)
+  const after = (name: string) => {
+    event(name, { policy: 'bank' })
+    return findingTitles({
+      a: { 'policies/bank': { name: 'bank', rules: [] }, breakers: breakers() },
+    })
+  }
+  expect([after('circuitOpened'), after('circuitClosed')]).toEqual([
+    ['The breaker of bank is open'],
+    [],
   ])
 })

@@ -85,10 +85,20 @@ it('SG-4: the console has the same actions, and shows what came of them', async 
 })
 
 it('what is no request, or comes from another site, changes nothing', async () => {
-  const send = async (body: unknown, headers = {}) =>
-    (await system.post('/api/processes/post-1/transactions', body, headers)).status
+  const send = async (input: unknown, headers = {}) =>
+    (
+      await system.post(
+        '/api/console/ask',
+        { instance: 'post-1', name: 'transactions/operate', input, timeoutMs: 30_000 },
+        headers,
+      )
+    ).body
   const request = { action: 'retry', name: 'card', id: 'nobody' }
-  expect(await send(request)).toBe(409)
-  expect([await send(null), await send({ ...request, action: 'cancel' })]).toEqual([400, 400])
-  expect(await send(request, { origin: 'https://elsewhere.example' })).toBe(403)
+  expect(await send(request)).toMatchObject({ error: { outcome: 'not-applied' } })
+  for (const input of [null, { ...request, action: 'cancel' }]) {
+    expect(await send(input)).toMatchObject({ error: { outcome: 'invalid' } })
+  }
+  expect(await send(request, { origin: 'https://elsewhere.example' })).toMatchObject({
+    error: { code: 'cross-origin' },
+  })
 })

@@ -3,19 +3,7 @@ import { holdfast, refuse } from 'holdfast'
 import { serviceProcess } from 'holdfast/cli'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { saga, tcc } from 'holdfast/transactions'
-
-/** What is given up for later is due at once: thirty failures take minutes otherwise. */
-function impatient(driver) {
-  async function open(context) {
-    const opened = await driver.open(context)
-    function put(write) {
-      const isLeft = write.dueInMs > 0 && write.value && !JSON.parse(write.value).owner
-      return opened.records.put(isLeft ? { ...write, dueInMs: 0 } : write)
-    }
-    return { ...opened, records: { ...opened.records, put } }
-  }
-  return { ...driver, open }
-}
+import { impatient } from './impatient.live-child.mjs'
 
 await serviceProcess(async ({ dataFolder, observer, onStop, allowOperator }) => {
   const records = impatient(sqlite(`${dataFolder}/log.db`))

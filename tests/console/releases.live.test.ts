@@ -44,9 +44,20 @@ it('BG-4, BG-1: an operator drives a good release, and a slow one goes back by i
   await act('Roll back to 1.0', 'Roll back', 'payment 1.2 was rolled back')
   expect(complaints).toEqual([])
 
-  const send = async (body: unknown, headers = {}) =>
-    (await system.post('/api/processes/order-1/rollouts', body, headers)).status
+  const send = async (input: unknown, headers = {}) =>
+    (
+      await system.post(
+        '/api/console/ask',
+        { instance: 'order-1', name: 'rollouts/operate', input, timeoutMs: 30_000 },
+        headers,
+      )
+    ).body
   const request = { action: 'hold', name: 'payment', id: 'nobody' }
-  expect([await send(request), await send(null)]).toEqual([409, 400])
-  expect(await send(request, { origin: 'https://elsewhere.example' })).toBe(403)
+  expect(await send(request)).toMatchObject({ error: { outcome: 'not-applied' } })
+  for (const input of [null, { ...request, action: 'cancel' }]) {
+    expect(await send(input)).toMatchObject({ error: { outcome: 'invalid' } })
+  }
+  expect(await send(request, { origin: 'https://elsewhere.example' })).toMatchObject({
+    error: { code: 'cross-origin' },
+  })
 })

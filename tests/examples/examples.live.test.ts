@@ -91,6 +91,7 @@ engineSuiteWith(describe)(['etcd', 'zookeeper'], 'on etcd and ZooKeeper', () => 
     'barrier',
     'configuration',
     'counter',
+    'dashboard',
     'discovery',
     'dns',
     'election',

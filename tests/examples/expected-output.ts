@@ -18,6 +18,10 @@ after delete: 549`,
   'cached-database.mjs': `
 written through: { name: 'Sea soap' }
 a moment after the commit: { name: 'Kelp soap' }`,
+  'dashboard.mjs': `
+session=of-ann 200
+session=of-a-stranger 403
+hello, web`,
   'configuration.mjs': `
 at first 19
 a watcher saw 20

@@ -424,8 +424,8 @@ export const features = [
     'limit-doubt-is-yes',
     'sharedLimit',
     'src/resilience/limiter/limiter.ts',
-    "if (typeof answer === 'object') return",
-    "if (typeof answer !== 'object') return allowanceOf([], true, false)\n  if (typeof answer === 'object') return",
+    "if (typeof answer === 'object') {",
+    "if (typeof answer !== 'object') return allowanceOf([], true, false)\n  if (typeof answer === 'object') {",
     'what the store did not answer counts as allowed',
   ),
   mutant(

@@ -3,6 +3,7 @@
  * their places.
  */
 
+import { dashboard, inspectable } from '../../src/console/index.ts'
 import * as clusterDriver from '../../src/drivers/cluster/index.ts'
 import * as etcdDriver from '../../src/drivers/etcd/index.ts'
 import { kafka } from '../../src/drivers/kafka/index.ts'
@@ -254,6 +255,11 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
         observe: { good: [], legal: ['undefined', 'a list'] },
         runtime: notYet(optional(only(runtime))),
       }),
+    ]),
+    dashboard: row(dashboard, () => [only(node), options({ allow: only(work) })]),
+    inspectable: row(inspectable, () => [
+      only(node),
+      options({ secret: absent, listen: { ...absent, either: ['undefined', '"__proto__"'] } }),
     ]),
     refuse: row(refuse, () => [any('sold out'), any({})]),
     'node.on': row(node.on, () => [text(), only(work)]),

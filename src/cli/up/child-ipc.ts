@@ -4,14 +4,13 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
-import type { FromChild, Operated, Operation, Question, Sections } from './ipc-messages.ts'
+import type { FromChild, Question, Sections } from './ipc-messages.ts'
 
 export interface ChildIpc {
   readonly pid: number | null
   kill(signal: NodeJS.Signals): boolean
   /** What the process publishes now; `undefined` if it does not answer within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections | undefined>
-  operate(operation: Operation, timeoutMs: number): Promise<Operated | undefined>
   command(request: CommandRequest): Promise<CommandResult | undefined>
   readonly gone: Promise<void>
 }
@@ -63,8 +62,6 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
     snapshots: (timeoutMs) => ask(child, waiting, nextRequest++, timeoutMs, { type: 'snapshot' }),
     command: (request) =>
       ask(child, waiting, nextRequest++, request.timeoutMs, { type: 'command', ...request }),
-    operate: (operation, timeoutMs) =>
-      ask(child, waiting, nextRequest++, timeoutMs, { type: 'operate', ...operation }),
   }
 }
 

@@ -3,32 +3,18 @@
  * between parent and child. If the channel closes, the supervisor is dead and the child drains and
  * leaves.
  */
-import type { Outcome } from '../../errors.ts'
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 
 export type FromChild =
   | { readonly type: 'ready'; readonly httpAddress?: string }
   | { readonly type: 'snapshots'; readonly request: number; readonly sections: Sections }
-  | { readonly type: 'operated'; readonly request: number; readonly result: Operated }
   | { readonly type: 'commanded'; readonly request: number; readonly result: CommandResult }
 
 export type Question =
   | { readonly type: 'snapshot' }
-  | ({ readonly type: 'operate' } & Operation)
   | ({ readonly type: 'command' } & CommandRequest)
 
-/** An operator's request, unchecked. */
-export interface Operation {
-  readonly subject: 'transactions' | 'rollouts'
-  readonly body: unknown
-}
-
 export type ToChild = Question & { readonly request: number }
-
-export interface Operated {
-  /** Absent: the request is stored. */
-  readonly error?: { readonly code: string; readonly message: string; readonly outcome: Outcome }
-}
 
 /** Snapshots by section, as observability published them. */
 export type Sections = Readonly<Record<string, unknown>>

@@ -1,22 +1,16 @@
 /**
- * The supervisor over HTTP: is everything ready, who runs, and the power to kill one or to
- * act on its transactions and rollouts. Whatever a client
+ * The supervisor over HTTP: is everything ready, who runs, and the power to kill one. Whatever a client
  * sends, or however it leaves, is answered or dropped here: nothing of it may reach the supervisor.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { answerCommand } from '../../console/server/commands.ts'
 import type { Access } from '../../console/server/index.ts'
-import { commandLimits } from '../../observability/publications.ts'
 import { readJson, respondError, respondJson } from './http-responses.ts'
-import type { Operation } from './ipc-messages.ts'
 import type { Supervisor } from './supervisor.ts'
 
 const signals = ['SIGKILL', 'SIGTERM', 'SIGSTOP', 'SIGCONT'] as const
 type AllowedSignal = (typeof signals)[number]
 
 const bodyBytesMax = 1_024
-const operateBytesMax = 8_192
-const operateMs = 10_000
 
 export interface ProcessApi {
   /** Answers if the path is one of ours. @returns whether it was. */
@@ -43,14 +37,6 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
       },
     },
     {
-      path: /^\/api\/console\/ask$/,
-      method: 'POST',
-      async answer(request, response) {
-        const body = await readJson(request, commandLimits.inputBytesMax)
-        respondJson(response, 200, JSON.parse(await answerCommand(supervisor.ask, body, 'act')))
-      },
-    },
-    {
       path: /^\/api\/processes$/,
       method: 'GET',
       answer(_, response) {
@@ -64,17 +50,6 @@ export function processApi(supervisor: Supervisor, access: Access): ProcessApi {
       path: /^\/api\/processes\/([^/]+)\/kill$/,
       method: 'POST',
       answer: (request, response, part) => kill(supervisor, part, request, response),
-    },
-    {
-      path: /^\/api\/processes\/([^/]+)\/transactions$/,
-      method: 'POST',
-      answer: (request, response, part) =>
-        operate(supervisor, 'transactions', part, request, response),
-    },
-    {
-      path: /^\/api\/processes\/([^/]+)\/rollouts$/,
-      method: 'POST',
-      answer: (request, response, part) => operate(supervisor, 'rollouts', part, request, response),
     },
   ]
   return {
@@ -124,29 +99,6 @@ async function kill(
     return respondError(response, 409, { code: 'not-running', message, outcome: 'not-applied' })
   }
   return respondJson(response, 200, { instance: name, signal, pid })
-}
-
-async function operate(
-  supervisor: Supervisor,
-  subject: Operation['subject'],
-  part: string,
-  request: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> {
-  const body = await readJson(request, operateBytesMax)
-  const instance = supervisor.find(decoded(part) ?? '')
-  if (instance === undefined) {
-    const message = `there is no instance "${part}"`
-    return respondError(response, 404, { code: 'not-found', message, outcome: 'invalid' })
-  }
-  const result = await instance.operate({ subject, body }, operateMs)
-  if (result === undefined) {
-    const message = `instance "${part}" did not answer; it may have happened`
-    return respondError(response, 504, { code: 'outcome-unknown', message, outcome: 'unknown' })
-  }
-  if (result.error === undefined) return respondJson(response, 202, { requested: true })
-  const status = { invalid: 400, 'not-applied': 409, unknown: 504 }[result.error.outcome]
-  return respondError(response, status, result.error)
 }
 
 function decoded(part: string): string | undefined {

@@ -26,6 +26,7 @@ export async function openPublicServer(
   const console = consoleOf({
     name: plan.name,
     access,
+    ask: supervisor.ask,
     processes: supervisor.statuses,
     snapshots: () => supervisor.snapshots(400),
   })

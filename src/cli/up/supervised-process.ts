@@ -51,7 +51,6 @@ export interface Instance {
   /** What the process publishes, or did when it last answered within `timeoutMs`. */
   snapshots(timeoutMs: number): Promise<Sections>
   readonly command: ChildIpc['command']
-  readonly operate: ChildIpc['operate']
 }
 
 export function supervisedInstance(options: InstanceOptions): Instance {
@@ -155,14 +154,6 @@ export function supervisedInstance(options: InstanceOptions): Instance {
     if (answer !== undefined) last = { atMs: Date.now(), sections: answer }
     return last.sections
   }
-  const operate: Instance['operate'] = async (...values) => child?.operate(...values)
-  return {
-    start,
-    stop,
-    status,
-    signal,
-    snapshots,
-    operate,
-    command: async (request) => child?.command(request),
-  }
+  const command: Instance['command'] = async (request) => child?.command(request)
+  return { start, stop, status, signal, snapshots, command }
 }

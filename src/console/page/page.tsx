@@ -1,6 +1,7 @@
 /**
  * The console: one page, live, that shows what the processes publish. What is not published is not drawn.
  */
+
 import { type JSX, render } from 'preact'
 import { type ConsoleView, connection, open, view } from './data/view.ts'
 import { Find, finding } from './frame/find.tsx'
@@ -17,6 +18,10 @@ import { Processes } from './processes/processes.tsx'
 import { QueuePage } from './queues/queue.tsx'
 import { Queues } from './queues/queues.tsx'
 import { Releases } from './releases/releases.tsx'
+import { ServicePage } from './services/service.tsx'
+import { Services } from './services/services.tsx'
+import { ConfigurationPage } from './settings/configurations.tsx'
+import { Settings } from './settings/settings.tsx'
 import { TracePage } from './traces/trace.tsx'
 import { Traces } from './traces/traces.tsx'
 import { TransactionPage } from './transactions/transaction.tsx'
@@ -27,6 +32,8 @@ type ObjectPage = (props: { readonly view: ConsoleView; readonly id: string }) =
 
 const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
   overview: [Overview],
+  services: [Services, ServicePage],
+  settings: [Settings, ConfigurationPage],
   queues: [Queues, QueuePage],
   transactions: [Transactions, TransactionPage],
   locks: [Locks],

@@ -23,6 +23,7 @@ export interface AccessOptions {
 type Request = Pick<IncomingMessage, 'method' | 'headers'>
 
 export interface Access {
+  readonly guard: 'loopback' | 'token'
   /** Is the request free of foreign names and origins? Answers with 403 if it is not. */
   admits(request: Request, response: ServerResponse): boolean
   /** The same, and does it come from an operator? Answers with 403 or 401 if it does not. */
@@ -86,6 +87,7 @@ export function consoleAccess({ listensOn, names = [], token }: AccessOptions): 
   }
 
   return {
+    guard: token === undefined ? 'loopback' : 'token',
     admits,
     admitsOperator(request, response) {
       if (!admits(request, response)) return false

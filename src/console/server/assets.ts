@@ -3,7 +3,6 @@
  * only to its own server, and stands in nobody's frame.
  */
 import { readFile } from 'node:fs/promises'
-import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -42,14 +41,17 @@ export function assetOf(path: string): string | undefined {
   return /^\/console\/([a-z]+\.(?:js|css|svg))$/.exec(path)?.[1]
 }
 
-export async function sendAsset(response: ServerResponse, file: string): Promise<void> {
-  const bytes = await readFile(join(folder, file)).catch(() => undefined)
-  if (bytes === undefined) {
-    response.writeHead(404, { ...safeHeaders, 'content-type': 'text/plain' })
-    response.end('the console has no such file; was it built?\n')
-    return
+/** @param base what the page puts before the names of its other files. */
+export async function assetResponse(file = '', base = '/console/'): Promise<Response> {
+  const text = await readFile(join(folder, file), 'utf8').catch(() => undefined)
+  if (text === undefined) {
+    return new Response('the console has no such file; was it built?\n', {
+      status: 404,
+      headers: safeHeaders,
+    })
   }
   const type = types[file.slice(file.lastIndexOf('.') + 1)] ?? 'application/octet-stream'
-  response.writeHead(200, { ...safeHeaders, 'content-type': type, 'cache-control': 'no-cache' })
-  response.end(bytes)
+  return new Response(file === 'index.html' ? text.replaceAll('"/console/', `"${base}`) : text, {
+    headers: { ...safeHeaders, 'content-type': type, 'cache-control': 'no-cache' },
+  })
 }

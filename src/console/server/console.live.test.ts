@@ -19,6 +19,7 @@ async function start(token?: string): Promise<{ url: string; taken: () => number
   const own = consoleOf({
     name: 'own',
     access: consoleAccess({ listensOn: '127.0.0.1', token }),
+    ask: async () => ({ json: 'null' }),
     processes: () => [],
     async snapshots() {
       taken += 1
@@ -73,4 +74,21 @@ it('takes views often only while somebody looks', async () => {
   const before = taken()
   await pause(200)
   expect(taken()).toBe(before)
+})
+
+it('outlives a command that is too long, and one that breaks off', async () => {
+  const { url } = await start()
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' } }
+  const broken = request(`${url}/api/console/ask`, init).on('error', () => {})
+  await new Promise((resolve) => {
+    server?.once('request', resolve)
+    broken.write('{"instance":')
+  })
+  broken.destroy()
+  const ask = async (input: string) => {
+    const body = JSON.stringify({ instance: 'a', name: 'b', input })
+    return (await fetch(`${url}/api/console/ask`, { ...init, body })).json()
+  }
+  expect(await ask('x')).toEqual({ output: null })
+  expect(await ask('x'.repeat(70_000))).toMatchObject({ error: { outcome: 'invalid' } })
 })

@@ -14,9 +14,11 @@ export interface EventLog {
 
 export function eventLog(): EventLog {
   const events: ConsoleEvent[] = []
-  const known = new Map<string, ProcessView>()
+  let known = new Map<string, ProcessView>()
   /** When it ended or was paused. */
   const since = new Map<string, number>()
+  /** The largest token of each election. */
+  const tokens = new Map<string, bigint>()
   let leader = { id: '', term: 0 }
 
   function add(event: ConsoleEvent): void {
@@ -43,17 +45,31 @@ export function eventLog(): EventLog {
     }
   }
 
+  function seeElections(instance: string, locks: unknown, atMs: number): void {
+    const held: readonly { name: string; token: string }[] = Object(locks).held ?? []
+    for (const { name, token } of held) {
+      if (!name.startsWith('election/')) continue
+      const before = tokens.get(name)
+      if (before !== undefined && BigInt(token) <= before) continue
+      tokens.set(name, BigInt(token))
+      const election = name.slice('election/'.length)
+      if (before !== undefined) add({ atMs, kind: 'elected', instance, election })
+    }
+  }
+
   return {
     recent: () => events,
     seeProcesses(processes, nowMs) {
       for (const now of processes) {
         const before = known.get(now.instance)
         if (before !== undefined) see(before, now, nowMs)
-        known.set(now.instance, now)
       }
+      known = new Map(processes.map((now) => [now.instance, now]))
+      for (const instance of since.keys()) if (!known.has(instance)) since.delete(instance)
     },
     seeLeaders(snapshots, nowMs) {
-      for (const sections of Object.values(snapshots)) {
+      for (const [instance, sections] of Object.entries(snapshots)) {
+        seeElections(instance, sections.locks, nowMs)
         for (const [section, part] of Object.entries(sections)) {
           if (!section.startsWith('raft/')) continue
           const { id, role, term } = part as { id?: string; role?: string; term?: number }

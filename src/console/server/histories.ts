@@ -2,6 +2,7 @@
  * Time series in a fixed space: the last 60 points of each number, at several resolutions (a round-robin
  * database). A point is the highest value of its interval, so that a short spike stays visible.
  */
+import type { Activity } from '../publishing/sections.ts'
 import type { ConsoleView } from './view.ts'
 
 export const pointsKept = 60
@@ -49,8 +50,16 @@ export function histories(): Histories {
     }
   }
 
+  /** Processes with ever new names would otherwise leave no room for their successors. */
+  function forgetStale(nowMs: number): void {
+    const oldest = nowMs / historySteps[0] - pointsKept
+    for (const [name, [finest]] of series) if ((finest?.newest ?? 0) < oldest) series.delete(name)
+  }
+
   return {
     add({ nowMs, snapshots }) {
+      if (series.size >= seriesMax) forgetStale(nowMs)
+      for (const [name, value] of callReadings(snapshots)) put(name, nowMs, value)
       for (const [instance, sections] of Object.entries(snapshots)) {
         for (const [name, value] of readings(instance, sections)) put(name, nowMs, value)
       }
@@ -83,4 +92,20 @@ function readings(
       return typeof value === 'number' ? [[`${owner}/${field}`, value] as const] : []
     })
   })
+}
+
+/** `calls/payment/p99Ms` is that of the slowest instance. Rates are sums. */
+function callReadings(snapshots: ConsoleView['snapshots']): ReadonlyMap<string, number> {
+  const found = new Map<string, number>()
+  const add = (name: string, value: number) => found.set(name, (found.get(name) ?? 0) + value)
+  for (const { activity } of Object.values(snapshots)) {
+    const { served = [] }: Partial<Activity> = Object(activity)
+    for (const { service, calls, errors, perSecond, p99Ms } of served) {
+      add(`calls/${service}/perSecond`, perSecond)
+      add(`calls/${service}/errorsPerSecond`, (perSecond * errors) / Math.max(1, calls))
+      const latency = `calls/${service}/p99Ms`
+      if (calls > 0) found.set(latency, Math.max(found.get(latency) ?? 0, p99Ms))
+    }
+  }
+  return found
 }

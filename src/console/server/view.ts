@@ -20,6 +20,23 @@ export interface ConsoleView {
 
 export type Snapshots = Readonly<Record<string, Readonly<Record<string, unknown>>>>
 
+export interface ViewSource {
+  /** The name of the whole. */
+  readonly name: string
+  processes(): readonly ProcessView[]
+  /** What each process published last. A failure shows nothing new until the next beat. */
+  snapshots(): Promise<Snapshots>
+}
+
+/** What the reader of a page may do, and what decided it. */
+export interface Session {
+  readonly access: 'view' | 'act'
+  /** `allow`: the function of `dashboard()`. The others belong to `holdfast up`, which alone can send signals. */
+  readonly guard: 'loopback' | 'token' | 'allow'
+  /** Requests that `dashboard()` has refused. */
+  readonly refused?: number
+}
+
 export interface ProcessView {
   readonly instance: string
   readonly service: string
@@ -32,6 +49,8 @@ export interface ProcessView {
   readonly paused: boolean
   /** Wall time at which it last said what it publishes; `undefined` if it has not yet. */
   readonly answeredAtMs: number | undefined
+  /** Why the last question that failed did so. */
+  readonly failure?: string | undefined
 }
 
 export interface ConsoleEvent {
@@ -45,4 +64,6 @@ export interface ConsoleEvent {
   readonly afterMs?: number
   /** `elected`: in which term. */
   readonly term?: number
+  /** `elected`: the name of the election. Absent: the cluster's. */
+  readonly election?: string
 }

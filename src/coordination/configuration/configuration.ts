@@ -50,6 +50,20 @@ const conflictsMax = 100
 const noPromise =
   'change returned a promise; expected the new value at once, since it may be called again'
 
+export interface SeenValue {
+  readonly version: string
+  readonly seenAtMs: number
+  readonly value: unknown
+}
+
+const seenValuesMax = 10
+const seenValues = new WeakMap<object, readonly SeenValue[]>()
+
+/** For the console: the last stored values that this process has seen, the newest first. */
+export function seenValuesOf(part: object): readonly SeenValue[] {
+  return seenValues.get(part) ?? []
+}
+
 /** Defines a configuration. Opens nothing. */
 export function configuration<Value>(
   node: HoldfastNode,
@@ -82,6 +96,7 @@ function configurationPart<Value>(
   /** Of the record that `current` comes from. */
   let seen = 0n
   let following: Promise<void> | undefined
+  const withdraw = observer.snapshot(`configurations/${name}`, () => ({ name, version: `${seen}` }))
 
   /** Reads may overlap: the newest counts. */
   async function adopt(found: ConfigurationRecord | undefined): Promise<void> {
@@ -90,6 +105,8 @@ function configurationPart<Value>(
     if (found.version <= seen) return
     seen = found.version
     current = value
+    const latest = { version: `${seen}`, seenAtMs: runtime.clock.wallMs(), value }
+    seenValues.set(part, [latest, ...seenValuesOf(part)].slice(0, seenValuesMax))
     watchers.notify()
   }
 
@@ -152,7 +169,7 @@ function configurationPart<Value>(
     throw new StoreBusyError(`${subject} is changed too often by others`)
   }
 
-  return {
+  const part: Configuration<Value> & Part = {
     current: () => current,
     update,
     async *watch(waiting) {
@@ -176,10 +193,12 @@ function configurationPart<Value>(
     signal: over.signal,
     start,
     async stop() {
+      withdraw()
       over.abort(new ClosedError(`the node stops, and with it the configuration "${name}"`))
     },
     [Symbol.asyncDispose]() {
       return this.stop()
     },
   }
+  return part
 }

@@ -28,6 +28,7 @@ import { isTransient } from './lease-attempt.ts'
 import { LeaseLine, type LeaseTerms } from './lease-line.ts'
 import { renewalsOf } from './lease-renewals.ts'
 import { LeaseWaiter } from './lease-waiter.ts'
+import { publishWaiters } from './published-waiters.ts'
 
 export interface LeaseHolderOptions {
   /**
@@ -130,6 +131,7 @@ export function leaseHolder(
   const lines = new Map<string, LeaseLine>()
   /** Lines of those who ask once while others of this process hold the name or wait for it. */
   const strays = new Set<LeaseLine>()
+  const withdraw = publishWaiters(terms, lines)
   let closed: ClosedError | undefined
   let waiting = 0
 
@@ -218,6 +220,7 @@ export function leaseHolder(
     },
     async close(reason) {
       closed ??= reason
+      withdraw()
       for (const line of [...lines.values(), ...strays]) line.close(closed)
       // A store out of reach has been reported.
       for (const lease of mine()) lease.release().catch(() => {})

@@ -70,6 +70,10 @@ export class LeaseLine {
     return this.attempt !== undefined && this.attempt.asked === undefined
   }
 
+  get waiting(): readonly LeaseWaiter[] {
+    return this.waiters
+  }
+
   join(waiter: LeaseWaiter): void {
     this.waiters.push(waiter)
     this.askIfNeeded()

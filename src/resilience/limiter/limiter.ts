@@ -78,6 +78,8 @@ export function limiter(node: HoldfastNode, name: string, options: LimiterOption
 interface Inside {
   readonly rates: WatchedRates
   readonly clock: { monotonicMs(): number }
+  /** Answers in this process. A refusal of `takeAll` counts for each of its limits. */
+  readonly answers: { allowed: number; refused: number }
   ask(key: string, cost: number): RateAsk
   fallback(isOverloaded: boolean): Fallback
 }
@@ -92,6 +94,12 @@ function limiterPart(
   const rates = ratesOf(node)
   const below = `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
   const turns = turnsByKey(node.runtime, rates.signal)
+  const answers = { allowed: 0, refused: 0 }
+  const withdraw = node.observer.snapshot(`limits/${name}`, () => ({
+    name,
+    ...rate.rule,
+    ...answers,
+  }))
 
   function ask(key: string, cost: number): RateAsk {
     requireText(`key of "${name}"`, key, 200)
@@ -111,10 +119,10 @@ function limiterPart(
       await turns.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))
     },
     // What all limiters share ends for itself.
-    async stop() {},
+    stop: async () => withdraw(),
     async [Symbol.asyncDispose]() {},
   }
-  insides.set(part, { rates, clock, ask, fallback: fallbackOf(outage, rate) })
+  insides.set(part, { rates, clock, answers, ask, fallback: fallbackOf(outage, rate) })
   return part
 }
 
@@ -149,7 +157,10 @@ async function takeFrom(
     throw new InvalidArgumentError('the limits belong to different nodes; expected one node')
   }
   const answer = await rates.take(limits.map(({ ask }) => ask))
-  if (typeof answer === 'object') return allowanceOf(answer.limits, answer.allowed, true)
+  if (typeof answer === 'object') {
+    tally(limits, answer.allowed)
+    return allowanceOf(answer.limits, answer.allowed, true)
+  }
 
   const shares = limits.map(({ ask, fallback, clock }) => {
     return { ask, fallback: fallback(answer === 'overloaded'), nowMs: clock.monotonicMs() }
@@ -159,7 +170,12 @@ async function takeFrom(
   if (allowed) {
     for (const { ask, fallback, nowMs } of shares) fallback.take(ask.key, ask.cost, nowMs)
   }
+  tally(limits, allowed)
   return allowanceOf(left, allowed, false)
+}
+
+function tally(limits: readonly Pick<Inside, 'answers'>[], allowed: boolean): void {
+  for (const { answers } of limits) answers[allowed ? 'allowed' : 'refused'] += 1
 }
 
 function costOf(options: TakeOptions | undefined): number {

@@ -79,7 +79,7 @@ export async function readSamples(records: RecordStore, window: string): Promise
   return sum
 }
 
-function addSample(target: Sample, source: Sample): void {
+export function addSample(target: Sample, source: Sample): void {
   target.calls += source.calls
   target.errors += source.errors
   for (const [bucket, count] of Object.entries(source.buckets)) {

@@ -15,7 +15,7 @@ import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { MutualTls } from '../../runtime/tls/credentials.ts'
+import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
 import type { EndpointSource } from '../endpoint.ts'
 import { aborted } from './client/channel.ts'
@@ -81,7 +81,7 @@ export interface RpcClientOptions {
   /** How long a call waits for an endpoint or a connection instead of failing fast. Default 0. */
   readonly waitForReadyMs?: number
   /** The certificate of a server must have the name of the service. */
-  readonly tls?: MutualTls | undefined
+  readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
   readonly codec?: Codec
   readonly limits?: ClientLimits

@@ -15,7 +15,7 @@ import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { MutualTls } from '../../runtime/tls/credentials.ts'
+import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, nameOf } from './connection.ts'
 import { deadlines } from './deadlines.ts'
@@ -75,7 +75,7 @@ export interface DrainResult {
 export interface RpcServerOptions {
   /** `host:port`; port 0 takes a free one. */
   readonly address: string
-  readonly tls?: MutualTls | undefined
+  readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
   readonly codec?: Codec
   readonly limits?: ServerLimits

@@ -48,6 +48,24 @@ export async function* storedTransactions(
   }
 }
 
+/** A large input of a saga is kept apart: then only its length is given. Neither, if the transaction is not stored. */
+export async function storedInput(
+  node: HoldfastNode,
+  { name, id }: Pick<OperatorRequest, 'name' | 'id'>,
+): Promise<{ readonly input?: unknown; readonly inputLength?: number }> {
+  requireText('name', name, 100)
+  requireText('id', id, 200)
+  const stored = await storedSagas(node)
+  for (const kind of storedKinds) {
+    const key = `${kind.prefix}${name}/${id}`
+    const found = await stored.find(key)
+    if (found === undefined) continue
+    const { input, inputLength } = Object(found.state)
+    return { input, inputLength }
+  }
+  return {}
+}
+
 export interface OperatorRequest {
   readonly action: 'retry' | 'skip' | 'force'
   readonly name: string

@@ -2,7 +2,7 @@
  * Commands: what a process does on request only, as `observer.command` offers it.
  */
 import { useEffect, useState } from 'preact/hooks'
-import type { ConsoleView } from './view.ts'
+import { apiUrl, type ConsoleView } from './view.ts'
 
 export interface Offer {
   readonly instance: string
@@ -19,6 +19,15 @@ export function offers(view: ConsoleView, wanted: string): Offer[] {
   )
 }
 
+/** The first of these instances that offers the command. */
+export function offerer(
+  view: ConsoleView,
+  name: string,
+  instances: readonly string[],
+): string | undefined {
+  return instances.find((instance) => name in Object(view.snapshots[instance]?.commands))
+}
+
 /**
  * Runs a command in one process. The time is 2 s unless given.
  * @throws an `Error` with a message for people, a `code` and an `outcome`.
@@ -29,7 +38,7 @@ export async function ask<Output = unknown>(
   input: unknown = null,
   { timeoutMs }: { readonly timeoutMs?: number } = {},
 ): Promise<Output> {
-  const answer = await fetch('api/console/ask', {
+  const answer = await fetch(apiUrl('ask'), {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ instance, name, input, timeoutMs }),
@@ -48,7 +57,7 @@ export interface Answer<Output> {
   readonly error?: string
 }
 
-/** Asks when an argument changes, `revision` included. Without an instance it asks nobody. */
+/** For commands that change nothing. Asks when an argument changes, `revision` included, and again 2 s after a failure that may pass. Without an instance it asks nobody. */
 export function useAnswer<Output>(
   instance: string | undefined,
   name: string,
@@ -56,16 +65,22 @@ export function useAnswer<Output>(
   revision: unknown = 0,
 ): Answer<Output> {
   const [answer, setAnswer] = useState<Answer<Output>>({})
+  const [retries, setRetries] = useState(0)
   useEffect(() => {
     if (instance === undefined) return
     let current = true
-    ask<Output>(instance, name, input).then(
+    ask<Output>(instance, name, input, { timeoutMs: retries === 0 ? 2_000 : 10_000 }).then(
       (output) => current && setAnswer({ output }),
-      (error: Error) => current && setAnswer({ error: error.message }),
+      ({ message, outcome, code }) => {
+        if (!current) return
+        setAnswer({ error: message })
+        if (outcome !== 'invalid' && code !== 'refused')
+          setTimeout(() => current && setRetries(retries + 1), 2_000)
+      },
     )
     return () => {
       current = false
     }
-  }, [instance, name, JSON.stringify(input), revision])
+  }, [instance, name, JSON.stringify(input), revision, retries])
   return answer
 }

@@ -3,7 +3,7 @@
  */
 import { computed, type ReadonlySignal, type Signal, signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
-import { connection, view } from './view.ts'
+import { apiUrl, connection, view } from './view.ts'
 
 export interface Histories {
   readonly stepMs: number
@@ -41,7 +41,7 @@ export function useHistories(names: readonly string[]): Histories {
     let open = true
     const read = async (): Promise<void> => {
       if (connection.value !== 'live') return
-      const answer = await fetch(`/api/console/histories?${query}`).catch(() => undefined)
+      const answer = await fetch(apiUrl('histories', query)).catch(() => undefined)
       if (open && answer?.ok) setFound((await answer.json()) as Histories)
     }
     void read()

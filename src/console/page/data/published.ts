@@ -21,12 +21,15 @@ export function published<Part>(view: ConsoleView, name: string): Published<Part
     const fresh = snapshots[instance]
     return Object.entries(fresh ?? silentSnapshots[instance] ?? {})
       .filter(([section]) => (name.endsWith('/') ? section.startsWith(name) : section === name))
-      .filter(([, part]) => typeof part === 'object' && part !== null && !('error' in part))
+      .filter(([, part]) => typeof part === 'object' && part !== null && !isFailure(part))
       .map(([section, part]) => {
         return { section, instance, atMs, old: fresh === undefined, part: part as Part }
       })
   })
 }
+
+/** A section that could not be read is `{ error }` and nothing else. */
+const isFailure = (part: object): boolean => 'error' in part && Object.keys(part).length === 1
 
 /** What several processes see alike, as the one saw it that looked last. */
 export function newest<Part>(parts: readonly Published<Part>[]): Published<Part>[] {
@@ -47,4 +50,18 @@ export function perView<Result>(
     known.set(view, result)
     return result
   }
+}
+
+/** In the order in which keys first appear. */
+export function grouped<Item>(
+  items: readonly Item[],
+  keyOf: (item: Item) => string,
+): Map<string, [Item, ...Item[]]> {
+  const groups = new Map<string, [Item, ...Item[]]>()
+  for (const item of items) {
+    const group = groups.get(keyOf(item))
+    if (group === undefined) groups.set(keyOf(item), [item])
+    else group.push(item)
+  }
+  return groups
 }

@@ -2,7 +2,7 @@
  * The live view: follows the server's stream for as long as the page is open, and says whether it is alive.
  */
 import { type Signal, signal } from '@preact/signals'
-import type { ConsoleView } from '../../server/view.ts'
+import type { ConsoleView, Session } from '../../server/view.ts'
 
 export type { ConsoleEvent, ConsoleView, ProcessView } from '../../server/view.ts'
 
@@ -11,11 +11,22 @@ export const view: Signal<ConsoleView | undefined> = signal(undefined)
 /** `locked`: the server wants its token first. */
 export const connection: Signal<'opening' | 'live' | 'lost' | 'locked'> = signal('opening')
 
+export const session: Signal<Session | undefined> = signal(undefined)
+
+/** Only for what is drawn: the server decides. */
+export const mayAct = (): boolean => session.value?.access === 'act'
+
+/** Under `dashboard()` this script and the API are named by the query alone, whatever the prefix is. */
+export function apiUrl(route: string, query = ''): string {
+  if (import.meta.url.includes('?file=')) return `?api=${route}${query && `&${query}`}`
+  return `/api/console/${route}${query && `?${query}`}`
+}
+
 const retryMs = 2_000
 
 /** The browser reconnects by itself, except after a refusal. */
 export function follow(): void {
-  const source = new EventSource('/api/console/stream')
+  const source = new EventSource(apiUrl('stream'))
   source.onmessage = ({ data }) => {
     view.value = JSON.parse(String(data)) as ConsoleView
     connection.value = 'live'
@@ -30,9 +41,10 @@ export function follow(): void {
 export async function open(token?: string): Promise<void> {
   const init =
     token === undefined ? {} : { method: 'POST', headers: { authorization: `Bearer ${token}` } }
-  const answer = await fetch('/api/console/session', init).catch(() => undefined)
+  const answer = await fetch(apiUrl('session'), init).catch(() => undefined)
   // A browser takes an answer that nobody reads for broken off.
-  await answer?.text()
+  const body: Session | undefined = await answer?.json().catch(() => undefined)
+  if (answer?.ok) session.value = body
   if (answer?.status === 401) {
     connection.value = 'locked'
   } else {

@@ -1,6 +1,7 @@
 /**
  * Ctrl K: finds any page, process, queue, transaction or lock by its name or id.
  */
+
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
@@ -10,6 +11,7 @@ import { locksOf } from '../locks/lock-list.ts'
 import { Modal } from '../parts/dialog.tsx'
 import { matches } from '../parts/rows.tsx'
 import { queuesOf } from '../queues/queue-list.ts'
+import { servicesOf } from '../services/service-list.ts'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { hrefOf, places } from './route.ts'
 
@@ -22,6 +24,9 @@ const shownMax = 20
 function thingsOf(now: ConsoleView): readonly Thing[] {
   return [
     ...places.map(({ name, page }) => [name, 'page', hrefOf(page)] as const),
+    ...servicesOf(now).map(
+      ({ service }) => [service, 'service', hrefOf('services', service)] as const,
+    ),
     ...now.processes.map(
       ({ instance }) => [instance, 'process', hrefOf('processes', instance)] as const,
     ),

@@ -1,6 +1,7 @@
 /**
  * The frame around every page: the bar on top, the navigation with what needs somebody, and how old all of it is.
  */
+
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { chosenStepMs, ranges, stepMs } from '../data/histories.ts'
@@ -10,6 +11,7 @@ import { clock, counted } from '../parts/quantity.tsx'
 import { PracticeNote } from '../processes/practice.tsx'
 import { processesOf } from '../processes/process-list.ts'
 import { queuesOf } from '../queues/queue-list.ts'
+import { isIll, servicesOf } from '../services/service-list.ts'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { finding } from './find.tsx'
 import { hrefOf, type Place, places, route } from './route.ts'
@@ -145,6 +147,7 @@ function Badge(props: {
 }
 
 function needs(page: Place['page'], now: ConsoleView): [number, string, 'warn' | 'bad'] {
+  if (page === 'services') return [servicesOf(now).filter(isIll).length, 'not well', 'warn']
   if (page === 'queues') {
     const dead = queuesOf(now).reduce((sum, queue) => sum + queue.dead, 0)
     const ageing = queuesOf(now).filter(({ ages }) => ages).length

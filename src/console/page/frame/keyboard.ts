@@ -20,7 +20,7 @@ export function listenToKeys(): void {
     const writes = target instanceof Element && target.matches('input, select, textarea')
     if (ctrlKey || metaKey || altKey || writes || document.querySelector('dialog[open]')) return
     const place = before === 'g' ? places.find((each) => each.key === key) : undefined
-    before = key
+    before = place === undefined ? key : ''
     if (place !== undefined) location.hash = hrefOf(place.page)
     else if (press(key)) event.preventDefault()
   })

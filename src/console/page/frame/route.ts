@@ -12,6 +12,8 @@ export interface Place {
     | 'locks'
     | 'processes'
     | 'releases'
+    | 'services'
+    | 'settings'
     | 'traces'
   readonly name: string
   /** Pressed after `g`. */
@@ -23,9 +25,11 @@ export const places: readonly (Place & { readonly page: IconName })[] = [
   { page: 'queues', name: 'Queues', key: 'q' },
   { page: 'transactions', name: 'Transactions', key: 'x' },
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
+  { page: 'services', name: 'Services', key: 's' },
   { page: 'traces', name: 'Traces', key: 't' },
   { page: 'processes', name: 'Processes', key: 'p' },
   { page: 'releases', name: 'Releases', key: 'r' },
+  { page: 'settings', name: 'Settings', key: 'c' },
 ]
 
 export interface Route {

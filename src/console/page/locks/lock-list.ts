@@ -7,8 +7,8 @@ import { byName } from '../parts/rows.tsx'
 
 export interface HeldLock {
   readonly name: string
-  /** A 64-bit value as text. */
-  readonly token: string
+  /** A 64-bit value as text; absent where the engine has no tokens. */
+  readonly token?: string
   readonly holder: string
   readonly remainingMs: number
   /** Wall time at which it was taken. */

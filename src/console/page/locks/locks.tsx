@@ -1,6 +1,7 @@
 /**
  * Locks and leaders: who holds what, for how long still, and who leads the cluster that grants it.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
@@ -9,6 +10,7 @@ import { Head, Nothing, Panel } from '../parts/panel.tsx'
 import { AsOf, counted, Quantity, time, whole } from '../parts/quantity.tsx'
 import { More, matches, rowsMax, Search } from '../parts/rows.tsx'
 import { ClusterPanel } from './cluster.tsx'
+import { Contention } from './contention.tsx'
 import { clusterOf, type HeldLock, locksOf } from './lock-list.ts'
 
 export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
@@ -40,6 +42,7 @@ export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
           </p>
         )}
       </Panel>
+      <Contention view={view} search={search} />
       {cluster && <ClusterPanel cluster={cluster} />}
     </>
   )
@@ -79,7 +82,9 @@ function Held(props: { readonly locks: readonly HeldLock[]; readonly nowMs: numb
               <td>
                 <a href={hrefOf('processes', instance)}>{instance}</a>
               </td>
-              <td class="num w mono">{BigInt(token).toLocaleString('en')}</td>
+              <td class="num w mono">
+                {token === undefined ? 'none' : BigInt(token).toLocaleString('en')}
+              </td>
               <td class="num w">
                 <Quantity of={time(props.nowMs - sinceMs)} />
               </td>

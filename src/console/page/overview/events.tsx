@@ -1,10 +1,14 @@
 /**
  * What happened to processes and leaders, the newest first.
  */
+
 import type { JSX } from 'preact'
-import type { ConsoleEvent } from '../data/view.ts'
+import type { RecentEvent } from '../../publishing/sections.ts'
+import { published } from '../data/published.ts'
+import type { ConsoleEvent, ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
+import { Panel } from '../parts/panel.tsx'
 import { clock, spoken } from '../parts/quantity.tsx'
 
 const eventsMax = 8
@@ -41,11 +45,43 @@ export function Events({ events }: { readonly events: readonly ConsoleEvent[] })
   )
 }
 
-function tell({ kind, how = '', afterMs = 0, term }: ConsoleEvent): string {
+function tell({ kind, how = '', afterMs = 0, term, election }: ConsoleEvent): string {
   if (kind === 'ended') return how === 'SIGKILL' ? 'was killed' : `ended: ${how}`
   if (kind === 'quarantined') return `ended again and again (${how}); it rests`
   if (kind === 'returned') return `is ready again after ${spoken(afterMs)}`
   if (kind === 'paused') return 'was paused'
   if (kind === 'resumed') return `goes on after ${spoken(afterMs)}`
-  return `leads the cluster, term ${term}`
+  return election === undefined ? `leads the cluster, term ${term}` : `leads ${election}`
+}
+
+/** The latest warning or error of each kind, in the last hour. */
+export function Warnings({
+  view,
+  instance,
+}: {
+  readonly view: ConsoleView
+  readonly instance?: string
+}): JSX.Element | null {
+  const warnings = published<readonly RecentEvent[]>(view, 'events')
+    .filter((each) => instance === undefined || each.instance === instance)
+    .flatMap(({ part, instance }) => part.map((event) => ({ ...event, instance })))
+    .filter(({ atMs }) => view.nowMs - atMs < 3_600_000)
+    .sort((one, other) => other.atMs - one.atMs)
+  if (warnings.length === 0) return null
+  return (
+    <Panel id="warnings" title="Latest warnings and errors">
+      <ol class="events">
+        {warnings.slice(0, eventsMax).map(({ name, level, sentence, atMs, count, instance }) => (
+          <li key={`${instance} ${name}`} class={level === 'error' ? 'bad' : 'warn'}>
+            <time class="q">{clock(atMs)}</time>
+            <Icon name={level === 'error' ? 'bad' : 'warn'} />
+            <div>
+              <a href={hrefOf('processes', instance)}>{instance}</a> {sentence}
+              {count > 1 && <span class="q"> ({count} of this kind)</span>}
+            </div>
+          </li>
+        ))}
+      </ol>
+    </Panel>
+  )
 }

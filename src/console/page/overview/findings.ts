@@ -2,12 +2,15 @@
  * Findings: what needs somebody, deduced from what the processes publish. Causes come before what may follow from
  * them: a paused process before the queue that waits for it.
  */
-import { published } from '../data/published.ts'
+
+import { newest, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { clusterOf } from '../locks/lock-list.ts'
-import { counted, spoken, whole } from '../parts/quantity.tsx'
+import { counted, rate, spoken, whole } from '../parts/quantity.tsx'
 import { busyPercent, type Process, processesOf } from '../processes/process-list.ts'
-import { queuesOf } from '../queues/queue-list.ts'
+import { groupsOf, queuesOf } from '../queues/queue-list.ts'
+import { guardsOf } from '../services/guard-list.ts'
+import { isIll, reasonOf, servicesOf, titleOf } from '../services/service-list.ts'
 import { transactionsOf, unclaimableOf } from '../transactions/transaction-list.ts'
 import { brokenOf } from './invariants.ts'
 
@@ -30,9 +33,13 @@ export function findingsOf(view: ConsoleView): readonly Finding[] {
     ...invariants(view),
     ...cluster(view),
     ...processesOf(view).flatMap((each) => process(each, view.nowMs)),
+    ...services(view),
+    ...breakers(view),
+    ...alerts(view),
     ...refusedCallers(view),
     ...transactions(view),
     ...queues(view),
+    ...groups(view),
   ]
   return [
     ...found.filter(({ tone }) => tone === 'bad'),
@@ -89,12 +96,76 @@ function process(each: Process, nowMs: number): readonly Finding[] {
   if (shown === 'silent') {
     return finding('warn', `${instance} does not answer`, `It runs, and has said nothing${silent}.`)
   }
+  if (shown === 'gone') {
+    return finding(
+      'warn',
+      `${instance} is gone`,
+      'It did not stop in order, and its registration has expired.',
+    )
+  }
+  if (shown === 'unreachable') {
+    const why = `${each.failure}. Processes on different machines need inspectable(node, { secret }).`
+    return finding('warn', `${instance} cannot be reached`, why)
+  }
   if (shown === 'overloaded') {
     const busy = Math.round(usage?.loopBusyPercent ?? busyPercent)
     const why = `Its event loop is busy for ${busy} % of the time, so its callers wait.`
     return finding('warn', `${instance} is overloaded`, why)
   }
   return []
+}
+
+function services(view: ConsoleView): readonly Finding[] {
+  const all = servicesOf(view)
+  return all.filter(isIll).map((each) => {
+    const waiting = all
+      .filter(({ waitsFor }) => waitsFor === each.service)
+      .map(({ service }) => service)
+    return {
+      tone: 'warn',
+      hurt: [rate(each.perSecond).join(''), 'calls'],
+      title: titleOf(each),
+      why: reasonOf(each) + (waiting.length > 0 ? ` Waiting for it: ${waiting.join(', ')}.` : ''),
+      at: ['services', each.service],
+    }
+  })
+}
+
+function breakers(view: ConsoleView): readonly Finding[] {
+  return guardsOf(view)
+    .filter(({ openAt }) => openAt.length > 0)
+    .map(({ name, openAt }) => ({
+      tone: 'warn',
+      hurt: [whole(openAt.length), 'open'],
+      title: `The breaker of ${name} is open`,
+      why: `Calls are refused at ${openAt.join(', ')} until trial calls succeed.`,
+      at: ['services'],
+    }))
+}
+
+function alerts(view: ConsoleView): readonly Finding[] {
+  type Alert = Record<'name' | 'state', string> &
+    Partial<Record<'value' | 'above' | 'sinceMs', number>>
+  const raised = published<Alert>(view, 'alerts/').filter(({ part }) => part.state === 'raised')
+  return newest(raised).map(({ instance, part: { name, value, above, sinceMs = view.nowMs } }) => ({
+    tone: 'bad',
+    hurt: [value?.toLocaleString('en') ?? '?', `limit ${above?.toLocaleString('en')}`],
+    title: `The alert ${name} is raised`,
+    why: `${instance} raised it ${spoken(view.nowMs - sinceMs)} ago.`,
+    at: ['processes', instance],
+  }))
+}
+
+function groups(view: ConsoleView): readonly Finding[] {
+  return groupsOf(view)
+    .filter(({ ages }) => ages)
+    .map(({ group, waiting, oldestMs }) => ({
+      tone: 'warn',
+      hurt: [whole(waiting), 'unread'],
+      title: `The group ${group} is behind`,
+      why: `Its oldest unread message waits ${spoken(oldestMs)}.`,
+      at: ['queues'],
+    }))
 }
 
 function refusedCallers(view: ConsoleView): readonly Finding[] {

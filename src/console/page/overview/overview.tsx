@@ -1,17 +1,23 @@
 /**
  * The overview: what needs somebody, what must always hold, what is under way, and what happened.
  */
+
 import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
 import { Head, Nothing, Panel } from '../parts/panel.tsx'
 import { clock, counted, whole } from '../parts/quantity.tsx'
+import { rowsMax } from '../parts/rows.tsx'
 import { Resume } from '../processes/practice.tsx'
+import { CallCharts } from '../services/call-columns.tsx'
+import { servicesOf } from '../services/service-list.ts'
+import { Traffic } from '../services/traffic.tsx'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { Table } from '../transactions/transactions.tsx'
 import { Charts } from './charts.tsx'
-import { Events } from './events.tsx'
+import { Events, Warnings } from './events.tsx'
 import { type Finding, findingsOf } from './findings.ts'
 import { checksOf, titleOf } from './invariants.ts'
 
@@ -22,6 +28,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
   const findings = findingsOf(view)
   const [first, ...others] = findings
   const more = others.length === 0 ? '' : `, and ${counted(others.length, 'thing')} more`
+  const called = servicesOf(view).filter(({ incoming, calls }) => incoming.length + calls > 0)
   const sagas = transactionsOf(view)
   return (
     <>
@@ -30,6 +37,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
         say={first === undefined ? 'Nothing needs you now.' : undefined}
       />
       {first !== undefined && <Needs findings={findings} view={view} />}
+      <Traffic view={view} />
       <Panel
         id="sagas"
         title="Transactions"
@@ -49,6 +57,8 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
         </Panel>
       </div>
       <Charts view={view} />
+      {called.length > 0 && <CallCharts names={called.slice(0, 2).map(({ service }) => service)} />}
+      <Warnings view={view} />
     </>
   )
 }
@@ -61,7 +71,8 @@ function Needs(props: {
   readonly findings: readonly Finding[]
   readonly view: ConsoleView
 }): JSX.Element {
-  const shown = props.findings.slice(0, findingsMax)
+  const [shownMax, setShownMax] = useState(findingsMax)
+  const shown = props.findings.slice(0, shownMax)
   const rest = props.findings.length - shown.length
   return (
     <Panel id="needs" title="Needs you, what hurts most first">
@@ -90,7 +101,13 @@ function Needs(props: {
           </li>
         ))}
       </ol>
-      {rest > 0 && <p class="more">… and {rest} more, under their own pages.</p>}
+      {rest > 0 && (
+        <p class="more">
+          <button type="button" onClick={() => setShownMax(shownMax + rowsMax)}>
+            … and {whole(rest)} more
+          </button>
+        </p>
+      )}
     </Panel>
   )
 }

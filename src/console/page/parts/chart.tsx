@@ -41,7 +41,10 @@ export function Chart(props: ChartProps): JSX.Element {
     cursor.value = Math.min(1, Math.max(0, to))
   }
   const shown = (value: number | null | undefined): string => (value == null ? '–' : tell(value))
-  const told = drawn.map(({ name, values }) => `${name} ${shown(values[last])}`).join(', ')
+  // The last interval may have just begun.
+  const told = drawn
+    .map(({ name, values }) => `${name} ${shown(values[last] ?? values[last - 1])}`)
+    .join(', ')
   return (
     <figure
       class="chart"
@@ -73,7 +76,7 @@ export function Chart(props: ChartProps): JSX.Element {
           {drawn.map(({ name, color, values }) => (
             <span class={`key ${color}`} key={name}>
               <i />
-              {name} <b>{shown(values[at])}</b>
+              {name} <b>{shown(values[at] ?? (at === last ? values[at - 1] : null))}</b>
             </span>
           ))}
         </span>

@@ -13,6 +13,8 @@ const paths = {
   back: 'M6 4L2.5 7.5 6 11M3 7.5h6.5a3.5 3.5 0 0 1 0 6H8',
   lead: 'M4 14V2.5h8L10 5.5l2 3H4',
   overview: 'M1.5 8.5H5L7 3l3 10 1.8-4.5h2.7',
+  services: 'M6 2h4v3.5H6zM2 10.5h4V14H2zM10 10.5h4V14h-4zM8 5.5V8M4 10.5V8h8v2.5',
+  settings: 'M2 5h12M2 11h12M6 3v4M10.5 9v4',
   queues: 'M2 4h12M2 8h12M2 12h7',
   transactions: 'M3 5h10l-2.5-2.5M13 11H3l2.5 2.5',
   locks: 'M3.5 7h9v6.5h-9zM5.5 7V5a2.5 2.5 0 0 1 5 0v2',

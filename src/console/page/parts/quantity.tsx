@@ -45,6 +45,8 @@ export function bytes(count: number): Parts {
 
 export const percent = (share: number): Parts => [String(Math.round(share)), '%']
 
+export const rate = (count: number): Parts => [count < 100 ? count.toFixed(1) : whole(count), '/s']
+
 /** Two units, for sentences: `8 min 9 s`. */
 export function spoken(ms: number): string {
   const seconds = Math.floor(ms / 1_000)

@@ -1,21 +1,41 @@
 /**
  * Sends an operator's request to one process, and shows its answer.
  */
+import { ask, offers } from '../data/ask.ts'
+import { view } from '../data/view.ts'
 import { notify } from '../parts/dialog.tsx'
+
+export const notOperable = 'Its service has not called allowOperator(node).'
+
+/** @returns whether it surely happened. */
+export async function act(
+  instance: string,
+  command: string,
+  input: object,
+  done: (output: unknown) => string,
+): Promise<boolean> {
+  try {
+    notify(done(await ask(instance, command, input, { timeoutMs: 30_000 })))
+    return true
+  } catch (error) {
+    const { message, outcome } = error as Error & { readonly outcome: string }
+    const offered =
+      view.value && offers(view.value, command).some((each) => each.instance === instance)
+    if (outcome === 'unknown') notify(`It may have happened: ${message}`)
+    else notify(`Nothing happened: ${outcome === 'invalid' && !offered ? notOperable : message}`)
+    return false
+  }
+}
 
 export async function operate(
   instance: string,
   subject: 'transactions' | 'rollouts',
   request: { readonly id: string; readonly action: string; readonly [more: string]: unknown },
 ): Promise<void> {
-  const answer = await fetch(`/api/processes/${encodeURIComponent(instance)}/${subject}`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify(request),
-  }).catch(() => undefined)
-  const body: { error?: { message?: string } } | undefined = await answer
-    ?.json()
-    .catch(() => undefined)
-  const failure = body?.error?.message ?? 'The server did not answer; it may have happened.'
-  notify(answer?.ok ? `${request.id}: ${request.action} is requested.` : failure)
+  await act(
+    instance,
+    `${subject}/operate`,
+    request,
+    () => `${request.id}: ${request.action} is requested.`,
+  )
 }

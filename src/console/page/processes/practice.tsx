@@ -6,7 +6,7 @@ import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ConsoleView, ProcessView } from '../data/view.ts'
-import { view } from '../data/view.ts'
+import { session, view } from '../data/view.ts'
 import { ask, notify } from '../parts/dialog.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { clock } from '../parts/quantity.tsx'
@@ -35,7 +35,9 @@ export function Practice(props: {
   readonly view: ConsoleView
   /** Without it, the reader chooses one. */
   readonly instance?: string
-}): JSX.Element {
+}): JSX.Element | null {
+  // Only a supervisor can kill a process and start it again.
+  if (session.value?.guard === 'allow') return null
   const on = isOn()
   const turn = async (): Promise<void> => {
     const { name } = props.view

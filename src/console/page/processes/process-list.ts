@@ -10,6 +10,7 @@ interface Usage {
   readonly cpuPercent: number
   readonly memoryBytes: number
   readonly loopBusyPercent: number
+  readonly loopDelayMs?: number
 }
 
 export interface Process extends ProcessView {
@@ -23,13 +24,24 @@ export interface Process extends ProcessView {
 /** Above this share of time in the event loop, callers wait. */
 export const busyPercent = 90
 
-const ranks = ['quarantined', 'paused', 'resting', 'silent', 'starting', 'overloaded']
+const ranks = [
+  'quarantined',
+  'gone',
+  'unreachable',
+  'paused',
+  'resting',
+  'silent',
+  'starting',
+  'overloaded',
+]
 
 export const faces: Readonly<Record<string, readonly [IconName, Tone]>> = {
   ready: ['ok', ''],
   quarantined: ['bad', 'bad'],
   paused: ['pause', 'warn'],
   resting: ['wait', 'warn'],
+  gone: ['bad', 'warn'],
+  unreachable: ['warn', 'warn'],
   silent: ['warn', 'warn'],
   overloaded: ['warn', 'warn'],
   starting: ['wait', ''],

@@ -1,12 +1,14 @@
 /**
  * One process: how busy it is, and what it has in hand.
  */
+
 import type { JSX } from 'preact'
 import { useHistories } from '../data/histories.ts'
 import { published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { locksOf } from '../locks/lock-list.ts'
+import { Warnings } from '../overview/events.tsx'
 import { Chart } from '../parts/chart.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { Head, Nothing, Panel } from '../parts/panel.tsx'
@@ -42,6 +44,7 @@ export function ProcessPage(props: {
       <Charts instance={id} />
       <Profiling key={`profiling ${id}`} view={view} instance={id} />
       <InHand view={view} instance={id} />
+      <Warnings view={view} instance={id} />
       <Practice key={id} view={view} instance={id} />
     </>
   )

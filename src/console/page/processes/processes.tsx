@@ -43,6 +43,9 @@ export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element
               <th scope="col" class="num w">
                 restarts
               </th>
+              <th scope="col" class="num w">
+                loop delay
+              </th>
               <th scope="col" class="num">
                 loop busy
               </th>
@@ -96,6 +99,9 @@ function Row(props: { readonly process: Process; readonly nowMs: number }): JSX.
         title={lastExit === undefined ? undefined : `last end: ${lastExit}`}
       >
         {restarts}
+      </td>
+      <td class="num w">
+        {usage?.loopDelayMs === undefined ? unknown : <Quantity of={time(usage.loopDelayMs)} />}
       </td>
       <td class="num">{usage ? <Quantity of={percent(usage.loopBusyPercent)} /> : unknown}</td>
       <td class="num w">{usage ? <Quantity of={percent(usage.cpuPercent)} /> : unknown}</td>

@@ -1,7 +1,8 @@
 /**
  * Queues and their consumers, merged from what all processes publish; the one that waits longest comes first.
  */
-import { newest, perView, published } from '../data/published.ts'
+import type { Activity } from '../../publishing/sections.ts'
+import { grouped, newest, perView, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { byName } from '../parts/rows.tsx'
 
@@ -29,6 +30,10 @@ export interface Consumer extends ConsumerPart {
 
 export interface Queue extends QueuePart {
   readonly consumers: readonly Consumer[]
+  /** The process that says so. */
+  readonly instance: string
+  readonly sentPerSecond: number
+  readonly handledPerSecond: number
   /** Does a message wait too long? */
   readonly ages: boolean
   readonly old: boolean
@@ -49,9 +54,13 @@ export const queuesOf: (view: ConsoleView) => readonly Queue[] = perView((view) 
     const others = known.filter((one) => one !== own)
     consumers.set(part.queue, [...others, { ...part, inHand, concurrency, instance, old }])
   }
+  const [sent, handled] = [ratesOf(view, 'sent'), ratesOf(view, 'handled')]
   return newest(published<QueuePart>(view, 'queues/'))
-    .map(({ part, old, atMs }) => ({
+    .map(({ part, old, atMs, instance }) => ({
       ...part,
+      instance,
+      sentPerSecond: sent.get(part.name) ?? 0,
+      handledPerSecond: handled.get(part.name) ?? 0,
       old,
       atMs,
       ages: part.ready > 0 && part.oldestMs >= agesAfterMs,
@@ -64,3 +73,41 @@ export const queuesOf: (view: ConsoleView) => readonly Queue[] = perView((view) 
         byName(one.name, other.name),
     )
 })
+
+interface GroupPart {
+  readonly group: string
+  readonly waiting: number
+  readonly oldestMs: number
+}
+
+export interface Group extends GroupPart, Pick<Queue, 'ages' | 'old' | 'atMs'> {
+  readonly instances: readonly string[]
+  readonly perSecond: number
+}
+
+export const groupsOf: (view: ConsoleView) => readonly Group[] = perView((view) => {
+  const parts = published<GroupPart>(view, 'groups/')
+  const members = grouped(
+    parts.filter(({ old }) => !old),
+    ({ section }) => section,
+  )
+  const handled = ratesOf(view, 'handled')
+  return newest(parts)
+    .map(({ section, part, old, atMs }) => ({
+      ...part,
+      old,
+      atMs,
+      ages: part.waiting > 0 && part.oldestMs >= agesAfterMs,
+      instances: members.get(section)?.map(({ instance }) => instance) ?? [],
+      perSecond: handled.get(part.group) ?? 0,
+    }))
+    .sort((one, other) => Number(other.ages) - Number(one.ages) || byName(one.group, other.group))
+})
+
+function ratesOf(view: ConsoleView, field: 'sent' | 'handled'): ReadonlyMap<string, number> {
+  const sums = new Map<string, number>()
+  for (const { part, old } of published<Activity>(view, 'activity')) {
+    for (const [name, rate] of old ? [] : part[field]) sums.set(name, (sums.get(name) ?? 0) + rate)
+  }
+  return sums
+}

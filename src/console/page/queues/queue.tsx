@@ -1,6 +1,7 @@
 /**
  * One queue: how long messages wait, how many there are, and who takes them.
  */
+
 import type { JSX } from 'preact'
 import { useHistories } from '../data/histories.ts'
 import type { ConsoleView } from '../data/view.ts'
@@ -10,6 +11,7 @@ import { Icon } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { Head, Nothing, Panel } from '../parts/panel.tsx'
 import { clock, counted, scaleTime, spoken, whole } from '../parts/quantity.tsx'
+import { DeadLetters } from './dead-letters.tsx'
 import { agesAfterMs, type Queue, queuesOf } from './queue-list.ts'
 import { Meter } from './queues.tsx'
 
@@ -41,6 +43,7 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
           </div>
         </div>
       )}
+      {dead > 0 && <DeadLetters view={props.view} queue={queue} />}
       <Charts name={name} />
       <Consumers queue={queue} />
       <Panel id="messages" title="Messages" size="c4">
@@ -62,10 +65,10 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
 }
 
 function Charts({ name }: { readonly name: string }): JSX.Element {
-  const [oldest, ready, inFlight] = ['oldestMs', 'ready', 'inFlight'].map(
+  const [oldest, ready, inFlight, dead] = ['oldestMs', 'ready', 'inFlight', 'dead'].map(
     (field) => `queues/${name}/${field}`,
-  ) as [string, string, string]
-  const histories = useHistories([oldest, ready, inFlight])
+  ) as [string, string, string, string]
+  const histories = useHistories([oldest, ready, inFlight, dead])
   return (
     <>
       <section class="panel c4">
@@ -82,7 +85,10 @@ function Charts({ name }: { readonly name: string }): JSX.Element {
         <Chart
           title="Waiting"
           histories={histories}
-          lines={[{ name: 'messages', of: ready, color: 'accent' }]}
+          lines={[
+            { name: 'messages', of: ready, color: 'accent' },
+            { name: 'dead', of: dead, color: 'warn' },
+          ]}
           tell={whole}
           least={10}
         />

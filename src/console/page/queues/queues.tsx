@@ -1,6 +1,7 @@
 /**
  * Queues: the age of the oldest message comes first, then what is dead, then the rest by name.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useHistories } from '../data/histories.ts'
@@ -9,9 +10,10 @@ import { hrefOf } from '../frame/route.ts'
 import { Spark } from '../parts/chart.tsx'
 import { State } from '../parts/icon.tsx'
 import { Head, Nothing } from '../parts/panel.tsx'
-import { AsOf, counted, Quantity, spoken, time, whole } from '../parts/quantity.tsx'
+import { AsOf, counted, Quantity, rate, spoken, time, whole } from '../parts/quantity.tsx'
 import { More, matches, Pick, rowsMax, Search } from '../parts/rows.tsx'
 import { agesAfterMs, type Queue, queuesOf } from './queue-list.ts'
+import { TopicGroups } from './topic-groups.tsx'
 
 type Filter = 'all' | 'ageing' | 'dead'
 
@@ -43,6 +45,7 @@ export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
         )}
         <More of={kept.length} shown={rowsMax} />
       </section>
+      <TopicGroups view={view} search={search} />
     </>
   )
 }
@@ -74,6 +77,12 @@ function Table({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
           </th>
           <th scope="col" class="num">
             dead
+          </th>
+          <th scope="col" class="num w">
+            in
+          </th>
+          <th scope="col" class="num w">
+            out
           </th>
           <th scope="col" class="w">
             consumers
@@ -130,6 +139,12 @@ function Row(props: {
             {whole(dead)}
           </State>
         )}
+      </td>
+      <td class="num w">
+        <Quantity of={rate(props.queue.sentPerSecond)} />
+      </td>
+      <td class="num w">
+        <Quantity of={rate(props.queue.handledPerSecond)} />
       </td>
       <td class="w">
         {consumers.length === 0 ? <span class="q">none</span> : [...services].join(', ')}

@@ -4,12 +4,14 @@
 
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import type { ConsoleView } from '../data/view.ts'
+import { offerer } from '../data/ask.ts'
+import { type ConsoleView, mayAct } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'
 import { NotFound } from '../parts/not-found.tsx'
 import { Head, Panel } from '../parts/panel.tsx'
 import { clock, spoken } from '../parts/quantity.tsx'
+import { Input } from './input.tsx'
 import { OperatorActions } from './operator-actions.tsx'
 import { Progress } from './progress.tsx'
 import {
@@ -50,7 +52,7 @@ export function TransactionPage(props: {
           </div>
         </div>
       )}
-      {parked && <OperatorActions of={saga} step={parked.step} />}
+      {parked && mayAct() && <OperatorActions of={saga} step={parked.step} />}
       <Panel id="steps" title="Steps" size="c8">
         <ol class="steps">
           {saga.steps.map((step) => (
@@ -77,6 +79,7 @@ export function TransactionPage(props: {
           <dd>epoch {saga.epoch ?? '?'}</dd>
         </dl>
       </Panel>
+      {mayAct() && offerer(view, 'transactions/input', [saga.instance]) && <Input of={saga} />}
     </>
   )
 }

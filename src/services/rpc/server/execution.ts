@@ -59,7 +59,11 @@ export async function execute(
     session.fail(call, error, !call.begun)
     if (!holdsPlace) abortCall(call, error)
   } finally {
-    if (holdsPlace) group.queue.ended(context.nowMs() - call.startedMs)
+    if (holdsPlace) {
+      const tookMs = context.nowMs() - call.startedMs
+      group.queue.ended(tookMs)
+      observer.measure('rpcServedMs', tookMs, labels)
+    }
   }
 }
 

@@ -1,0 +1,18 @@
+/**
+ * Takes the pictures of `docs/console.md` by running the console's browser test. The charts fill first, for so many seconds:
+ * `node scripts/console-pictures.mjs [SECONDS]`, default 240.
+ */
+import { execFileSync } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+
+const folder = 'docs/images/console'
+mkdirSync(folder, { recursive: true })
+execFileSync(process.execPath, ['scripts/test-live.mjs', 'tests/console/dashboard'], {
+  stdio: 'inherit',
+  env: {
+    ...process.env,
+    HOLDFAST_SLOW_SERVICE: 'payment',
+    HOLDFAST_PICTURES: folder,
+    HOLDFAST_PICTURES_AFTER_MS: String((process.argv[2] ?? 240) * 1_000),
+  },
+})

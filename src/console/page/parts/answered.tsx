@@ -1,0 +1,18 @@
+/**
+ * The answer to a command: a word while it is on its way, its error, or what is drawn of its output.
+ */
+import type { ComponentChildren, JSX } from 'preact'
+import type { Answer } from '../data/ask.ts'
+
+export function Answered<Output>(props: {
+  readonly answer: Answer<Output>
+  children(output: Output): ComponentChildren
+}): ComponentChildren {
+  const { output, error } = props.answer
+  if (error !== undefined) return <p class="note bad">{error}</p>
+  return output === undefined ? <p class="q">Asking …</p> : props.children(output)
+}
+
+export function Json({ of }: { readonly of: unknown }): JSX.Element {
+  return <pre class="json">{JSON.stringify(of, null, 2)}</pre>
+}

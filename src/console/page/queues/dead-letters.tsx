@@ -1,0 +1,134 @@
+/**
+ * The dead letters of one queue, asked of a process page by page: their reasons, their bodies, and redrive.
+ */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ListedLetter } from '../../publishing/sections.ts'
+import { offerer, useAnswer } from '../data/ask.ts'
+import { type ConsoleView, mayAct } from '../data/view.ts'
+import { Answered, Json } from '../parts/answered.tsx'
+import { ColumnTable } from '../parts/column-table.tsx'
+import { ask as confirm } from '../parts/dialog.tsx'
+import { Panel } from '../parts/panel.tsx'
+import { clock, counted } from '../parts/quantity.tsx'
+import { rowsMax } from '../parts/rows.tsx'
+import { act, notOperable } from '../processes/operate.ts'
+import type { Queue } from './queue-list.ts'
+
+export function DeadLetters({
+  view,
+  queue,
+}: {
+  readonly view: ConsoleView
+  readonly queue: Queue
+}): JSX.Element {
+  const { name, dead, consumers } = queue
+  const [after, setAfter] = useState('')
+  const [redrives, setRedrives] = useState(0)
+  const [opened, setOpened] = useState<ListedLetter>()
+  const instance = offerer(
+    view,
+    'dead-letters/list',
+    [...consumers, queue].map((each) => each.instance),
+  )
+  const answer = useAnswer<ListedLetter[]>(
+    instance,
+    'dead-letters/list',
+    { name, after },
+    `${dead} ${redrives}`,
+  )
+  if (instance === undefined)
+    return <p class="q">{queue.old ? 'No process can list them now.' : notOperable}</p>
+
+  const turnTo = (position = ''): void => {
+    setAfter(position)
+    setOpened(undefined)
+  }
+  const redrive = async (letters: readonly ListedLetter[]): Promise<void> => {
+    const title = `Send ${counted(letters.length, 'message')} again?`
+    const say = `Consumers of ${name} get them at once, with fresh attempts. What an earlier attempt did is not undone.`
+    if (!(await confirm({ title, say, verb: 'Send again' }))) return
+    const ids = letters.map(({ id }) => id)
+    await act(
+      instance,
+      'dead-letters/redrive',
+      { name, ids },
+      (moved) => `${counted(Number(moved), 'message')} sent again.`,
+    )
+    setRedrives(redrives + 1)
+    turnTo()
+  }
+  const actions = (letter: ListedLetter) => (
+    <div class="row">
+      <button type="button" onClick={() => setOpened(letter)}>
+        Body
+      </button>
+      <button type="button" onClick={() => void redrive([letter])}>
+        Send again …
+      </button>
+    </div>
+  )
+  const { output: page = [] } = answer
+  return (
+    <>
+      <Panel id="dead" title="Dead letters, the oldest first">
+        <Answered answer={answer}>
+          {(letters) => <Letters letters={letters} actions={actions} />}
+        </Answered>
+        <div class="row">
+          {mayAct() && page.length > 1 && (
+            <button type="button" class="go" onClick={() => void redrive(page)}>
+              Send these {page.length} again …
+            </button>
+          )}
+          {after !== '' && (
+            <button type="button" onClick={() => turnTo()}>
+              First page
+            </button>
+          )}
+          {page.length >= rowsMax && (
+            <button type="button" onClick={() => turnTo(page.at(-1)?.position)}>
+              Next page
+            </button>
+          )}
+        </div>
+      </Panel>
+      {opened && <Body key={opened.position} {...{ instance, name, after }} {...opened} />}
+    </>
+  )
+}
+
+function Letters(props: {
+  readonly letters: readonly ListedLetter[]
+  actions(letter: ListedLetter): JSX.Element
+}): JSX.Element {
+  return (
+    <ColumnTable<ListedLetter>
+      label="Dead letters"
+      rows={props.letters}
+      keyOf={({ position }) => position}
+      columns={[
+        ['id', ({ id }) => id],
+        ['since', ({ diedAtMs }) => clock(diedAtMs), 'w'],
+        ['reason', ({ reason }) => <span title={reason}>{reason.split('\n')[0]}</span>, 'prose'],
+        ['attempts', ({ attempts }) => attempts, 'num w'],
+        ...(mayAct() ? [['actions', props.actions] as const] : []),
+      ]}
+    />
+  )
+}
+
+function Body({
+  instance,
+  name,
+  after,
+  id,
+  position,
+}: Record<'instance' | 'name' | 'after' | 'id' | 'position', string>): JSX.Element {
+  const answer = useAnswer(instance, 'dead-letters/body', { name, after, position })
+  return (
+    <Panel id="body" title={`Body of ${id}`}>
+      <Answered answer={answer}>{(body) => <Json of={body} />}</Answered>
+    </Panel>
+  )
+}

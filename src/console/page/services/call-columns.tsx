@@ -1,0 +1,74 @@
+/**
+ * The columns and charts that all lists of calls have in common.
+ */
+import type { JSX } from 'preact'
+import type { CallFigures } from '../../publishing/sections.ts'
+import { useHistories } from '../data/histories.ts'
+import { hrefOf } from '../frame/route.ts'
+import { Chart } from '../parts/chart.tsx'
+import { type Column, ColumnTable } from '../parts/column-table.tsx'
+import { percent, Quantity, rate, scaleTime, time } from '../parts/quantity.tsx'
+import { type Edge, isSlow } from './service-list.ts'
+
+export function took({ calls }: CallFigures, ms: number): JSX.Element {
+  return <Quantity of={calls === 0 ? ['–', ''] : time(ms)} />
+}
+
+export function callColumns(errorsTitle = 'errors'): Column<CallFigures>[] {
+  return [
+    ['p99', (row) => took(row, row.p99Ms), 'num'],
+    ['p50', (row) => took(row, row.p50Ms), 'num w'],
+    ['calls', (row) => <Quantity of={rate(row.perSecond)} />, 'num w'],
+    [
+      errorsTitle,
+      (row) => <Quantity of={percent((100 * row.errors) / (row.calls || 1))} />,
+      'num w',
+    ],
+  ]
+}
+
+export const serviceLink = (name: string): JSX.Element => (
+  <a href={hrefOf('services', name)}>{name}</a>
+)
+
+export function EdgeTable({ edges }: { readonly edges: readonly Edge[] }): JSX.Element {
+  return (
+    <ColumnTable<Edge>
+      label="Calls between services, as the callers measure them"
+      rows={edges.toSorted((one, other) => Number(isSlow(other)) - Number(isSlow(one)))}
+      keyOf={({ from, service }) => `${from} ${service}`}
+      classOf={(edge) => (isSlow(edge) ? 'hot' : '')}
+      columns={[
+        ['from', ({ from }) => serviceLink(from)],
+        ['to', ({ service }) => serviceLink(service)],
+        ...callColumns('failed or refused'),
+      ]}
+    />
+  )
+}
+
+const perSecond = (value: number): string => rate(value).join('')
+const charts = [
+  { title: 'Latency, p99', field: 'p99Ms', tell: scaleTime, least: 100 },
+  { title: 'Calls', field: 'perSecond', tell: perSecond, least: 10 },
+  { title: 'Errors', field: 'errorsPerSecond', tell: perSecond, least: 1 },
+]
+
+/** @param props one service or two. */
+export function CallCharts({ names }: { readonly names: readonly string[] }): JSX.Element {
+  const linesOf = (field: string) =>
+    names.map(
+      (name, index) =>
+        ({ name, of: `calls/${name}/${field}`, color: index === 0 ? 'accent' : 'quiet' }) as const,
+    )
+  const histories = useHistories(charts.flatMap(({ field }) => linesOf(field).map(({ of }) => of)))
+  return (
+    <>
+      {charts.map(({ field, ...chart }) => (
+        <section key={field} class="panel c4">
+          <Chart {...chart} histories={histories} lines={linesOf(field)} />
+        </section>
+      ))}
+    </>
+  )
+}

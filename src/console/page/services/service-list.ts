@@ -1,0 +1,170 @@
+/**
+ * Services and the calls between them, merged from the activity of all processes. The cause comes first: a slow service that
+ * spends most of its time in calls to another slow one waits, and is not marked as slow itself.
+ *
+ * The time that a service takes itself is an estimate from the sums of each process: time in handlers less time in calls, per
+ * call. Calls that are made side by side, or outside handlers, make it too low.
+ */
+import type { Activity, CallFigures, NodeFacts } from '../../publishing/sections.ts'
+import { grouped, perView, published } from '../data/published.ts'
+import type { ConsoleView } from '../data/view.ts'
+import { spoken } from '../parts/quantity.tsx'
+import { byName } from '../parts/rows.tsx'
+
+export interface Instance extends CallFigures, Partial<NodeFacts> {
+  readonly instance: string
+  readonly old: boolean
+  readonly made: readonly CallFigures[]
+}
+
+/** `service` is the one that is called. */
+export interface Edge extends CallFigures {
+  readonly from: string
+}
+
+/** Quantiles are those of its slowest instance. */
+export interface Service extends CallFigures {
+  /** The slowest first. */
+  readonly instances: readonly Instance[]
+  readonly outgoing: readonly Edge[]
+  readonly incoming: readonly Edge[]
+  readonly ownMs: number
+  readonly state: 'slow' | 'failing' | 'waits' | 'well' | 'silent'
+  readonly waitsFor: string | undefined
+}
+
+export const slowMedianMs = 250
+export const slowTailMs = 1_000
+const failingShare = 0.1
+const callsMin = 5
+const ranks = ['slow', 'failing', 'silent', 'waits', 'well']
+
+/** One slow call among few is no finding. */
+export function isSlow({ calls, p50Ms, p99Ms }: CallFigures): boolean {
+  return (calls >= callsMin && p50Ms >= slowMedianMs) || (calls >= 100 && p99Ms >= slowTailMs)
+}
+
+export const isIll = ({ state }: Service): boolean => state === 'slow' || state === 'failing'
+
+export const servicesOf: (view: ConsoleView) => readonly Service[] = perView((view) => {
+  const instances = grouped(instancesOf(view), ({ service }) => service)
+  const edges = [...instances].flatMap(([from, own]) => {
+    const made = grouped(
+      own.flatMap(({ made }) => made),
+      ({ service }) => service,
+    )
+    return [...made].map(([service, pieces]) => ({ from, ...merged(service, pieces) }))
+  })
+  const outgoing = grouped(edges, ({ from }) => from)
+  const incoming = grouped(edges, ({ service }) => service)
+  return [...new Set([...instances.keys(), ...incoming.keys()])]
+    .map((name) => serviceOf(name, instances.get(name), outgoing.get(name), incoming.get(name)))
+    .sort(
+      (one, other) =>
+        ranks.indexOf(one.state) - ranks.indexOf(other.state) ||
+        (isIll(one) ? other.ownMs - one.ownMs : 0) ||
+        byName(one.service, other.service),
+    )
+})
+
+/** A process counts for each service that it serves, or else for its own name. A silent one has no figures. */
+function instancesOf(view: ConsoleView): readonly Instance[] {
+  const activities = new Map(
+    published<Activity>(view, 'activity').map((each) => [each.instance, each]),
+  )
+  const facts = new Map(
+    published<NodeFacts>(view, 'node').map((each) => [each.instance, each.part]),
+  )
+  return view.processes.flatMap(({ instance, service }) => {
+    const { part, old = true } = activities.get(instance) ?? {}
+    const { served = [], made = [] } = part ?? {}
+    return (served.length > 0 ? served : [merged(service, [])]).map((figures) => ({
+      ...(old ? merged(figures.service, []) : figures),
+      ...facts.get(instance),
+      instance,
+      old,
+      made: old ? [] : made.filter((each) => each.service !== figures.service),
+    }))
+  })
+}
+
+function serviceOf(
+  name: string,
+  instances: Instance[] = [],
+  outgoing: Edge[] = [],
+  incoming: Edge[] = [],
+): Service {
+  // Of a service whose processes publish nothing, its callers know most.
+  const figures = merged(name, instances.length > 0 ? instances : incoming)
+  const { calls, errors, totalMs } = figures
+  const slowCalls = outgoing.filter(isSlow).sort((one, other) => other.totalMs - one.totalMs)
+  const isLate = instances.some(isSlow) || incoming.some(isSlow)
+  const waits = (isLate || calls === 0) && merged(name, slowCalls).totalMs >= totalMs / 2
+  const waitsFor = waits ? slowCalls[0]?.service : undefined
+  function stateOf(): Service['state'] {
+    if (instances.length > 0 && instances.every(({ old }) => old)) return 'silent'
+    if (waitsFor !== undefined) return 'waits'
+    if (isLate) return 'slow'
+    return instances.length > 0 && errors >= Math.max(callsMin, calls * failingShare)
+      ? 'failing'
+      : 'well'
+  }
+  return {
+    ...figures,
+    instances: instances.sort(
+      (one, other) =>
+        Number(isSlow(other)) - Number(isSlow(one)) || byName(one.instance, other.instance),
+    ),
+    outgoing,
+    incoming,
+    ownMs: Math.max(0, totalMs - merged(name, outgoing).totalMs) / Math.max(1, calls),
+    state: stateOf(),
+    waitsFor,
+  }
+}
+
+function merged(service: string, pieces: readonly CallFigures[]): CallFigures {
+  type Field = Exclude<keyof CallFigures, 'service'>
+  const sum = (field: Field) => pieces.reduce((total, piece) => total + piece[field], 0)
+  const most = (field: Field) => Math.max(0, ...pieces.map((piece) => piece[field]))
+  return {
+    service,
+    calls: sum('calls'),
+    errors: sum('errors'),
+    perSecond: sum('perSecond'),
+    totalMs: sum('totalMs'),
+    p50Ms: most('p50Ms'),
+    p99Ms: most('p99Ms'),
+  }
+}
+
+/** The release is named if exactly its instances are slow, and others have had enough calls to tell. */
+export function titleOf({ service, state, waitsFor, instances }: Service): string {
+  if (state === 'well') return service
+  if (state === 'waits') return `${service} waits for ${waitsFor}`
+  if (state !== 'slow') return `${service} is ${state}`
+  const release = instances.find(isSlow)?.release
+  const called = instances.filter(({ calls }) => calls >= callsMin)
+  const isRelease =
+    !called.every(isSlow) && called.every((each) => isSlow(each) === (each.release === release))
+  return `${service} is slow${release !== undefined && isRelease ? ` in release ${release}` : ''}`
+}
+
+export function reasonOf({
+  state,
+  instances,
+  incoming,
+  errors,
+  calls,
+  service,
+  ownMs,
+}: Service): string {
+  if (state === 'failing') return `Its handlers threw in ${errors} of the last ${calls} calls.`
+  const slow = instances.find(isSlow)
+  if (slow !== undefined) {
+    return `${slow.instance} takes ${spoken(slow.p50Ms)} at the median and ${spoken(slow.p99Ms)} at p99. The service itself takes ${spoken(ownMs)} on average.`
+  }
+  const before =
+    instances.length > 0 ? ' Its handlers are faster: the time passes before they begin.' : ''
+  return `Its callers wait ${spoken(merged(service, incoming).p99Ms)} at p99.${before}`
+}

@@ -1,0 +1,143 @@
+/**
+ * Services: the cause of slowness first, then where their instances run, and their breakers and limits.
+ */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { useHistories } from '../data/histories.ts'
+import { grouped } from '../data/published.ts'
+import type { ConsoleView } from '../data/view.ts'
+import { hrefOf } from '../frame/route.ts'
+import { Spark } from '../parts/chart.tsx'
+import { ColumnTable } from '../parts/column-table.tsx'
+import { State } from '../parts/icon.tsx'
+import { Head, Panel } from '../parts/panel.tsx'
+import { spoken } from '../parts/quantity.tsx'
+import { matches, rowsMax, Search } from '../parts/rows.tsx'
+import { callColumns, serviceLink, took } from './call-columns.tsx'
+import { guardsOf } from './guard-list.ts'
+import {
+  isIll,
+  type Service,
+  servicesOf,
+  slowMedianMs,
+  slowTailMs,
+  titleOf,
+} from './service-list.ts'
+import { Traffic } from './traffic.tsx'
+
+export function Services({ view }: { readonly view: ConsoleView }): JSX.Element {
+  const [search, setSearch] = useState('')
+  const ill = servicesOf(view).find(isIll)
+  const kept = servicesOf(view).filter(({ service, state }) => matches(search, service, state))
+  const latencyOf = ({ service }: Service): string => `calls/${service}/p99Ms`
+  const { series } = useHistories(kept.slice(0, rowsMax).map(latencyOf))
+  return (
+    <>
+      <Head
+        title={ill ? titleOf(ill) : 'Services'}
+        say="The cause comes first. “Itself” is the mean time of a call without the calls to others."
+      >
+        <Search label="Name or state" text={search} change={setSearch} />
+      </Head>
+      <section class="panel">
+        <ColumnTable<Service>
+          label="Services, the cause first"
+          rows={kept}
+          keyOf={({ service }) => service}
+          classOf={(row) => (isIll(row) ? 'hot' : '')}
+          columns={[
+            ['service', ({ service }) => serviceLink(service)],
+            ['state', stateOf],
+            ['itself', (row) => took(row, row.ownMs), 'num w'],
+            ...callColumns(),
+            ['instances', ({ instances }) => instances.length, 'num w'],
+            [
+              'releases',
+              ({ instances }) =>
+                [...new Set(instances.flatMap(({ release }) => release ?? []))].join(', ') || '–',
+              'w',
+            ],
+            [
+              'p99 over time',
+              (row) => <Spark values={series[latencyOf(row)]} least={100} warn={isIll(row)} />,
+              'num w',
+            ],
+          ]}
+        />
+        <p class="more">
+          RPC calls of the last 20 s; p50 and p99 of the slowest instance. Slow means a p50 of{' '}
+          {spoken(slowMedianMs)} or a p99 of {spoken(slowTailMs)}.
+        </p>
+      </section>
+      <Traffic view={view} />
+      <Guards view={view} search={search} />
+      <Machines services={kept.slice(0, rowsMax)} />
+    </>
+  )
+}
+
+function stateOf({ state, waitsFor }: Service): JSX.Element {
+  if (state === 'well') return <State icon="ok">well</State>
+  if (state === 'waits') return <State icon="wait">waits for {waitsFor}</State>
+  return (
+    <State icon="warn" tone="warn">
+      {state}
+    </State>
+  )
+}
+
+function Guards(props: { readonly view: ConsoleView; readonly search: string }): JSX.Element {
+  const guards = guardsOf(props.view).filter(({ name }) => matches(props.search, name))
+  return (
+    <Panel id="guards" title="Breakers and limits" size="c8">
+      {guards.length === 0 ? (
+        <p class="q">A policy or a limiter appears here when a process defines it.</p>
+      ) : (
+        <ColumnTable
+          label="Policies and limiters, open breakers first"
+          rows={guards}
+          keyOf={({ name, rule }) => `${name} ${rule}`}
+          classOf={({ openAt }) => (openAt.length > 0 ? 'hot' : '')}
+          columns={[
+            ['name', ({ name }) => name],
+            ['rule', ({ rule }) => rule, 'w'],
+            [
+              'state',
+              ({ openAt, use }) =>
+                openAt.length > 0 ? (
+                  <State icon="warn" tone="warn">
+                    open at {openAt.join(', ')}
+                  </State>
+                ) : (
+                  use
+                ),
+            ],
+          ]}
+        />
+      )}
+    </Panel>
+  )
+}
+
+function Machines({ services }: { readonly services: readonly Service[] }): JSX.Element {
+  const machines = grouped(
+    services.flatMap(({ instances }) => instances),
+    ({ machine = 'not published' }) => machine,
+  )
+  return (
+    <Panel id="machines" title="Instances, by machine" size="c4">
+      {[...machines].map(([machine, instances]) => (
+        <div key={machine}>
+          <h3 class="cut">{machine}</h3>
+          <p class="keys">
+            {[...new Set(instances.map(({ instance }) => instance))].map((instance) => (
+              <a key={instance} href={hrefOf('processes', instance)}>
+                {instance}
+              </a>
+            ))}
+          </p>
+        </div>
+      ))}
+    </Panel>
+  )
+}

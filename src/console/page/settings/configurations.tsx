@@ -1,0 +1,196 @@
+/**
+ * Shared configurations: which processes know the latest version, and a page to change one by compare-and-set.
+ */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { offerer, useAnswer } from '../data/ask.ts'
+import { grouped, published } from '../data/published.ts'
+import { type ConsoleView, mayAct } from '../data/view.ts'
+import { hrefOf } from '../frame/route.ts'
+import { Answered } from '../parts/answered.tsx'
+import { ColumnTable } from '../parts/column-table.tsx'
+import { ask as confirm, notify } from '../parts/dialog.tsx'
+import { NotFound } from '../parts/not-found.tsx'
+import { Head, Nothing, Panel } from '../parts/panel.tsx'
+import { clock, counted } from '../parts/quantity.tsx'
+import { matches } from '../parts/rows.tsx'
+import { act, notOperable } from '../processes/operate.ts'
+
+interface Read {
+  readonly value: unknown
+  readonly history: readonly { version: string; seenAtMs: number; value: unknown }[]
+}
+
+const up = ['settings', 'Settings'] as const
+
+function configurationsOf(view: ConsoleView) {
+  const parts = published<Record<'name' | 'version', string>>(view, 'configurations/')
+  return [
+    ...grouped(
+      parts.filter(({ old }) => !old),
+      ({ part }) => part.name,
+    ),
+  ].map(([name, all]) => {
+    const latest = all
+      .map(({ part }) => BigInt(part.version))
+      .reduce((one, other) => (one > other ? one : other))
+    const current = all
+      .filter(({ part }) => part.version === `${latest}`)
+      .map(({ instance }) => instance)
+    const knownTo = `${current.length} of ${counted(all.length, 'process', 'processes')}`
+    return { name, version: latest === 0n ? 'initial' : `${latest}`, current, knownTo }
+  })
+}
+
+export function Configurations(props: {
+  readonly view: ConsoleView
+  readonly search: string
+}): JSX.Element {
+  const all = configurationsOf(props.view)
+  return (
+    <Panel id="configurations" title="Configuration" size="c8">
+      {all.length === 0 ? (
+        <Nothing title="Nothing is configured">
+          {"Define one with configuration(node, 'pricing', { initial })."}
+        </Nothing>
+      ) : (
+        <ColumnTable
+          label="Configurations"
+          rows={all.filter(({ name }) => matches(props.search, name))}
+          keyOf={({ name }) => name}
+          columns={[
+            ['name', ({ name }) => <a href={hrefOf('settings', name)}>{name}</a>],
+            ['version', ({ version }) => version, 'w'],
+            ['known to', ({ knownTo }) => knownTo],
+          ]}
+        />
+      )}
+    </Panel>
+  )
+}
+
+export function ConfigurationPage({
+  view,
+  id,
+}: {
+  readonly view: ConsoleView
+  readonly id: string
+}): JSX.Element {
+  const found = configurationsOf(view).find(({ name }) => name === id)
+  // A draft must outlive a moment in which no process answers.
+  const [instance] = useState(() =>
+    mayAct() ? offerer(view, 'configurations/read', found?.current ?? []) : undefined,
+  )
+  const asked = (mayAct() && offerer(view, 'configurations/read', found?.current ?? [])) || instance
+  const answer = useAnswer<Read>(asked, 'configurations/read', { name: id }, found?.version)
+  if (found === undefined && asked === undefined)
+    return <NotFound up={up} id={id} what="configuration" />
+  return (
+    <>
+      <Head
+        up={up}
+        title={id}
+        say={found && `Version ${found.version}, known to ${found.knownTo}.`}
+      />
+      {asked === undefined ? (
+        <p class="note">{mayAct() ? notOperable : 'Values are only for those who may act.'}</p>
+      ) : (
+        <Answered answer={answer}>
+          {(read) => <Editor instance={asked} name={id} {...read} />}
+        </Answered>
+      )}
+    </>
+  )
+}
+
+function Editor({
+  instance,
+  name,
+  value,
+  history,
+}: Read & Record<'instance' | 'name', string>): JSX.Element {
+  /** `expected` is the value at which the typing began. */
+  const [draft, setDraft] = useState<{ readonly text: string; readonly expected: unknown }>()
+  async function save(next: unknown, expected: unknown): Promise<void> {
+    const say = `${changesOf(expected, next)}\n\nAll processes use it within moments. Its schema is checked first.`
+    if (!(await confirm({ title: `Change ${name}?`, say, verb: 'Save' }))) return
+    const input = { name, expected, value: next }
+    if (await act(instance, 'configurations/replace', input, () => `${name} is saved.`))
+      setDraft(undefined)
+  }
+  function saveDraft(): void {
+    try {
+      void save(JSON.parse(draft?.text ?? ''), draft?.expected)
+    } catch (error) {
+      notify(`That is no JSON: ${error}`)
+    }
+  }
+  return (
+    <>
+      <Panel id="value" title="Value" size="c4">
+        <textarea
+          class="json"
+          aria-labelledby="value"
+          rows={12}
+          spellcheck={false}
+          value={draft?.text ?? JSON.stringify(value, null, 2)}
+          onInput={({ currentTarget }) =>
+            setDraft({ expected: value, ...draft, text: currentTarget.value })
+          }
+        />
+        <div class="row">
+          <button type="button" class="go" disabled={!draft} onClick={saveDraft}>
+            Save …
+          </button>
+          <button type="button" disabled={!draft} onClick={() => setDraft(undefined)}>
+            Discard
+          </button>
+        </div>
+      </Panel>
+      <Panel
+        id="history"
+        title="History"
+        size="c8"
+        aside={`the last ten that ${instance} has seen`}
+      >
+        <ColumnTable
+          label={`History of ${name}`}
+          rows={history.map((each, index) => ({ ...each, index, before: history[index + 1] }))}
+          keyOf={({ version }) => version}
+          columns={[
+            ['seen at', ({ seenAtMs }) => clock(seenAtMs)],
+            [
+              'change',
+              (row) => (row.before ? changesOf(row.before.value, row.value) : shown(row.value)),
+              'prose',
+            ],
+            [
+              'actions',
+              (row) =>
+                row.index === 0 ? (
+                  'in use'
+                ) : (
+                  <button type="button" onClick={() => void save(row.value, value)}>
+                    Go back …
+                  </button>
+                ),
+            ],
+          ]}
+        />
+      </Panel>
+    </>
+  )
+}
+
+const shown = (value: unknown): string =>
+  (JSON.stringify(value) ?? 'nothing').replace(/(?<=^.{200}).+/, '…')
+
+function changesOf(before: unknown, after: unknown): string {
+  const fieldsOf = (value: unknown): Record<string, unknown> =>
+    typeof value === 'object' && value ? { ...value } : { value }
+  const [one, other] = [fieldsOf(before), fieldsOf(after)]
+  const changes = Object.keys({ ...one, ...other })
+    .filter((key) => JSON.stringify(one[key]) !== JSON.stringify(other[key]))
+    .map((key) => `${key} from ${shown(one[key])} to ${shown(other[key])}`)
+  return changes.join('; ') || 'no change'
+}

@@ -1,0 +1,161 @@
+/**
+ * `inspectable(node)`: lets the other processes of the namespace read this one's snapshots and run its commands, and lets it
+ * run theirs. It listens on a port of its own, always with TLS by a pre-shared key, and registers that port.
+ *
+ * Promised: without `secret` it listens on loopback only, and admits only callers that can read the registry. With `secret`
+ * it admits only callers that also have it. Not promised: different rights for different processes.
+ */
+import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+import { type CommandTransport, runHere } from '../../node/ask.ts'
+import { requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { nodeSession } from '../../primitives/registration/node-session.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { requireLoopback } from '../../runtime/tls/credentials.ts'
+import {
+  advertisedAddress,
+  requireAdvertised,
+} from '../../services/discovery/advertised-address.ts'
+import { rpcServer } from '../../services/rpc/server.ts'
+import { offerOperatorCommands } from '../publishing/operator-commands.ts'
+import { publishActivity } from '../publishing/publish-activity.ts'
+import { pid, processUsage } from '../server/process-usage.ts'
+import { type PeerDirectory, peerDirectory } from './peer-directory.ts'
+import { type PeerEntry, peerKeys, peerLimits, peerPrefix, peerService } from './peer-protocol.ts'
+
+export interface InspectableOptions {
+  /** The same in all processes: 32 to 1_000 random characters. Required beyond loopback. */
+  readonly secret?: string | undefined
+  /** Default: any free port; on the node's host with `secret`, else on loopback. */
+  readonly listen?: string
+  /** The address that others are told. Default: that port, on the host that the node advertises. */
+  readonly advertise?: string
+}
+
+export interface InspectablePart extends CommandTransport {
+  /** Opened by the first who asks. */
+  directory(): Promise<PeerDirectory>
+}
+
+type Settings = HoldfastNode['endpoint'] & { readonly secret: string | undefined }
+
+const ttlMs = 10_000
+const leaveMsMax = 2_000
+
+/** Works from `node.start()` on. */
+export function inspectable(node: HoldfastNode, options: InspectableOptions = {}): Running {
+  requireNode(node)
+  const settings = settingsOf(node, options)
+  const { process } = node.runtime.identity
+  return node.part('inspectable', process, settings, () => inspectablePart(node, settings))
+}
+
+/** The node's part, with default options unless it has one. */
+export function inspectableOf(node: HoldfastNode): InspectablePart {
+  const known = node.findPart('inspectable', node.runtime.identity.process)
+  return (known ?? inspectable(node)) as InspectablePart
+}
+
+function settingsOf({ endpoint }: HoldfastNode, options: InspectableOptions): Settings {
+  requireOptions('options of inspectable()', options)
+  const { secret } = options
+  if (
+    secret !== undefined &&
+    (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_000)
+  ) {
+    const found = typeof secret === 'string' ? `has ${secret.length} characters` : 'is no text'
+    throw new InvalidArgumentError(
+      `secret of inspectable() ${found}; expected 32 to 1000 random characters`,
+    )
+  }
+  const anyPort = (address?: string) => secret && address?.replace(/:\d+$/, ':0')
+  const {
+    listen = anyPort(endpoint.listen) ?? '127.0.0.1:0',
+    advertise = anyPort(endpoint.advertise),
+  } = options
+  requireText('listen of inspectable()', listen, 200)
+  if (advertise !== undefined) requireText('advertise of inspectable()', advertise, 200)
+  if (secret === undefined) requireLoopback('listen of inspectable()', listen, 'a secret')
+  requireAdvertised({ listen, advertise })
+  return { secret, listen, advertise }
+}
+
+function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePart {
+  const { runtime, publications } = node
+  const over = new AbortController()
+  const withdrawals = [
+    ...publishActivity(publications, runtime.clock),
+    ...offerOperatorCommands(node),
+    publications.snapshot('process', processUsage()),
+  ]
+  let serving: Promise<() => Promise<void>> | undefined
+  let opening: Promise<PeerDirectory> | undefined
+
+  async function directory(): Promise<PeerDirectory> {
+    over.signal.throwIfAborted()
+    opening ??= peerDirectory(node, settings.secret, over.signal).catch((error: unknown) => {
+      opening = undefined
+      throw error
+    })
+    return opening
+  }
+
+  async function stop(): Promise<void> {
+    over.abort(new ClosedError('this process is no longer inspectable'))
+    for (const withdraw of withdrawals) withdraw()
+    await Promise.allSettled([
+      serving?.then((close) => close()),
+      opening?.then(({ close }) => close()),
+    ])
+  }
+
+  return {
+    // It stays while consumers and services drain, and leaves before its session in the registry ends.
+    role: 'worker',
+    signal: over.signal,
+    directory,
+    async ask(process, request, signal) {
+      const client = (await directory()).client(process)
+      return client.run(request, { timeoutMs: request.timeoutMs, ...(signal && { signal }) })
+    },
+    async start() {
+      serving = servePeers(node, settings, over.signal)
+      await serving
+    },
+    stop,
+    [Symbol.asyncDispose]: stop,
+  }
+}
+
+/** @returns leaves the registry and closes the port. */
+async function servePeers(
+  node: HoldfastNode,
+  { secret, listen, advertise }: Settings,
+  signal: AbortSignal,
+): Promise<() => Promise<void>> {
+  const { runtime } = node
+  const session = nodeSession(node, ttlMs)
+  const salt = runtime.random.id('inspectable')
+  const tls = peerKeys(node, secret, salt)
+  // Without the node's observer: looking must not show among the calls.
+  const server = await rpcServer(runtime, { address: listen, tls, limits: peerLimits })
+  try {
+    server.serve(peerService, {
+      read: () => node.publications.read(),
+      run: (request, call) => runHere(node, request, call.signal),
+    })
+    const instance = runtime.identity.process
+    const address = advertisedAddress(advertise, server.address)
+    const startedAtMs = runtime.clock.wallMs()
+    const entry: PeerEntry = { format: 1, instance, address, pid, startedAtMs, salt }
+    const kept = session.keep({ prefix: peerPrefix, name: instance, value: JSON.stringify(entry) })
+    await kept.registered(signal)
+    return async () => {
+      await settledWithin(runtime.timers, leaveMsMax, kept.leave())
+      await server.close()
+    }
+  } catch (error) {
+    await server.close()
+    throw error
+  }
+}

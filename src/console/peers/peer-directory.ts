@@ -1,0 +1,99 @@
+/**
+ * The directory of inspectable processes: follows their entries in the registry, and keeps one RPC client for each that is
+ * asked. While the registry is away, the list stays as it was.
+ */
+import { UnavailableError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { membershipList } from '../../primitives/registration/membership-list.ts'
+import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import { notifier } from '../../runtime/notifier.ts'
+import { roundRobin } from '../../services/balancing/balancer.ts'
+import { endpointAt, fixedEndpoints } from '../../services/endpoint.ts'
+import { type RpcClient, rpcClient } from '../../services/rpc/client.ts'
+import {
+  type PeerEntry,
+  type PeerProcedures,
+  peerKeys,
+  peerLimits,
+  peerPrefix,
+  peerService,
+  readPeerEntry,
+} from './peer-protocol.ts'
+
+export interface PeerDirectory {
+  present(): readonly PeerEntry[]
+  /** Those whose registration expired in the last five minutes. One that stopped in order is not among them. */
+  vanished(): readonly PeerEntry[]
+  /** @throws {UnavailableError} it is not registered. */
+  client(instance: string): RpcClient<PeerProcedures>
+  close(): Promise<void>
+}
+
+const vanishedMs = 300_000
+const timeoutMs = 10_000
+
+export async function peerDirectory(
+  node: HoldfastNode,
+  secret: string | undefined,
+  signal: AbortSignal,
+): Promise<PeerDirectory> {
+  const { runtime } = node
+  const known = membershipList({ prefix: peerPrefix, read: readPeerEntry })
+  /** By salt. */
+  const clients = new Map<string, RpcClient<PeerProcedures>>()
+  const heard = notifier(runtime.timers)
+  let present = new Map<string, PeerEntry>()
+
+  function keepOnly(entries: readonly PeerEntry[]): void {
+    present = new Map(entries.map((entry) => [entry.instance, entry]))
+    const salts = new Set(entries.map(({ salt }) => salt))
+    for (const [salt, client] of clients) {
+      if (salts.has(salt)) continue
+      client.close()
+      clients.delete(salt)
+    }
+  }
+
+  const watch = watchedRegistry(runtime, await node.port('registry'), {
+    prefix: peerPrefix,
+    heard(news) {
+      known.apply(news, runtime.clock.monotonicMs())
+      keepOnly(known.present())
+      heard.notify()
+    },
+  })
+  await heard.wait({ timeoutMs, signal })
+
+  return {
+    present: known.present,
+    vanished: () =>
+      known
+        .vanished()
+        .filter(({ sinceMs }) => runtime.clock.monotonicMs() - sinceMs < vanishedMs)
+        .map(({ value }) => value),
+    client(instance) {
+      const entry = present.get(instance)
+      if (entry === undefined) {
+        throw new UnavailableError(
+          `no process "${instance}" is registered; has it called inspectable(node)?`,
+        )
+      }
+      const client =
+        clients.get(entry.salt) ??
+        rpcClient(runtime, peerService, {
+          source: fixedEndpoints([endpointAt(entry.address)]),
+          balancer: roundRobin().picker(runtime),
+          tls: peerKeys(node, secret, entry.salt),
+          limits: peerLimits,
+          timeoutMs,
+          connectTimeoutMs: timeoutMs,
+        })
+      clients.set(entry.salt, client)
+      return client
+    },
+    async close() {
+      await watch.close()
+      keepOnly([])
+    },
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * The registered processes as a source of views. Each has at most one question outstanding, and a slow one delays no view:
+ * its answer counts for the next.
+ */
+import type { Sections } from '../../observability/publications.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import type { ProcessView, ViewSource } from '../server/view.ts'
+import type { InspectablePart } from './inspectable.ts'
+import type { PeerDirectory } from './peer-directory.ts'
+import type { PeerEntry } from './peer-protocol.ts'
+
+interface Peer {
+  readonly entry: PeerEntry
+  readonly restarts: number
+  isGone?: boolean
+  isAsked?: boolean
+  sections?: Sections
+  answeredAtMs?: number
+  failure?: string
+}
+
+const waitMs = 400
+
+export function peerViews(node: HoldfastNode, part: InspectablePart): ViewSource {
+  const { clock, timers } = node.runtime
+  let peers = new Map<string, Peer>()
+
+  function peerOf(entry: PeerEntry, isGone: boolean): [string, Peer] {
+    const known = peers.get(entry.instance)
+    const peer =
+      known?.entry.salt === entry.salt ? known : { entry, restarts: (known?.restarts ?? -1) + 1 }
+    return [entry.instance, Object.assign(peer, { isGone })]
+  }
+
+  async function read(directory: PeerDirectory, peer: Peer): Promise<void> {
+    if (peer.isGone || peer.isAsked) return
+    peer.isAsked = true
+    try {
+      peer.sections = await directory.client(peer.entry.instance).read()
+      peer.answeredAtMs = clock.wallMs()
+    } catch (error) {
+      peer.failure = String(error)
+    }
+    peer.isAsked = false
+  }
+
+  return {
+    name: node.namespace,
+    processes: () => [...peers.values()].map(viewOf),
+    async snapshots() {
+      const directory = await part.directory()
+      peers = new Map([
+        ...directory.present().map((entry) => peerOf(entry, false)),
+        ...directory.vanished().map((entry) => peerOf(entry, true)),
+      ])
+      const reads = [...peers.values()].map((peer) => read(directory, peer))
+      await settledWithin(timers, waitMs, Promise.all(reads))
+      return Object.fromEntries([...peers].map(([name, { sections = {} }]) => [name, sections]))
+    },
+  }
+}
+
+function viewOf({ entry, restarts, isGone, answeredAtMs, failure }: Peer): ProcessView {
+  const { instance, pid, startedAtMs } = entry
+  const unheard = failure === undefined ? 'starting' : 'unreachable'
+  return {
+    instance,
+    service: instance.replace(/(?<!^pid)-\d+$/, ''),
+    pid: isGone ? null : pid,
+    state: isGone ? 'gone' : answeredAtMs === undefined ? unheard : 'ready',
+    restarts,
+    startedAtMs,
+    lastExit: isGone ? 'its registration expired' : undefined,
+    paused: false,
+    answeredAtMs,
+    failure,
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Sliding windows over what a process counts and measures: calls served and made, and messages per second. The window
+ * moves when it is read, so a call costs no clock and an idle process no timer.
+ */
+import type { Observer } from '../../observability/observer.ts'
+import {
+  addSample,
+  countCall,
+  quantileMs,
+  type Sample,
+} from '../../services/rollout/call-samples.ts'
+import type { Activity, CallFigures } from './sections.ts'
+
+interface Calls extends Sample {
+  totalMs: number
+}
+
+interface Slot {
+  readonly sinceMs: number
+  readonly served: Map<string, Calls>
+  readonly made: Map<string, Calls>
+  readonly sent: Map<string, number>
+  readonly handled: Map<string, number>
+}
+
+const slotMs = 5_000
+const windowMs = 20_000
+
+/** Keys are names of services, queues and groups, of which a node has at most 1,000 each. */
+export function activity(
+  nowMs: () => number,
+): Pick<Observer, 'count' | 'measure'> & { read(): Activity } {
+  let current = emptySlot(nowMs())
+  let slots = [current]
+  return {
+    count(name, labels, by = 1) {
+      if (name === 'queueSent') add(current.sent, labels?.queue, by)
+      else if (name === 'queueHandled') add(current.handled, labels?.queue, by)
+      else if (name === 'topicHandled') add(current.handled, labels?.group, by)
+      else if (name === 'rpcCallsFailed') callsOf(current.served, labels?.service).errors += by
+    },
+    measure(name, tookMs, labels) {
+      if (name !== 'rpcServedMs' && name !== 'rpcCallMs') return
+      const isMade = name === 'rpcCallMs'
+      const calls = callsOf(isMade ? current.made : current.served, labels?.service)
+      countCall(calls, isMade && labels?.outcome !== 'ok', tookMs)
+      calls.totalMs += tookMs
+    },
+    read() {
+      const atMs = nowMs()
+      if (atMs - current.sinceMs >= slotMs) {
+        const next = emptySlot(atMs)
+        // An idle service stays listed.
+        for (const side of ['served', 'made'] as const) {
+          for (const name of current[side].keys()) callsOf(next[side], name)
+        }
+        current = next
+        slots.push(next)
+      }
+      slots = slots.filter(({ sinceMs }) => atMs - sinceMs <= windowMs)
+      const seconds = Math.max(1, (atMs - (slots[0]?.sinceMs ?? atMs)) / 1_000)
+      return {
+        served: figuresOf(
+          slots.flatMap(({ served }) => [...served]),
+          seconds,
+        ),
+        made: figuresOf(
+          slots.flatMap(({ made }) => [...made]),
+          seconds,
+        ),
+        sent: ratesOf(
+          slots.flatMap(({ sent }) => [...sent]),
+          seconds,
+        ),
+        handled: ratesOf(
+          slots.flatMap(({ handled }) => [...handled]),
+          seconds,
+        ),
+      }
+    },
+  }
+}
+
+function emptySlot(sinceMs: number): Slot {
+  return { sinceMs, served: new Map(), made: new Map(), sent: new Map(), handled: new Map() }
+}
+
+function add(counts: Map<string, number>, name: string | undefined, by: number): void {
+  if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + by)
+}
+
+function callsOf(all: Map<string, Calls>, service = ''): Calls {
+  let calls = all.get(service)
+  if (calls === undefined) {
+    calls = { calls: 0, errors: 0, buckets: {}, totalMs: 0 }
+    all.set(service, calls)
+  }
+  return calls
+}
+
+const rounded = (value: number): number => Math.round(value * 100) / 100
+
+function figuresOf(pieces: readonly [string, Calls][], seconds: number): CallFigures[] {
+  const sums = new Map<string, Calls>()
+  for (const [service, piece] of pieces) {
+    const sum = callsOf(sums, service)
+    addSample(sum, piece)
+    sum.totalMs += piece.totalMs
+  }
+  return [...sums].map(([service, sum]) => ({
+    service,
+    calls: sum.calls,
+    errors: sum.errors,
+    perSecond: rounded(sum.calls / seconds),
+    totalMs: rounded(sum.totalMs),
+    p50Ms: rounded(quantileMs(sum, 0.5)),
+    p99Ms: rounded(quantileMs(sum, 0.99)),
+  }))
+}
+
+function ratesOf(pieces: readonly [string, number][], seconds: number): Activity['sent'] {
+  const sums = new Map<string, number>()
+  for (const [name, count] of pieces) add(sums, name, count)
+  return [...sums].map(([name, count]) => [name, rounded(count / seconds)])
+}

@@ -1,0 +1,112 @@
+/**
+ * An operator's commands on a node: parked transactions, rollouts, dead letters and configuration. Each uses the feature's
+ * own methods, with their checks. A feature is loaded when its command is first run.
+ */
+import type { Configuration } from '../../coordination/configuration/configuration.ts'
+import { InvalidArgumentError, refuse } from '../../errors.ts'
+import type { Queue } from '../../messaging/queue/queue.ts'
+import { requireGiven, requireList, requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { ListedLetter, NodeFacts } from './sections.ts'
+
+type Commands = Readonly<Record<string, (node: HoldfastNode, input: never) => Promise<unknown>>>
+
+interface LetterPage {
+  readonly name: string
+  readonly after?: string
+}
+
+const lettersMax = 50
+const transactions = () => import('../../transactions/find-transactions/stored-transactions.ts')
+
+/** They show the user's data. */
+const reading: Commands = {
+  'transactions/input': async (node, input) => (await transactions()).storedInput(node, input),
+  async 'dead-letters/body'(node, input: LetterPage & { readonly position: string }) {
+    for await (const { position, payload, headers } of pageOf(node, input)) {
+      if (position === input.position) return { payload, headers }
+    }
+    throw refuse('this dead letter is no longer there')
+  },
+  async 'configurations/read'(node, { name }: { readonly name: string }) {
+    const { seenValuesOf } = await import('../../coordination/configuration/configuration.ts')
+    const part = defined<Configuration<unknown>>(node, 'configuration', name)
+    return { value: part.current(), history: seenValuesOf(part) }
+  },
+}
+
+const changing: Commands = {
+  async 'transactions/operate'(node, input) {
+    if (await (await transactions()).operate(node, input)) return
+    throw refuse('it is not parked at this step; nothing was changed')
+  },
+  async 'rollouts/operate'(node, input) {
+    const { operateRollout } = await import('../../services/rollout/operator-actions.ts')
+    await operateRollout(node, input)
+  },
+  async 'dead-letters/redrive'(node, { name, ids }: { name: string; ids: string[] }) {
+    requireList('ids', ids, lettersMax)
+    return lettersOf(node, name).redrive(ids)
+  },
+  'configurations/replace': async (
+    node,
+    input: { name: string; expected: unknown; value: unknown },
+  ) =>
+    defined<Configuration<unknown>>(node, 'configuration', input.name).update((present) => {
+      if (input.value === undefined)
+        throw new InvalidArgumentError('value is absent; expected JSON')
+      if (JSON.stringify(present) === JSON.stringify(input.expected)) return input.value
+      throw refuse('somebody else has changed it meanwhile; nothing was saved')
+    }),
+}
+
+/** @returns what withdraws each offer. */
+export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {
+  const { observer, runtime, release } = node
+  return [
+    observer.snapshot('node', (): NodeFacts => ({ machine: runtime.identity.machine, release })),
+    observer.command('dead-letters/list', { access: 'view' }, (input) =>
+      listLetters(node, Object(input)),
+    ),
+    ...Object.entries({ ...reading, ...changing }).map(([command, run]) =>
+      observer.command(command, { access: 'act' }, async (input) => {
+        requireGiven(`input of "${command}"`, input as object)
+        const output = await run(node, input as never)
+        const { name, action, id } = Object(input)
+        if (command in changing) observer.event('operatorActed', { command, name, action, id })
+        return output
+      }),
+    ),
+  ]
+}
+
+async function listLetters(node: HoldfastNode, page: LetterPage): Promise<ListedLetter[]> {
+  const letters: ListedLetter[] = []
+  for await (const { id, reason, attempts, diedAt, position } of pageOf(node, page)) {
+    letters.push({ id, reason, attempts, position, diedAtMs: diedAt.getTime() })
+  }
+  return letters
+}
+
+function pageOf(node: HoldfastNode, { name, after }: LetterPage) {
+  return lettersOf(node, name).deadLetters({ limit: lettersMax, ...(after ? { after } : {}) })
+}
+
+/** A topic's group keeps its letters in a queue, but only the group can put them back. */
+function lettersOf(
+  node: HoldfastNode,
+  name: string,
+): Pick<Queue<unknown>, 'deadLetters' | 'redrive'> {
+  requireText('name of the queue', name, 200)
+  const group = name.replace(/\.dead$/, '')
+  return group !== name && node.findPart('group', group)
+    ? defined(node, 'group', group)
+    : defined(node, 'queue', name)
+}
+
+function defined<Feature>(node: HoldfastNode, kind: string, name: string): Feature {
+  requireText(`name of the ${kind}`, name, 200)
+  const part = node.findPart(kind, name)
+  if (part !== undefined) return part as Feature
+  throw new InvalidArgumentError(`the ${kind} is "${name}"; expected one that this process defines`)
+}

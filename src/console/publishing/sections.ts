@@ -1,0 +1,55 @@
+/**
+ * The formats of the sections and command outputs that this folder publishes and the page reads.
+ */
+
+/** The section `activity`: the last 15 to 20 seconds. */
+export interface Activity {
+  readonly served: readonly CallFigures[]
+  readonly made: readonly CallFigures[]
+  readonly sent: readonly (readonly [queue: string, perSecond: number])[]
+  readonly handled: readonly (readonly [queueOrGroup: string, perSecond: number])[]
+}
+
+export interface CallFigures {
+  readonly service: string
+  readonly calls: number
+  /** Of calls served: the handler threw. Of calls made: any error, refusals included. */
+  readonly errors: number
+  readonly perSecond: number
+  readonly totalMs: number
+  /** Quantiles are up to 9 % too high. */
+  readonly p50Ms: number
+  readonly p99Ms: number
+}
+
+/** The section `events` lists the latest warning or error of each name. */
+export interface RecentEvent {
+  readonly name: string
+  readonly level: string
+  readonly sentence: string
+  readonly atMs: number
+  /** How many of this name there were. */
+  readonly count: number
+}
+
+/** The section `breakers` lists those that have opened at least once. */
+export interface BreakerState {
+  readonly policy: string
+  readonly isOpen: boolean
+  readonly openings: number
+}
+
+/** The section `node`. */
+export interface NodeFacts {
+  readonly machine: string
+  readonly release: string | undefined
+}
+
+/** The command `dead-letters/list` returns these. */
+export interface ListedLetter {
+  readonly id: string
+  readonly reason: string
+  readonly attempts: number
+  readonly diedAtMs: number
+  readonly position: string
+}

@@ -1,0 +1,74 @@
+/**
+ * The console as a handler from `Request` to `Response`, for the user's own server. It reads only the query of an address
+ * (`?file=page.js`, `?api=stream`), so it works under any prefix, whether or not a framework or proxy strips it.
+ */
+import { requireFunction, requireGiven, requireNode } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { isForged } from '../../services/access/cross-site.ts'
+import { inspectableOf } from '../peers/inspectable.ts'
+import { peerViews } from '../peers/peer-views.ts'
+import { apiResponse, jsonResponse } from './api.ts'
+import { assetOf, assetResponse } from './assets.ts'
+import { type LiveViews, liveViews } from './live-views.ts'
+
+export interface DashboardOptions {
+  /**
+   * Asked for every request, and every 10 s for an open page. `true`: may look and act. `'view'`: may look, but not at
+   * bodies, inputs, configuration and heaps. Anything else: 403.
+   */
+  readonly allow: (request: Request) => boolean | 'view' | Promise<boolean | 'view'>
+}
+
+/** Processes are asked for the charts until so long after the last reader has left. */
+const idleMs = 3_600_000
+
+/** Shows this process and all of its namespace that have called `inspectable(node)`. */
+export function dashboard(
+  node: HoldfastNode,
+  options: DashboardOptions,
+): (request: Request) => Promise<Response> {
+  requireNode(node)
+  requireGiven('options of dashboard()', options)
+  const { allow } = options
+  requireFunction('allow of dashboard()', allow)
+  const part = inspectableOf(node)
+  let views: LiveViews | undefined
+  let refused = 0
+
+  async function accessOf(request: Request): Promise<'act' | 'view' | undefined> {
+    const answer = await allow(request)
+    if (answer === true) return 'act'
+    return answer === 'view' ? answer : undefined
+  }
+
+  return async (request) => {
+    const { searchParams: query, host } = new URL(request.url)
+    const header = (name: string) => request.headers.get(name) ?? undefined
+    const forged = isForged({ method: request.method, header }, header('host') ?? host, undefined)
+    const access = forged ? undefined : await accessOf(request)
+    if (access === undefined) {
+      refused += 1
+      return refusal(403, 'forbidden', 'this request may not use the console')
+    }
+    if (part.signal.aborted) return refusal(503, 'closed', 'the node was stopped')
+    const route = query.get('api')
+    if (route === null) {
+      const file = query.get('file')
+      return assetResponse(assetOf(file === null ? '/' : `/console/${file}`), '?file=')
+    }
+    if (views === undefined) {
+      views = liveViews({ ...peerViews(node, part), idleMs })
+      part.signal.addEventListener('abort', views.close)
+    }
+    return apiResponse(route, request, {
+      views,
+      ask: part.ask,
+      session: { access, guard: 'allow', refused },
+      isStillAllowed: async () => (await accessOf(request)) !== undefined,
+    })
+  }
+}
+
+function refusal(status: number, code: string, message: string): Response {
+  return jsonResponse({ error: { code, message, outcome: 'not-applied' } }, status)
+}

@@ -1,0 +1,39 @@
+/**
+ * The snapshot section `waiters`: the names that calls of this process wait for. Taking a lease reads no clock for it, so a
+ * wait counts from when a snapshot first saw it.
+ */
+import { type Observer, silentObserver } from '../../observability/observer.ts'
+import type { LeaseLine, LeaseTerms } from './lease-line.ts'
+import type { LeaseWaiter } from './lease-waiter.ts'
+
+type Lines = ReadonlyMap<string, LeaseLine>
+
+const shownMax = 1_000
+const sections = new WeakMap<Observer, { readonly holders: Set<Lines>; withdraw(): void }>()
+const seenAtMs = new WeakMap<LeaseWaiter, number>()
+
+/** @returns withdraws these lines. */
+export function publishWaiters({ observer, runtime }: LeaseTerms, lines: Lines): () => void {
+  if (observer === silentObserver) return () => {}
+  const holders = sections.get(observer)?.holders ?? new Set()
+  if (holders.size === 0) {
+    const withdraw = observer.snapshot('waiters', () => view(holders, runtime.clock.monotonicMs()))
+    sections.set(observer, { holders, withdraw })
+  }
+  holders.add(lines)
+  return () => {
+    if (holders.delete(lines) && holders.size === 0) sections.get(observer)?.withdraw()
+  }
+}
+
+function view(holders: ReadonlySet<Lines>, nowMs: number): readonly object[] {
+  const lines = [...holders].flatMap((each) => [...each.values()])
+  const waits = lines.flatMap(({ name, waiting }) => {
+    const [first] = waiting
+    if (first === undefined) return []
+    const sinceMs = seenAtMs.get(first) ?? nowMs
+    seenAtMs.set(first, sinceMs)
+    return { name, calls: waiting.length, waitedMs: Math.round(nowMs - sinceMs) }
+  })
+  return waits.slice(0, shownMax)
+}

@@ -1,0 +1,185 @@
+/**
+ * The console mounted in a Hono app, in a real browser, over five processes that it finds in the registry.
+ * `scripts/console-pictures.mjs` runs this file to take the pictures of `docs/console.md`.
+ */
+import { randomInt } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
+import { until } from '../shop/running-shop.ts'
+import { type OpenPage, openBrowser, openPage } from './browser.ts'
+import { runningStore, storeServices } from './running-store.ts'
+
+const {
+  HOLDFAST_SLOW_SERVICE,
+  HOLDFAST_PICTURES: pictures,
+  HOLDFAST_PICTURES_AFTER_MS = 0,
+} = process.env
+const slow = HOLDFAST_SLOW_SERVICE ?? storeServices[randomInt(storeServices.length)] ?? ''
+const store = runningStore(slow)
+let browser: Browser
+let origin: string
+let open: OpenPage
+let page: Page
+
+const click = (name: string) => page.getByRole('button', { name, exact: true }).click()
+const see = (text: string | RegExp) => page.getByText(text).first().waitFor()
+const finding = (title: string) => page.locator(`[data-finding="${title}"]`)
+
+async function go(place: string): Promise<void> {
+  await page.goto(`${origin}/admin/holdfast#/${place}`)
+  await page.locator(`[data-page=${place.split('/')[0]}][aria-current]`).waitFor()
+}
+
+async function picture(name: string): Promise<void> {
+  if (pictures === undefined) return
+  await page.mouse.move(0, 0)
+  await sleep(1_500)
+  const session = await page.context().newCDPSession(page)
+  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 60 })
+  writeFileSync(`${pictures}/${name}.webp`, data, 'base64')
+}
+
+beforeAll(async () => {
+  browser = await openBrowser()
+  origin = await store.start()
+  open = await openPage(browser, `${origin}/admin/holdfast`)
+  page = open.page
+  page.setDefaultTimeout(90_000)
+  await sleep(Number(HOLDFAST_PICTURES_AFTER_MS))
+}, 480_000)
+afterEach(() => expect(open.complaints).toEqual([]))
+afterAll(async () => {
+  await browser?.close()
+  await store.close()
+})
+
+it(`two clicks lead from the first page to the slow instance (HOLDFAST_SLOW_SERVICE=${slow})`, async () => {
+  // On a loaded machine others are truly slow too; findings.test.ts holds that those who wait are no finding.
+  const findings = page.locator('[data-finding$=" is slow"]')
+  await until(
+    'it to be the first slow service, and web to wait',
+    async () => {
+      const titles = await findings.locator('h3').allTextContents()
+      const isFelt = await page.locator('[data-row="web order"].hot').count()
+      return (isFelt > 0 && titles[0] === `${slow} is slow`) || undefined
+    },
+    100_000,
+  )
+  await picture('overview')
+  await finding(`${slow} is slow`).getByRole('link').click()
+  await picture('walk-service')
+  await page.getByRole('link', { name: /^See what/ }).click()
+  await page.getByRole('heading', { level: 1, name: `${slow}-1` }).waitFor()
+  await picture('walk-process')
+})
+
+it('shows limits, policies, groups, waiters, elections and engines', async () => {
+  const shown = {
+    services: [/[1-9]\d* allowed, \d+ refused/, 'circuitBreaker', 'waits for order'],
+    queues: [/visits.statistics/],
+    locks: [/(bank|payment)-1 \(1 call/, 'other candidates'],
+    settings: ['Durability:', '1 of 1 process'],
+    transactions: ['o-7f3a'],
+    processes: ['of 5 processes'],
+  }
+  for (const [place, texts] of Object.entries(shown)) {
+    await go(place)
+    for (const text of texts) await see(text)
+    await picture(place)
+  }
+})
+
+it('fits a phone, in the dark', async () => {
+  await page.setViewportSize({ width: 390, height: 800 })
+  await page.emulateMedia({ colorScheme: 'dark' })
+  const places = {
+    services: 'Breakers and limits',
+    [`services/${slow}`]: 'Calls from it',
+    settings: 'Durability:',
+    'settings/printer': 'Discard',
+    locks: 'Elections',
+    'queues/labels': 'the printer is offline',
+  }
+  for (const [place, text] of Object.entries(places)) {
+    await go(place)
+    await see(text)
+    const cut = await page
+      .locator('html, section')
+      .evaluateAll((all) =>
+        all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.textContent),
+      )
+    expect(cut, place).toEqual([])
+  }
+  await picture('phone')
+  await page.setViewportSize({ width: 1_280, height: 900 })
+  await page.emulateMedia({ colorScheme: 'light' })
+})
+
+it('a viewer sees the reason of a dead letter, and neither its body nor a button', async () => {
+  const { page: viewer } = await openPage(browser, `${origin}/support/#/queues/labels`)
+  await viewer.getByText('the printer is offline').waitFor({ timeout: 90_000 })
+  expect(await viewer.locator('main button').count()).toBe(0)
+  await viewer.close()
+})
+
+it('DL-3, SG-4: finds why an order is late, redrives its letter, retries its saga, and the chart recovers', async () => {
+  await go('overview')
+  await finding('o-7f3a is stuck').getByRole('link').click()
+  await click('Show the input')
+  await see('sea-salt')
+  await see('its label is not printed')
+  await picture('walk-order')
+
+  await page.keyboard.type('gq')
+  await page.getByRole('link', { name: 'labels' }).click()
+  await see('the printer is offline')
+  await click('Body')
+  await see('"orderId": "o-7f3a"')
+  await page.getByRole('figure', { name: /dead 1$/ }).waitFor()
+  await picture('walk-dead-letter')
+
+  await page.keyboard.type('gc')
+  await page.getByRole('link', { name: 'printer' }).click()
+  await page.getByRole('textbox', { name: 'Value' }).fill('{ "online": true }')
+  await click('Save …')
+  await see('online from false to true')
+  await click('Save')
+  await see('in use')
+
+  await go('queues/labels')
+  await click('Send again …')
+  await click('Send again')
+  await page.getByRole('figure', { name: /messages 0, dead 0$/ }).waitFor()
+  await picture('walk-recovered')
+
+  await page.keyboard.type('go')
+  await finding('o-7f3a is stuck').getByRole('link').click()
+  await click('Retry')
+  await page.locator('dd').getByText('committed').waitFor()
+})
+
+it('a paused process keeps its last values, and a killed one counts a restart', async () => {
+  await go('processes')
+  const stock = page.locator('[data-instance="stock-1"]')
+  store.signal('stock-1', 'SIGSTOP')
+  await stock.getByText(/as of/).waitFor()
+  store.signal('stock-1', 'SIGKILL')
+  await store.add('stock-1')
+  await stock.locator('[data-restarts="1"]').waitFor()
+})
+
+it('of 1,000 queues and 1,000 locks it draws 50, and the keyboard finds the last', async () => {
+  await store.add('many-1')
+  for (const [place, rows] of [
+    ['locks', '[data-lock]'],
+    ['queues', '[data-queue]'],
+  ] as const) {
+    await go(place)
+    await see(/and 95\d more/)
+    expect(await page.locator(rows).count()).toBe(50)
+    await page.keyboard.type('/aisle-999')
+    await page.locator(rows, { hasText: 'aisle-999' }).waitFor()
+  }
+})
