@@ -1,5 +1,6 @@
 // What the metrics of one call cost: a counter and a histogram with three labels, over 100 label sets; and their scrape.
 // Instance: record(labels, ms), scrape() => Promise<string>. Values are processor time.
+// By a profile, recording is bound by two map lookups for each label, and a scrape by the client's formatting of lines.
 import { prometheus } from 'holdfast/observability'
 import { Counter, exponentialBuckets, Histogram, Registry } from 'prom-client'
 import client from 'prom-client/package.json' with { type: 'json' }

@@ -122,7 +122,8 @@ function histogramSamples(
     count += inBucket
     return {
       metricName,
-      labels: { le: bound === undefined ? '+Inf' : bound / divisor, ...labels },
+      labels: { le: bound === undefined ? '+Inf' : bound / divisor },
+      sharedLabels: labels,
       value: count,
       exemplar: kept && { ...kept, value: kept.value / divisor },
     }

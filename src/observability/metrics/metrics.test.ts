@@ -47,14 +47,14 @@ describe('metrics', () => {
   it(
     'ME-1: histograms are in seconds, include their bounds, and merge across workers',
     withMetrics({ buckets: { payMs: [50, 300] } }, async ({ measure, registry }) => {
-      for (const ms of [50, 51, 899]) measure('payMs', ms)
+      for (const ms of [50, 51, 899]) measure('payMs', ms, { by: 'card' })
       const worker = await registry.getMetricsAsJSON()
       expect(await linesOf(AggregatorRegistry.aggregate([worker, worker]), 'pay')).toEqual([
-        'pay_seconds_bucket{le="0.05"} 2',
-        'pay_seconds_bucket{le="0.3"} 4',
-        'pay_seconds_bucket{le="+Inf"} 6',
-        'pay_seconds_sum 2',
-        'pay_seconds_count 6',
+        'pay_seconds_bucket{le="0.05",by="card"} 2',
+        'pay_seconds_bucket{le="0.3",by="card"} 4',
+        'pay_seconds_bucket{le="+Inf",by="card"} 6',
+        'pay_seconds_sum{by="card"} 2',
+        'pay_seconds_count{by="card"} 6',
       ])
     }),
   )

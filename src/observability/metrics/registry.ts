@@ -14,6 +14,8 @@ export interface PrometheusRegistry {
 export interface Sample {
   readonly metricName?: string
   readonly labels: Readonly<Record<string, string | number>>
+  /** Those of all lines of a series. The client formats them once, and remembers that by the object. */
+  readonly sharedLabels?: Labels
   readonly value: number
   readonly exemplar?: Exemplar | undefined
 }
@@ -34,22 +36,28 @@ export const noLabels: Labels = {}
 
 export function register(registry: PrometheusRegistry, collector: Collector): void {
   const { help, type, aggregator = 'sum' } = collector
+  const described = (values: readonly Sample[]): object => ({
+    name: metric.name,
+    help,
+    type,
+    aggregator,
+    values,
+  })
   const metric = {
     // A registry for OpenMetrics rewrites this field.
     name: prefix + collector.name + (type === 'counter' ? '_total' : ''),
     help,
     type,
     aggregator,
-    get: async () => ({
-      name: metric.name,
-      help,
-      type,
-      aggregator,
-      values: await collector.collect(),
-    }),
+    getForPromString: async () => described(await collector.collect()),
+    get: async () => described((await collector.collect()).map(withAllLabels)),
     reset: () => collector.reset?.(),
   }
   registry.registerMetric(metric as never)
+}
+
+function withAllLabels({ sharedLabels, ...sample }: Sample): Sample {
+  return { ...sample, labels: { ...sample.labels, ...sharedLabels } }
 }
 
 /** In OpenMetrics a counter and a histogram of one name collide, and so do `x_count` and a histogram `x`. */
