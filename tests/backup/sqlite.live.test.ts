@@ -27,12 +27,13 @@ const filler = (rows: number): string => `create table if not exists filler (byt
 it('PI-2: every moment across three generations can be restored, while a writer never rests', async () => {
   const ledger = await sqliteLedger()
   const writes = writer(ledger)
-  const { node, nightly, seen } = defined(ledger, { everyMs: 300 })
+  const { node, folder, seen, stop } = defined(ledger, { everyMs: 300 })
+  const { nightly } = defined(ledger, { to: files(folder) })
   await node.start()
   const first = await nightly.wait()
   await seen('backupTaken', 3)
   const last = await nightly.wait()
-  await writes.stop()
+  await Promise.all([writes.stop(), stop()])
   const count = isFull ? 200 : 10
   for (let step = 1; step <= count; step += 1) {
     await writes.expectRestored(nightly, new Date(+first + ((+last - +first) * step) / count))
@@ -52,10 +53,10 @@ it.each([
   'PI-1: large commits, rollbacks, checkpoints and VACUUM, also during the base backup, come back byte for byte. %s',
   async (pragmas) => {
     const ledger = await sqliteLedger(pragmas)
-    await ledger.run(`${filler(1_500)}; pragma wal_checkpoint(truncate); pragma cache_size = 20`)
+    await ledger.run(`${filler(4_500)}; pragma wal_checkpoint(truncate); pragma cache_size = 20`)
     const to = intercepted(async (write, key) => {
       if (key.endsWith('1-base/1'))
-        await ledger.run('delete from filler where rowid % 7 = 0; vacuum')
+        await ledger.run('delete from filler where rowid % 7 > 0; vacuum')
       return write()
     })
     const { node, nightly, stop } = defined(ledger, { to })

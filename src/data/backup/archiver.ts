@@ -7,7 +7,8 @@
 import { CorruptDataError } from '../../errors.ts'
 import { grownMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { baseName, type Complete, isComplete, type Manifest, manifestName } from './archive.ts'
+import { type Complete, isComplete, type Manifest, manifestName } from './archive.ts'
+import { uploadBase } from './base-upload.ts'
 import { type LogShipper, logShipper } from './log-shipper.ts'
 import type { OpenBackup } from './open-backup.ts'
 import { moment } from './recovery-plan.ts'
@@ -79,9 +80,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     const shipper = logShipper(archive, number, follower)
     const previous = current
     try {
-      let pieces = 0
-      const write = (bytes: Uint8Array) => archive.write(baseName(number, ++pieces), {}, bytes)
-      const { sinceMs, facts } = await follower.copyBase(write, signal)
+      const { sinceMs, facts, pieces } = await uploadBase(archive, number, follower, signal)
       while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal })
       await ship()
       signal.throwIfAborted()

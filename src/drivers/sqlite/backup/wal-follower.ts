@@ -22,8 +22,6 @@ export interface WalFollower {
 const checkpointFrames = 1_000
 /** Writers wait for a checkpoint only when the log is this long. */
 const blockingFrames = 4_000
-/** A busy writer frees the lock for microseconds, which SQLite's own waiting sleeps through. */
-const lockTriesMax = 200
 const neverNotified = new Int32Array(new SharedArrayBuffer(4))
 const recordBytesMax = 2 ** 20
 
@@ -80,21 +78,20 @@ export function walFollower(
 
   function checkpoint(): void {
     advanceReader()
-    unlessBusy(() => spare.exec('PRAGMA wal_checkpoint(PASSIVE)'))
+    // Busy means that a writer runs a checkpoint of its own, which stops short of the end.
+    const passive = spare.prepare('PRAGMA wal_checkpoint(PASSIVE)')
+    soon(() => Number(passive.run([]).rows[0]?.busy) === 0)
     advanceReader()
     lastCheckpoint = copied
     mayBlockCheckpoints = true
   }
 
   function blockingCheckpoint(): void {
-    for (let tries = 0; tries < lockTriesMax; tries += 1) {
-      if (!unlessBusy(() => writer.exec('BEGIN IMMEDIATE'))) continue
-      try {
-        checkpoint()
-        return
-      } finally {
-        writer.exec('ROLLBACK')
-      }
+    if (!soon(() => unlessBusy(() => writer.exec('BEGIN IMMEDIATE')))) return
+    try {
+      checkpoint()
+    } finally {
+      writer.exec('ROLLBACK')
     }
   }
 
@@ -117,6 +114,15 @@ export function walFollower(
       return seenMs
     },
   }
+}
+
+/** Tries for about 50 ms. A busy writer frees its locks for microseconds, which SQLite's own waiting sleeps through. */
+function soon(attempt: () => boolean): boolean {
+  for (let tries = 0; tries < 300; tries += 1) {
+    if (attempt()) return true
+    Atomics.wait(neverNotified, 0, 0, 0.1)
+  }
+  return false
 }
 
 function unlessBusy(attempt: () => void): boolean {
