@@ -109,12 +109,12 @@ describe('three real members', () => {
       await running.members.get(id)?.close()
       running.members.delete(id)
       await running.leader()
-      await sleep(runtime.timers, 300)
+      const before = sum
+      while (sum < before + 5n) await Promise.race([counting, sleep(runtime.timers, 20)])
       await running.start(id)
     }
     stop = true
     await counting
-    expect(sum).toBeGreaterThan(10n)
     expect(await records.add('s', 'n', { by: 0 })).toBe(sum)
     expect(held && (await leases.renew(held, 60_000)).token).toBe(held?.token)
     await close()

@@ -68,6 +68,8 @@ export const waitingCases: readonly LeaseCase[] = [
       const name = unique('lease')
       const other = await another()
       const ttlMs = shortMs(store)
+      // It connects now, and not within the short life of the lease.
+      await other.release(await taken(other, requestFor(bench, unique('lease'))))
       await taken(store, requestFor(bench, name, { ttlMs }))
       const first = requestFor(bench, name, { line: { fair: true, wake() {} } })
       await refused(other, first)
