@@ -4,7 +4,6 @@
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -12,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type ClusterOptions, clusterStores } from '../../drivers/cluster/index.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { certificateAuthority } from '../../testing/engines/index.ts'
+import { freePort } from '../../testing/engines/ports.ts'
 import type { ClusterStatus } from './cluster-status.ts'
 
 const command = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
@@ -79,17 +79,6 @@ async function start(id: string, ...more: readonly string[]): Promise<Member> {
     child.once('exit', (code) => reject(new Error(`${id} ended with ${code}: ${text}`)))
   })
   return { output: () => text, gone, child }
-}
-
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' ? (address?.port ?? 0) : 0))
-    })
-  })
 }
 
 async function count(by: number, at = 'm2'): Promise<bigint | undefined> {

@@ -1,7 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,6 +10,7 @@ import type { Driver } from '../../ports/driver.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { freePort } from '../../testing/engines/ports.ts'
 import { conforms } from '../../testing/scenarios/conforms.sim.ts'
 import { type ClusterMember, type ClusterStores, clusterMember, clusterStores } from './index.ts'
 
@@ -68,17 +68,6 @@ async function startAll(secret: Secret): Promise<Running> {
       await rm(folder, { recursive: true, force: true })
     },
   }
-}
-
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' ? (address?.port ?? 0) : 0))
-    })
-  })
 }
 
 describe('three real members with a pre-shared key', () => {
