@@ -1,7 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,6 +10,7 @@ import type { Driver } from '../../ports/driver.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { freePort } from '../../testing/engines/ports.ts'
 import { conforms } from '../../testing/scenarios/conforms.sim.ts'
 import { type ClusterMember, type ClusterStores, clusterMember, clusterStores } from './index.ts'
 
@@ -70,17 +70,6 @@ async function startAll(secret: Secret): Promise<Running> {
   }
 }
 
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' ? (address?.port ?? 0) : 0))
-    })
-  })
-}
-
 describe('three real members with a pre-shared key', () => {
   const driver: Driver<'leases' | 'registry' | 'records'> = {
     name: 'cluster',
@@ -109,12 +98,12 @@ describe('three real members', () => {
       await running.members.get(id)?.close()
       running.members.delete(id)
       await running.leader()
-      await sleep(runtime.timers, 300)
+      const before = sum
+      while (sum < before + 5n) await Promise.race([counting, sleep(runtime.timers, 20)])
       await running.start(id)
     }
     stop = true
     await counting
-    expect(sum).toBeGreaterThan(10n)
     expect(await records.add('s', 'n', { by: 0 })).toBe(sum)
     expect(held && (await leases.renew(held, 60_000)).token).toBe(held?.token)
     await close()
