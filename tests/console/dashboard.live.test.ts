@@ -24,7 +24,8 @@ let open: OpenPage
 let page: Page
 
 const click = (name: string) => page.getByRole('button', { name, exact: true }).click()
-const see = (text: string | RegExp) => page.getByText(text).first().waitFor()
+const see = (text: string | RegExp) =>
+  page.getByText(text).locator('visible=true').first().waitFor()
 const finding = (title: string) => page.locator(`[data-finding="${title}"]`)
 
 async function go(place: string): Promise<void> {
@@ -81,6 +82,7 @@ it('shows limits, policies, groups, waiters, elections and engines', async () =>
     queues: [/visits.statistics/],
     locks: [/(bank|payment)-1 \(1 call/, 'other candidates'],
     settings: ['Durability:', '1 of 1 process'],
+    traces: ['check out'],
     transactions: ['o-7f3a'],
     processes: ['of 5 processes'],
   }

@@ -7,6 +7,7 @@ import { dashboard, inspectable } from 'holdfast/console'
 import { configuration, election, lock } from 'holdfast/coordination'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { queue, topic } from 'holdfast/messaging'
+import { span, traceRecorder } from 'holdfast/observability'
 import { circuitBreaker, limiter, policy, tokenBucket } from 'holdfast/resilience'
 import { client, procedure, serve, service } from 'holdfast/services'
 import { saga } from 'holdfast/transactions'
@@ -21,7 +22,7 @@ const node = holdfast({
   release: '1.4.0',
   otherwise: sqlite(`${folder}/store.db`),
   records: impatient(sqlite(`${folder}/records.db`)),
-  observe: [],
+  observe: [traceRecorder()],
 })
 inspectable(node)
 process.on('disconnect', () => process.exit())
@@ -42,7 +43,8 @@ async function web() {
   const guarded = policy(node, 'orders', [circuitBreaker({ failureShareMax: 0.9, openMs: 500 })])
   const visits = topic(node, 'visits')
   visits.group('statistics').consume(() => {}, { concurrency: 1 })
-  setInterval(() => Promise.allSettled([limit.take('ann'), visits.send(1), guarded.run(work)]), 250)
+  const checkOut = () => Promise.allSettled([limit.take('ann'), visits.send(1), guarded.run(work)])
+  setInterval(() => span(node, 'check out', checkOut), 250)
   const app = new Hono()
   app.mount('/admin/holdfast', dashboard(node, { allow: () => true }))
   app.mount('/support', dashboard(node, { allow: () => 'view' }))

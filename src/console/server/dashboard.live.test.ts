@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { holdfast } from '../../node/index.ts'
+import { profile } from '../../observability/index.ts'
 import { commandLimits } from '../../observability/publications.ts'
 import { dashboard, inspectable } from '../index.ts'
 
@@ -53,6 +54,11 @@ it('the longest output arrives, and a longer one is an error', async () => {
   const input = commandLimits.outputCharactersMax - 2
   expect(String(await ask('view', { name: 'long', input })).length).toBe(input)
   expect(await ask('view', { name: 'long', input: input + 1 })).toBe('limit-exceeded')
+})
+
+it('profile() reaches another node the same way', async () => {
+  const file = await profile(web, 'order-1', { kind: 'cpu', forMs: 100 })
+  expect(file.length).toBeGreaterThan(50)
 })
 
 it('a stranger gets nothing, and nobody gets a file outside the page', async () => {
