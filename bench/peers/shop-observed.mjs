@@ -1,9 +1,10 @@
 // What observing costs the shop: the processor time of all its processes for one order, without the load client.
 //
-//   npm run build && node bench/peers/shop-observed.mjs [--rounds 10] [--orders 400] [--warm 2500] [--only none,traces]
+//   npm run build && node bench/peers/shop-observed.mjs [--rounds 10] [--orders 250] [--warm 1500] [--only none,traces]
 //
 // Nothing is sampled away: `traces` records every span of every order. `opentelemetry` is the peer and runs only when it is
 // named: the SDK with its batch processor, which exports every span to a real Zipkin whose time is not counted.
+// So does `context`, the floor of every tracer: an active AsyncLocalStorage, and no span.
 // The shops run side by side and get their orders in turn. `rise` is the median over the rounds, each against its own `none`.
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
@@ -15,7 +16,7 @@ import { skus, users } from '../../build/shop/shared/catalog.js'
 import { zipkinServer } from '../../dist/testing/engines/index.js'
 import { check, median, root } from './lib.mjs'
 
-const defaults = { rounds: '10', orders: '400', warm: '2500', only: 'none,traces,metrics' }
+const defaults = { rounds: '10', orders: '250', warm: '1500', only: 'none,traces,metrics' }
 const options = Object.entries(defaults).map(([name, value]) => [
   name,
   { type: 'string', default: value },
@@ -23,10 +24,17 @@ const options = Object.entries(defaults).map(([name, value]) => [
 const { values } = parseArgs({ options: Object.fromEntries(options) })
 const names = [...new Set(['none', ...values.only.split(',')])]
 const zipkin = names.includes('opentelemetry') ? await zipkinServer() : undefined
+const context = `import { AsyncLocalStorage } from 'node:async_hooks'
+  if (process.env.HOLDFAST_INSTANCE) new AsyncLocalStorage().enterWith({})`
+const environments = {
+  opentelemetry: { HOLDFAST_SHOP_ZIPKIN: zipkin?.url },
+  context: { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(context)}` },
+}
 const customers = 50
 const agent = new Agent({ keepAlive: true, timeout: 4_000 })
 const shops = []
 let keys = 0
+process.on('exit', () => shops.map((shop) => shop.stop()))
 
 function post({ url }, path, body) {
   const headers = {
@@ -44,17 +52,12 @@ function post({ url }, path, body) {
 }
 
 async function open(name) {
-  const environment =
-    name === 'opentelemetry'
-      ? { HOLDFAST_SHOP_OBSERVE: 'none', HOLDFAST_SHOP_ZIPKIN: zipkin.url }
-      : { HOLDFAST_SHOP_OBSERVE: name }
+  const environment = { HOLDFAST_SHOP_OBSERVE: name, ...environments[name] }
   const started = await startShop({ dataFolder: join(root, name), port: 0, environment, log() {} })
   const shop = { ...started, name, samples: [] }
   shops.push(shop)
   const processes = await (await fetch(new URL('/api/processes', shop.url))).json()
   shop.pids = [shop.pid, ...processes.map(({ pid }) => pid)]
-  for (const sku of skus) await post(shop, '/api/admin/stock', { sku, quantity: 1e6 })
-  for (const userId of users) await post(shop, '/api/admin/accounts', { userId, balanceCents: 1e9 })
   await msPerOrder(shop, Number(values.warm))
 }
 
@@ -70,7 +73,9 @@ async function msPerOrder(shop, orders) {
     }
   }
   await Promise.all(Array.from({ length: customers }, customer))
-  return (usedMs() - beforeMs) / orders
+  const eachMs = (usedMs() - beforeMs) / orders
+  console.error(`${shop.name}: ${orders} orders, ${eachMs.toFixed(2)} ms each`)
+  return eachMs
 }
 
 try {

@@ -13,6 +13,7 @@ export interface TraceContext {
 }
 
 const form = /^([\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(-.*)?$/
+const [noTrace, noSpan] = ['0'.repeat(32), '0'.repeat(16)]
 
 /** @returns `undefined` for what the standard says to ignore: the work then begins a trace of its own. */
 export function readTraceparent(header: string | undefined): TraceContext | undefined {
@@ -22,7 +23,7 @@ export function readTraceparent(header: string | undefined): TraceContext | unde
   if (version === undefined || version === 'ff' || (version === '00' && more !== undefined)) {
     return undefined
   }
-  if (/^0+$/.test(traceId) || /^0+$/.test(spanId)) return undefined
+  if (traceId === noTrace || spanId === noSpan) return undefined
   // Only the first bit is defined; others are not to be passed on.
   return { traceId, spanId, traceFlags: Number.parseInt(flags, 16) & 1 }
 }

@@ -12,7 +12,7 @@ export const slowMs = 500
 /** Many spans take less than a millisecond. */
 export const fineTime: typeof time = (ms) => (ms < 9.95 ? [ms.toFixed(1), 'ms'] : time(ms))
 export const placeOf = ({ instance }: Cost): string => instance ?? 'queues and pauses'
-export const shareOf = ({ share }: Cost): string => `${Math.round(100 * share)} %`
+export const shareOf = ({ share }: Cost): string => `${Math.round(100 * share)}\u00a0%`
 
 export function Silent({
   instances,

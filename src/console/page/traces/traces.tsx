@@ -132,7 +132,7 @@ function Finding({ traces }: { readonly traces: readonly AssembledTrace[] }): JS
           {cause}.
         </b>
       </div>
-      <a class="btn" href={hrefOf('processes', cause)}>
+      <a href={hrefOf('processes', cause)}>
         See {cause}
       </a>
     </div>

@@ -4,7 +4,7 @@
 
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { offerer } from '../data/ask.ts'
+import { offerer, offers } from '../data/ask.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName, State, type Tone } from '../parts/icon.tsx'
@@ -43,7 +43,9 @@ export function TransactionPage(props: {
   const old = found === undefined || saga.old ? ` As it was at ${clock(saga.atMs)}.` : ''
   return (
     <>
-      <Head up={up} title={`${saga.id}${stuck}`} say={`${began}${ended}.${old}`} />
+      <Head up={up} title={`${saga.id}${stuck}`} say={`${began}${ended}.${old}`}>
+{offers(view, 'traces/find').length > 0 && <a href={hrefOf('traces', saga.id)}>Find its trace</a>}
+</Head>
       {parked && (
         <div class="note bad" role="alert">
           <Icon name="bad" />
