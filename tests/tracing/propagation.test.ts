@@ -225,7 +225,7 @@ it(
         await look()
         if (call === 1) throw new UnavailableError('busy')
       })
-      await door.run('key', look, { waitMs: 5_000 })
+      await door.run('key', look)
     }
     await Promise.all([1, 2, 3, 4].map(() => span(node, 'customer', customer)))
     expect(seen).toEqual(Array(12).fill(true))

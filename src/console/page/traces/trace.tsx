@@ -85,9 +85,7 @@ function Title({ trace }: { readonly trace: AssembledTrace }): JSX.Element {
       }
     >
       {most?.instance && (
-        <a href={hrefOf('processes', most.instance)}>
-          See what {most.instance} does
-        </a>
+        <a href={hrefOf('processes', most.instance)}>See what {most.instance} does</a>
       )}
     </Head>
   )

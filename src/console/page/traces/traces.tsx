@@ -132,9 +132,7 @@ function Finding({ traces }: { readonly traces: readonly AssembledTrace[] }): JS
           {cause}.
         </b>
       </div>
-      <a href={hrefOf('processes', cause)}>
-        See {cause}
-      </a>
+      <a href={hrefOf('processes', cause)}>See {cause}</a>
     </div>
   )
 }

@@ -44,8 +44,10 @@ export function TransactionPage(props: {
   return (
     <>
       <Head up={up} title={`${saga.id}${stuck}`} say={`${began}${ended}.${old}`}>
-{offers(view, 'traces/find').length > 0 && <a href={hrefOf('traces', saga.id)}>Find its trace</a>}
-</Head>
+        {offers(view, 'traces/find').length > 0 && (
+          <a href={hrefOf('traces', saga.id)}>Find its trace</a>
+        )}
+      </Head>
       {parked && (
         <div class="note bad" role="alert">
           <Icon name="bad" />
