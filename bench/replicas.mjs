@@ -5,6 +5,8 @@
 // The floor is pg by hand: BEGIN, the statement, COMMIT. The peer is Drizzle's `withReplicas`, which sends a read as one
 // statement to any replica, and knows neither lag nor positions. Every commit waits for one standby.
 // `cpuUs` is the processor time of this process for one call.
+// Round trips bound it: in a profile of the whole run, writes to sockets take over half of the time. A position adds one
+// statement to the three of the floor; a write adds two, and under replication also its share of a confirmation.
 import { eq } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, withReplicas } from 'drizzle-orm/pg-core'
