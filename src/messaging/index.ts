@@ -1,6 +1,6 @@
 export { type Inbox, type InboxOptions, inbox, inboxTables } from './inbox/inbox.ts'
 export type { Destination, SentLater } from './outbox/destination.ts'
-export { type Outbox, type OutboxDeadLetter, outbox } from './outbox/outbox.ts'
+export { type Outbox, type OutboxDeadLetter, type OutboxOptions, outbox } from './outbox/outbox.ts'
 export { outboxTables } from './outbox/outbox-table.ts'
 export type { ConsumeAllOptions, ConsumeOptions, ConsumerOptions } from './queue/consume-options.ts'
 export type { DeadLetter, Redriven, RedriveOptions } from './queue/dead-letters.ts'

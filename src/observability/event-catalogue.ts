@@ -142,10 +142,20 @@ const messages: Section = {
   ),
 }
 
+const eventSourcing: Section = {
+  aggregateSnapshotFailed: warn('{aggregate}: no snapshot of {key}[: {error}]; it is replayed'),
+  projectionFailed: warn('{projection}: events were not applied[: {error}][; {next}]'),
+  projectionBlocked: error('{projection}: command {id} of {key} failed[: {error}]; the rest waits'),
+  projectionVersionDiffered: warn('{projection} is of version {stored}; {version} needs a rebuild'),
+  projectionRebuilt: info('{projection} was rebuilt in version {version}'),
+}
+
 const outboxes: Section = {
   outboxRelayFailed: warn(
     'outbox {outbox}: messages could not be relayed[: {error}][; {next}]; they stay in the database',
   ),
+  outboxStreamStarted: info('outbox {outbox}: follows commits by logical decoding'),
+  outboxStreamLost: warn('outbox {outbox}: no stream[: {error}][; {next}]; it reads its table'),
   outboxBlocked: warn(
     'outbox {outbox}: {to} did not take a message[: {error}][; {next}]; the others go on',
   ),
@@ -358,6 +368,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   'Locks and leases': leases,
   'Queues and positions': messages,
   'Outboxes and inboxes': outboxes,
+  'Aggregates and projections': eventSourcing,
   'Transactional messages and webhooks': notifications,
   'Sagas and idempotency': sagas,
   'TCC, two-phase and three-phase commit': commits,

@@ -19,6 +19,7 @@ export type {
   CacheStore,
   FillRight,
 } from './data/cache-store.ts'
+export type { CommitListener, CommitStream } from './data/commit-stream.ts'
 export type { Encryption } from './data/encryption.ts'
 export type { ObjectStorage, ObjectStore } from './data/object-store.ts'
 export type {

@@ -156,6 +156,7 @@ engineSuite('postgres', 'on Postgres', () => {
 
   it('a server that runs already, by its URL, also for the tables of the example', async () => {
     await using server = await postgresServer()
+    expectPrinted('event-sourcing.mjs', server.url, '--database', server.url)
     expectPrinted('outbox.mjs', server.url, '--database', server.url)
   })
 })

@@ -52,6 +52,11 @@ rpc Reserve(ReserveRequest) returns (ReserveResponse);`,
   'election.mjs': `
 leading: true
 others see the same token: true`,
+  'event-sourcing.mjs': `
+order-1 committed 201
+order-1 committed 201
+order-2 no cover 201
+rebuilt 201`,
   'events.mjs': `
 error messageFailed | mails: message mail-1 failed on attempt 1 of 10: no address; next: dead letter
 act on it: { queue: 'mails', id: 'mail-1', reason: 'no address' }`,

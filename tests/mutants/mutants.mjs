@@ -14,6 +14,7 @@ import { blind } from './blind.mjs'
 import { caches } from './caches.mjs'
 import { commits } from './commits.mjs'
 import { drivers } from './drivers.mjs'
+import { eventSourcing } from './event-sourcing.mjs'
 import { features } from './features.mjs'
 import { least } from './fewest-faults.mjs'
 import { proxying } from './gateway.mjs'
@@ -51,6 +52,7 @@ export const mutants = [
   ...kernels,
   ...drivers,
   ...features,
+  ...eventSourcing,
   ...rollouts,
   ...logs,
   ...failover,

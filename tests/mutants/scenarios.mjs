@@ -27,6 +27,10 @@ export const trials = {
   queue: scenario('src/testing/scenarios/queue/queue.sim.test.ts', 'no loss, no phantom'),
   composed: scenario('src/testing/scenarios/queue/composed.sim.test.ts', 'a broker without ids'),
   rotation: scenario('src/testing/scenarios/outbox/outbox.sim.test.ts', 'a key rotation'),
+  'event-sourcing': scenario(
+    'src/testing/scenarios/event-sourcing/event-sourcing.sim.test.ts',
+    'each command takes effect',
+  ),
   outbox: scenario('src/testing/scenarios/outbox/outbox.sim.test.ts', 'each committed message'),
   halfMessage: scenario(
     'src/testing/scenarios/transactional-message/transactional-message.sim.test.ts',

@@ -5,7 +5,7 @@ import { auditLog, auditLogTables } from '../../src/data/index.ts'
 import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { memcached } from '../../src/drivers/memcached/index.ts'
 import { nats } from '../../src/drivers/nats/index.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
+import { logicalDecoding, postgres } from '../../src/drivers/postgres/index.ts'
 import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
 import { fencedCommands, redis, redlock } from '../../src/drivers/redis/index.ts'
 import { fencedObject, s3 } from '../../src/drivers/s3/index.ts'
@@ -14,6 +14,7 @@ import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncTransaction } from '../../src/ports/transaction.ts'
 import { compareAndSet, participant } from '../../src/transactions/index.ts'
 import { any, letters, type Made, name, only, optional, options, row, text } from './public-api.ts'
+import { ofEventSourcing } from './public-event-sourcing.ts'
 
 export interface Connection extends SyncTransaction {
   exec(text: string): void
@@ -49,7 +50,9 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
     holds.confirm(tx, id, work)
   }
   const noted = () => [only(db), text(), only(() => 1)]
+  const events = ofEventSourcing(node, db)
   const calls = {
+    ...events.calls,
     participant: row(participant, () => [
       only(node),
       name(),
@@ -70,7 +73,11 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
     'auditLog().verify': row(refunds.verify, () => [
       options({ atLeast: optional(only(undefined)) }),
     ]),
-    outbox: row(outbox, () => [only(node), name()]),
+    outbox: row(outbox, () => [only(node), name(), options({ from: optional(only(undefined)) })]),
+    logicalDecoding: row(logicalDecoding, () => [
+      only({ ...pool, options: {} }),
+      options({ walBytesMax: optional(only(2 ** 20)) }),
+    ]),
     'outbox().send': row(inTransaction(mail.send), () => [
       only(db),
       only(parcels),
@@ -110,6 +117,12 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
   }
   return {
     calls,
-    objects: { 'auditLog()': refunds, 'outbox()': mail, 'inbox()': billed, 'participant()': holds },
+    objects: {
+      ...events.objects,
+      'auditLog()': refunds,
+      'outbox()': mail,
+      'inbox()': billed,
+      'participant()': holds,
+    },
   }
 }

@@ -6,6 +6,8 @@ import { gaplessSequenceTables } from '../../coordination/ids/gapless-sequence.t
 import { fenceTables } from '../../coordination/lock/fence.ts'
 import { auditLogTables } from '../../data/audit-log/audit-table.ts'
 import { shardTables } from '../../data/sharding/ownership.ts'
+import { projectionTables } from '../../data/event-sourcing/checkpoint-table.ts'
+import { eventTables } from '../../data/event-sourcing/event-tables.ts'
 import { branchTables } from '../../drivers/shared/branches/branch-notes.ts'
 import { inboxTables } from '../../messaging/inbox/inbox.ts'
 import { outboxTables } from '../../messaging/outbox/outbox-table.ts'
@@ -23,12 +25,15 @@ const parts: Readonly<Record<string, PartTables>> = {
   'keep(tx) of idempotency': answerTables,
   auditLog: auditLogTables,
   shards: shardTables,
+  aggregate: eventTables,
+  projection: projectionTables,
   participant: participantTables,
   'two-phase and three-phase commit': branchTables,
 }
 
 export function tablesOf(dialect: SqlDialect): string {
   return Object.entries(parts)
+    .filter(([, tables]) => tables[dialect].length > 0)
     .map(([part, tables]) => {
       const statements = tables[dialect].map((statement) => `${statement.trim()};\n`)
       return `-- ${part}\n${statements.join('\n')}`

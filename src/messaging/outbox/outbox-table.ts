@@ -104,11 +104,21 @@ export function oldestRows(
   }
 }
 
+export function numberedRows(outbox: string, numbers: readonly SqlValue[]): PartStatement {
+  const { text, values } = fromNumbers(outbox, numbers)
+  return { text: `SELECT seq, target, id, message, at, reason ${text} ORDER BY seq`, values }
+}
+
 export function deleteRows(outbox: string, numbers: readonly SqlValue[]): PartStatement {
+  const { text, values } = fromNumbers(outbox, numbers)
+  return { text: `DELETE ${text}`, values }
+}
+
+function fromNumbers(outbox: string, numbers: readonly SqlValue[]): PartStatement {
   const padded = paddedList(numbers)
   const list = padded.map(() => '?').join(', ')
   return {
-    text: `DELETE FROM holdfast_outbox WHERE outbox = ? AND seq IN (${list})`,
+    text: `FROM holdfast_outbox WHERE outbox = ? AND seq IN (${list})`,
     values: [outbox, ...padded],
   }
 }

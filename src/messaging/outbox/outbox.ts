@@ -19,6 +19,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import {
   type Encryption,
   encryptedBodyBytesMax,
@@ -27,7 +28,7 @@ import {
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
+import { ensureTables, openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -57,6 +58,11 @@ export interface Outbox {
   redrive(ids: readonly string[] | 'all'): Promise<number>
 }
 
+export interface OutboxOptions {
+  /** `logicalDecoding(pool)`: the database reports commits. Absent: senders wake the relay, and it searches the table. */
+  readonly from?: CommitStream
+}
+
 export interface OutboxDeadLetter {
   readonly id: string
   /** `queue/orders` */
@@ -71,13 +77,24 @@ const pageMax = 100
 const ttlMs = 10_000
 
 /** Defines an outbox. Opens nothing; from `node.start()` on one of all processes that define it sends. */
-export function outbox(node: HoldfastNode, name: string): Outbox {
+export function outbox(node: HoldfastNode, name: string, options: OutboxOptions = {}): Outbox {
   requireNode(node)
   requireText('name of the outbox', name, 100)
-  return node.part('outbox', name, {}, () => outboxPart(node, name))
+  requireOptions(`options of the outbox "${name}"`, options)
+  const { from } = options
+  if (from !== undefined && typeof from?.follow !== 'function') {
+    throw new InvalidArgumentError(
+      `from of the outbox "${name}" is ${shownValue(from)}; expected logicalDecoding(pool)`,
+    )
+  }
+  return node.part('outbox', name, options, () => outboxPart(node, name, from))
 }
 
-function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
+function outboxPart(
+  node: HoldfastNode,
+  name: string,
+  stream: CommitStream | undefined,
+): Outbox & Part {
   const { runtime, observer, encryption } = node
   const over = new AbortController()
   const path = `${node.namespace}/${name}`
@@ -89,23 +106,15 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
     )
   })
   let identity: string | undefined
-  let opening: Promise<DatabaseStore> | undefined
   let leases: LeaseHolder | undefined
   let relaying: Promise<void> | undefined
 
-  async function openNow(): Promise<DatabaseStore> {
+  const open = openedOnce(async (): Promise<DatabaseStore> => {
     const database = await node.port('database')
     await ensureTables(database, 'holdfast_database', outboxTables)
     identity = await identityOf(database, runtime.random.id('database'))
     return database
-  }
-  function open(): Promise<DatabaseStore> {
-    opening ??= openNow().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
-  }
+  })
 
   async function* deadLetters(page?: Page) {
     requirePage(page)
@@ -147,7 +156,7 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
         const row = { target, id, message, at }
         const { changed } = yield insertRow(path, row, known)
         if (known !== undefined && changed === 0) throw otherDatabase(name)
-        wakes.written()
+        if (stream === undefined) wakes.written()
       })
     },
     async *deadLetters(page) {
@@ -178,8 +187,9 @@ function outboxPart(node: HoldfastNode, name: string): Outbox & Part {
     signal: over.signal,
     async start() {
       const database = await open()
+      await stream?.prepare(runtime, String(identity))
       leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })
-      relaying ??= relayLoop({ node, name, path, database, leases, over: over.signal })
+      relaying ??= relayLoop({ node, name, path, database, stream, leases, over: over.signal })
     },
     async stop(options) {
       const drainMs = drainMsOf(options)

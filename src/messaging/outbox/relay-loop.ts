@@ -1,19 +1,21 @@
 /**
  * The relay's life: of all processes that define an outbox one sends, and another takes over when it dies.
  */
+import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { LeaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { backoffMs, grownMs } from '../../runtime/backoff.ts'
+import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { grownMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { outboxRelay, type Relay } from './relay.ts'
+import { streamedRelay } from './streamed-relay.ts'
 
 /** Looks this often while nothing happens: wake-ups can be lost, and some databases have none. */
 const idleMs = 5_000
 /** After the last message the looks become rarer, step by step. */
 const looks = { baseMs: 50, capMs: idleMs }
-const afterFailure = { baseMs: 200, capMs: 30_000, jitter: 'equal' } as const
 
 export interface RelayLoopOptions {
   readonly node: HoldfastNode
@@ -21,40 +23,45 @@ export interface RelayLoopOptions {
   /** The outbox as its rows name it, and as others are told of it. */
   readonly path: string
   readonly database: DatabaseStore
+  readonly stream: CommitStream | undefined
   readonly leases: LeaseHolder
   readonly over: AbortSignal
 }
 
 /** Runs until `over` aborts. Never rejects. */
 export async function relayLoop(options: RelayLoopOptions): Promise<void> {
-  const { node, name, path, database, leases, over } = options
-  const { timers, random } = node.runtime
+  const { node, name, path, database, stream, leases, over } = options
+  const { timers } = node.runtime
   const wakes = notifier(timers)
   const relay = outboxRelay(node, name, path, database)
   const unlisten = database.listen(path, wakes.notify)
-  for (let failures = 0; !over.aborted; ) {
-    try {
-      const right = await leases.acquire(`outbox/${name}`, { signal: over })
-      try {
-        await relayWhile(() => !over.aborted && right.isHeld())
-      } finally {
-        await right.release()
-      }
-      failures = 0
-    } catch (error) {
-      if (over.aborted) break
-      failures += 1
-      const retryMs = backoffMs(afterFailure, random, 'outbox-relay', failures)
-      node.observer.event('outboxRelayFailed', { outbox: name, error: String(error), retryMs })
-      await pause(retryMs)
-    }
-  }
+  await leasedLoop(node.runtime, {
+    leases,
+    name: `outbox/${name}`,
+    over,
+    label: 'outbox-relay',
+    async work(isHeld) {
+      if (stream === undefined) return relayWhile(isHeld, () => relay.send(isHeld))
+      const streamed = streamedRelay({
+        node,
+        name,
+        path,
+        stream,
+        relay,
+        isHeld,
+        wake: wakes.notify,
+      })
+      await relayWhile(isHeld, streamed.send).finally(streamed.stop)
+    },
+    failed: (error, retryMs) =>
+      node.observer.event('outboxRelayFailed', { outbox: name, error: String(error), retryMs }),
+  })
   unlisten()
 
-  async function relayWhile(isHeld: () => boolean): Promise<void> {
+  async function relayWhile(isHeld: () => boolean, send: () => Promise<number>): Promise<void> {
     for (let emptyLooks = 0; isHeld(); ) {
       wakes.clear()
-      const found = await relay.send(isHeld)
+      const found = await send()
       emptyLooks = found > 0 ? 0 : emptyLooks + 1
       if (found > 0) continue
       // Who knows the queue may be waiting for the right.

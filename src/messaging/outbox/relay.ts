@@ -12,15 +12,22 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { type Destination, destinationOf, type SentLater } from './destination.ts'
-import { deleteRows, moveRow, type OutboxRow, oldestRows, rowOf } from './outbox-table.ts'
+import {
+  deleteRows,
+  moveRow,
+  numberedRows,
+  type OutboxRow,
+  oldestRows,
+  rowOf,
+} from './outbox-table.ts'
 
 /** Rows of one look. */
-const batchMax = 256
+export const batchMax = 256
 const pauseAfterFailure = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 
 export interface Relay {
-  /** Sends the oldest. @returns how many were found. */
-  send(isHeld: () => boolean): Promise<number>
+  /** Sends the oldest, or the rows with these numbers. @returns how many were found. */
+  send(isHeld: () => boolean, numbers?: readonly SqlValue[]): Promise<number>
   /** How long until the first queue that was left alone is tried again. `Infinity` if there is none. */
   pausedMs(): number
   /** Has this process met a queue that it has not defined? Another may know it. */
@@ -120,11 +127,13 @@ export function outboxRelay(
   }
 
   return {
-    async send(isHeld) {
+    async send(isHeld, numbers) {
       const nowMs = clock.monotonicMs()
       const paused = [...pauses].filter(([, { untilMs }]) => untilMs > nowMs)
       const targets = paused.map(([target]) => target)
-      const { rows: found } = await database.run(oldestRows(path, targets, { limit: batchMax }))
+      const { rows: found } = await database.run(
+        numbers ? numberedRows(path, numbers) : oldestRows(path, targets, { limit: batchMax }),
+      )
       const rows = found.map(rowOf)
       const sent: SqlValue[] = []
       const groups = [...inOrder(await decrypted(rows)).values()]
@@ -133,7 +142,9 @@ export function outboxRelay(
       if (sent.length > 0) await database.run(deleteRows(path, sent))
       for (const end of ends) if (end.status === 'rejected') throw end.reason
       observer.count('outboxSent', { outbox: name }, sent.length)
-      for (const { target } of rows) {
+      // Another relay may have sent what a pause was for.
+      const tried = rows.length < batchMax ? [...pauses.keys()] : rows.map(({ target }) => target)
+      for (const target of tried) {
         const since = pauses.get(target)
         if (since !== undefined && since.untilMs <= nowMs) pauses.delete(target)
       }

@@ -45,3 +45,15 @@ async function isAnswered(
     throw error
   }
 }
+
+/** All callers share one opening. One that has failed is tried again by the next caller. */
+export function openedOnce<Opened>(open: () => Promise<Opened>): () => Promise<Opened> {
+  let opening: Promise<Opened> | undefined
+  return () => {
+    opening ??= open().catch((error: unknown) => {
+      opening = undefined
+      throw error
+    })
+    return opening
+  }
+}

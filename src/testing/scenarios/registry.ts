@@ -9,6 +9,7 @@ import { cacheScenario } from './cache/cache.sim.ts'
 import { clusterFaults, clusterTrial } from './cluster/cluster.sim.ts'
 import { commitTrial } from './commit/commit.sim.ts'
 import { decisionTrial } from './decision/decision.sim.ts'
+import { eventSourcingScenario } from './event-sourcing/event-sourcing.sim.ts'
 import { idempotencyTrial } from './idempotency/idempotency.sim.ts'
 import { idsTrial } from './ids/ids.sim.ts'
 import { leaseTrial } from './lease/lease.sim.ts'
@@ -83,6 +84,11 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
     about: 'one outcome per record, whoever comes late',
     options: { faults: oneMachine, durationMs: 5_000, livenessMs: 120_000 },
     scenario: decisionTrial({ share: 0.2 }),
+  },
+  'event-sourcing': {
+    about: 'each command is stored once and takes effect once in its read model, through rebuilds',
+    options: { faults: 'all', durationMs: 5_000, livenessMs: 300_000 },
+    scenario: eventSourcingScenario,
   },
   idempotency: {
     about: 'one effect per key, the same answer each time',

@@ -1,0 +1,187 @@
+/**
+ * An event-sourced aggregate: the state of a key is the sum of its events, and a command decides on that state which
+ * events come next. The append names the revision that it expects, so of two commands at once one decides again.
+ *
+ * Promised: the events of a command are stored together, right after those that it saw, and once for each key and `id`.
+ * Not promised: anything across keys; one call of `decide`; that a refusal is remembered.
+ */
+import {
+  CancelledError,
+  ClosedError,
+  InvalidArgumentError,
+  isRefusal,
+  type Refusal,
+} from '../../errors.ts'
+import {
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import type { Versioned } from '../../ports/schema.ts'
+import { requireVersioned } from '../../ports/versioned.ts'
+import { writeQueue } from '../sessions/write-queue.ts'
+import { type EventStore, eventStore } from './event-store.ts'
+import { fold, replayer, type StateDefinition } from './replay.ts'
+
+export interface AggregateOptions<State, Event>
+  extends StateDefinition<State, Event>,
+    Versioned<Event> {}
+
+export type Decided<State> =
+  /** `position` is for `wait` of a projection. A repeat gets the position of the first time, and the newest state. */
+  | { readonly status: 'committed'; readonly state: State; readonly position: string }
+  | { readonly status: 'rolled-back'; readonly reason: string }
+
+type Decide<State, Event> = (state: State) => readonly Event[] | Refusal
+
+export interface Aggregate<State, Event> {
+  /**
+   * Decides on the newest state; again if somebody was faster. What `decide` throws passes through.
+   * @param key 1 to 200 characters, and so is `id`.
+   * @param decide pure and synchronous; at most 1_000 events, 262_144 characters of JSON together.
+   * @throws `outcome-unknown`: run it again with the same `id`, which `details.id` has. `busy`: too many want this key.
+   */
+  run(
+    key: string,
+    decide: Decide<State, Event>,
+    options?: { readonly id?: string } & Waiting,
+  ): Promise<Decided<State>>
+  get(key: string): Promise<State>
+}
+
+const eventsMax = 1_000
+const stores = new WeakMap<object, unknown>()
+
+/** Defines an aggregate, whose events lie in the node's `database`. Opens nothing. */
+export function aggregate<State, Event>(
+  node: HoldfastNode,
+  name: string,
+  options: AggregateOptions<State, Event>,
+): Aggregate<State, Event> {
+  requireNode(node)
+  requireText('name of the aggregate', name, 100)
+  const subject = `the aggregate "${name}"`
+  requireGiven(`options of ${subject}`, options)
+  const { initial, apply, snapshotVersion = 1 } = options
+  requireFunction(`apply of ${subject}`, apply)
+  requireInteger(`snapshotVersion of ${subject}`, snapshotVersion, 1, 1_000_000)
+  requireVersioned(subject, options)
+  if (initial === undefined || !isCloneable(initial)) {
+    throw new InvalidArgumentError(
+      `initial of ${subject} is ${shownValue(initial)}; expected plain data, without classes or functions`,
+    )
+  }
+  return node.part('aggregate', name, options, () => aggregatePart(node, name, options))
+}
+
+/** For projections. @throws {InvalidArgumentError} */
+export function storeOf<State, Event>(
+  subject: string,
+  from: Aggregate<State, Event>,
+): EventStore<Event> {
+  if (stores.has(from)) return stores.get(from) as EventStore<Event>
+  throw new InvalidArgumentError(`${subject} is ${shownValue(from)}; expected an aggregate`)
+}
+
+function aggregatePart<State, Event>(
+  node: HoldfastNode,
+  name: string,
+  options: AggregateOptions<State, Event>,
+): Aggregate<State, Event> & Part {
+  const { runtime, observer } = node
+  const subject = `the aggregate "${name}"`
+  const over = new AbortController()
+  const store = eventStore(node, name, options)
+  const replay = replayer(node, name, store, options)
+  const inTurn = writeQueue(runtime, `a key of ${subject}`)
+
+  async function attempt(
+    key: string,
+    id: string,
+    decide: Decide<State, Event>,
+    signal: AbortSignal | undefined,
+  ): Promise<Decided<State> | 'conflict'> {
+    over.signal.throwIfAborted()
+    const seen = await replay(key, id)
+    if (seen.repeated) return { status: 'committed', state: seen.state, position: seen.repeated }
+    const decided = decision(decide, seen.state)
+    if (isRefusal(decided)) return { status: 'rolled-back', reason: decided.message }
+    const revision = seen.revision + 1
+    const command = { key, revision, id, events: await store.encode(key, revision, decided) }
+    // As a replay will see them, and before the append: an event that cannot be applied would block its key for ever.
+    const state = fold(options.apply, seen.state, await store.decode(command))
+    if (signal?.aborted)
+      throw new CancelledError('aborted before the append', { cause: signal.reason })
+    const position = await store.append(command)
+    if (position !== undefined) return { status: 'committed', state, position }
+    observer.count('aggregateConflicts', { aggregate: name })
+    return 'conflict'
+  }
+
+  const stop = async (): Promise<void> => {
+    over.abort(new ClosedError(`the node stops, and with it ${subject}`))
+  }
+  const part: Aggregate<State, Event> & Part = {
+    async run(key, decide, runOptions = {}) {
+      requireKey(`key of ${subject}`, key)
+      requireFunction('decide', decide)
+      requireOptions('options', runOptions)
+      const { id = runtime.random.id('command'), signal } = runOptions
+      requireKey('id', id)
+      const end = await observer.span(`aggregate ${name}`, { attributes: { key, id } }, () =>
+        inTurn(key, () => attempt(key, id, decide, signal)),
+      )
+      observer.count('aggregateCommands', { aggregate: name, status: end.status })
+      return end
+    },
+    async get(key) {
+      requireKey(`key of ${subject}`, key)
+      over.signal.throwIfAborted()
+      return (await replay(key)).state
+    },
+    signal: over.signal,
+    async start() {
+      await store.open()
+    },
+    stop,
+    [Symbol.asyncDispose]: stop,
+  }
+  stores.set(part, store)
+  return part
+}
+
+function decision<State, Event>(
+  decide: Decide<State, Event>,
+  state: State,
+): readonly Event[] | Refusal {
+  try {
+    const events = decide(state)
+    if (isRefusal(events) || (Array.isArray(events) && events.length <= eventsMax)) return events
+    throw new InvalidArgumentError(
+      `decide returned ${shownValue(events)}; expected a list of at most ${eventsMax} events or a refusal, and no promise`,
+    )
+  } catch (error) {
+    if (isRefusal(error)) return error
+    throw error
+  }
+}
+
+/** Postgres refuses NUL, and some libraries for SQLite cut the text there, which would join two keys. */
+function requireKey(subject: string, value: string): void {
+  requireText(subject, value, 200)
+  if (!value.includes('\0')) return
+  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected no NUL character`)
+}
+
+function isCloneable(value: unknown): boolean {
+  try {
+    return structuredClone(value)?.constructor?.name === value?.constructor?.name
+  } catch {
+    return false
+  }
+}

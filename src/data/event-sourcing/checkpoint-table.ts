@@ -1,0 +1,183 @@
+/**
+ * Checkpoints of projections, in the database of the read model, and the statements that create and swap its tables.
+ *
+ * A projection has a `live` copy, and a `next` one during a rebuild. Each copy has a generation of its own. A checkpoint
+ * moves by compare-and-set on generation and position, which fences every process that is late. Transactions that need
+ * both rows lock `live` first.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import type {
+  PartAnswer,
+  PartStatement,
+  PartTables,
+  PartValue,
+  SqlDialect,
+  TransactionPart,
+} from '../../ports/transaction.ts'
+import type { Cursor } from './event-store.ts'
+
+/** For each table, the statements that create it under the name given. */
+export type ReadModelTables<Name extends string = string> = Readonly<
+  Record<Name, (name: string, all: Readonly<Record<string, string>>) => string | readonly string[]>
+>
+
+export interface ModelDefinition {
+  /** The projection as its rows name it. */
+  readonly path: string
+  readonly version: number
+  readonly dialect: SqlDialect
+  readonly tables: ReadModelTables
+}
+
+export interface Copy extends Cursor {
+  readonly role: 'live' | 'next'
+  readonly generation: number
+  readonly version: number
+}
+
+const table = `
+CREATE TABLE IF NOT EXISTS holdfast_projection (
+  projection TEXT NOT NULL,
+  role TEXT NOT NULL,
+  generation INTEGER NOT NULL,
+  version INTEGER NOT NULL,
+  tables TEXT NOT NULL,
+  position BIGINT NOT NULL DEFAULT 0,
+  id TEXT NOT NULL DEFAULT '',
+  PRIMARY KEY (projection, role)
+)`
+export const projectionTables: PartTables = { postgres: [table], sqlite: [table], mysql: [] }
+export const selectCopies = 'SELECT * FROM holdfast_projection WHERE projection = ?'
+
+const sql = (text: string, ...values: PartValue[]): PartStatement => ({ text, values })
+
+export function copyOf(rows: PartAnswer['rows'], role: Copy['role']): Copy | undefined {
+  const row = rows.find((one) => one.role === role)
+  if (row === undefined) return undefined
+  const [generation, version] = [Number(row.generation), Number(row.version)]
+  return { role, generation, version, position: Number(row.position), id: String(row.id) }
+}
+
+export function tableNames(
+  { tables }: ModelDefinition,
+  { role, generation }: Pick<Copy, 'role' | 'generation'>,
+): Readonly<Record<string, string>> {
+  const suffix = role === 'live' ? '' : `_rebuild${generation}`
+  return Object.fromEntries(Object.keys(tables).map((name) => [name, name + suffix]))
+}
+
+/** Does nothing if the copy exists. */
+function* create(
+  model: ModelDefinition,
+  role: Copy['role'],
+  generation: number,
+): TransactionPart<void> {
+  const names = tableNames(model, { role, generation })
+  const { changed } = yield sql(
+    `INSERT INTO holdfast_projection (projection, role, generation, version, tables)
+      VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
+    ...[model.path, role, generation, model.version, Object.values(names).join()],
+  )
+  if (changed === 0) return
+  for (const [name, statements] of Object.entries(model.tables)) {
+    for (const text of [statements(names[name] ?? name, names)].flat()) yield sql(text)
+  }
+}
+
+/** Later tables may refer to earlier ones, so they go first. */
+function* drop(model: ModelDefinition, role: Copy['role'], names: string[]): TransactionPart<void> {
+  for (const name of names.toReversed()) yield sql(`DROP TABLE IF EXISTS "${name}"`)
+  yield sql('DELETE FROM holdfast_projection WHERE projection = ? AND role = ?', model.path, role)
+}
+
+export function* createLive(model: ModelDefinition): TransactionPart<void> {
+  if (model.dialect === 'postgres') {
+    // IF NOT EXISTS needs the right to create, and fails when two processes run it at once.
+    const { rows } = yield sql(`SELECT pg_advisory_xact_lock(hashtext('holdfast_projection'))
+      WHERE to_regclass('holdfast_projection') IS NULL`)
+    if (rows.length > 0) yield sql(table)
+  } else yield sql(table)
+  const { rows } = yield sql(selectCopies, model.path)
+  if (copyOf(rows, 'live') === undefined) yield* create(model, 'live', 1)
+}
+
+/** Stops the live copy until this transaction ends. @returns both rows. */
+export function* lockLive({ path }: ModelDefinition): TransactionPart<PartAnswer['rows']> {
+  yield sql(`UPDATE holdfast_projection SET id = id WHERE projection = ? AND role = 'live'`, path)
+  return (yield sql(selectCopies, path)).rows
+}
+
+/** Begins a rebuild, or joins one of the same version. @returns its generation. */
+export function* createNext(model: ModelDefinition, discarded?: number): TransactionPart<number> {
+  const rows = yield* lockLive(model)
+  const next = copyOf(rows, 'next')
+  if (next?.version === model.version && next.generation !== discarded) return next.generation
+  const left = rows.find(({ role }) => role === 'next')
+  if (left !== undefined) yield* drop(model, 'next', String(left.tables).split(','))
+  const generation = Math.max(...rows.map((row) => Number(row.generation))) + 1
+  yield* create(model, 'next', generation)
+  return generation
+}
+
+/** @returns `false` if the copy is no longer where the caller saw it. */
+export function* advance(
+  { path }: ModelDefinition,
+  copy: Copy,
+  to: Cursor,
+): TransactionPart<boolean> {
+  const { changed } = yield sql(
+    `UPDATE holdfast_projection SET position = ?, id = ?
+      WHERE projection = ? AND role = ? AND generation = ? AND position = ?`,
+    ...[to.position, to.id, path, copy.role, copy.generation, copy.position],
+  )
+  return changed === 1
+}
+
+/** The live row is changed in place: others may be waiting for its lock. */
+export function* swap(model: ModelDefinition, next: Copy): TransactionPart<void> {
+  // New readers queue behind a DROP that waits for an old one, so it must not wait long.
+  if (model.dialect === 'postgres') yield sql(`SET LOCAL lock_timeout = '500ms'`)
+  const names = Object.keys(model.tables)
+  yield* drop(model, 'next', names)
+  for (const [name, built] of Object.entries(tableNames(model, next))) {
+    yield sql(`ALTER TABLE "${built}" RENAME TO "${name}"`)
+  }
+  yield sql(
+    `UPDATE holdfast_projection SET generation = ?, version = ?, tables = ?, position = ?, id = ?
+      WHERE projection = ?`,
+    ...[next.generation, next.version, names.join(), next.position, next.id, model.path],
+  )
+}
+
+const wroteLive =
+  'apply wrote a live table during a rebuild; expected the names of its fourth argument'
+
+/**
+ * An `apply` that names a live table itself would apply every event to it twice.
+ * @returns what to run after `apply`. By then such a write has failed the transaction.
+ */
+export function* guardLive(model: ModelDefinition): TransactionPart<TransactionPart<void>> {
+  const names = Object.keys(model.tables).map((name) => `'${name}'`)
+  if (model.dialect === 'postgres') {
+    const writes = sql(`SELECT sum(pg_stat_get_xact_tuples_inserted(id)
+        + pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id))::text AS writes
+      FROM unnest(ARRAY[${names}]) AS name, to_regclass(name) AS id`)
+    const before = (yield writes).rows[0]?.writes
+    return (function* (): TransactionPart<void> {
+      if ((yield writes).rows[0]?.writes !== before) throw new InvalidArgumentError(wroteLive)
+    })()
+  }
+  const { rows } = yield sql(
+    `SELECT name FROM sqlite_master WHERE name IN (${names}) AND sql LIKE 'CREATE TABLE%'`,
+  )
+  const writes = rows.flatMap(({ name }) =>
+    ['INSERT', 'UPDATE', 'DELETE'].map((verb) => `${verb} ON "${name}"`),
+  )
+  for (const [index, write] of writes.entries()) {
+    yield sql(`CREATE TEMP TRIGGER holdfast_guard${index} BEFORE ${write}
+      BEGIN SELECT RAISE(ABORT, '${wroteLive}'); END`)
+  }
+  return (function* (): TransactionPart<void> {
+    for (const index of writes.keys()) yield sql(`DROP TRIGGER holdfast_guard${index}`)
+  })()
+}

@@ -1,0 +1,83 @@
+/**
+ * Read-your-writes: callers wait until the checkpoint has passed their command. They hear of the progress of this process
+ * at once, and share their looks at the progress of others.
+ */
+import {
+  CancelledError,
+  DeadlineExceededError,
+  LimitExceededError,
+  outcomeOf,
+} from '../../errors.ts'
+import { grownMs } from '../../runtime/backoff.ts'
+import { notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
+import type { Projector } from './projector.ts'
+
+const waitersMax = 10_000
+const looks = { baseMs: 5, capMs: 500 }
+
+export function positionWaits(
+  { node, name, store, model, over }: Projector,
+  progress: Subscribers<number>,
+): (seq: string, timeoutMs: number, signal: AbortSignal | undefined) => Promise<void> {
+  const { timers } = node.runtime
+  const subject = `the projection "${name}"`
+  const stops = subscribers<unknown>()
+  over.addEventListener('abort', () => stops.notify(over.reason))
+  let looking: Promise<number> | undefined
+
+  async function look(): Promise<number> {
+    try {
+      return (await model.copies()).live.position
+    } finally {
+      looking = undefined
+    }
+  }
+
+  async function reach(seq: string, ended: AbortSignal): Promise<void> {
+    const wakes = notifier(timers)
+    let position: number | undefined
+    let reached = 0
+    const unlisten = progress.add((checkpoint) => {
+      reached = checkpoint
+      if (reached >= (position ?? 0)) wakes.notify()
+    })
+    ended.addEventListener('abort', unlisten)
+    for (let round = 1; !ended.aborted; round += 1) {
+      try {
+        position ??= await store.positionOf(seq)
+        if (position !== undefined) {
+          if (reached >= position) return
+          looking ??= look()
+          if ((await looking) >= position) return
+        }
+      } catch (error) {
+        if (outcomeOf(error) === 'invalid') throw error
+      }
+      await wakes.wait({ timeoutMs: grownMs(looks, round), signal: ended })
+    }
+  }
+
+  return (seq, timeoutMs, signal) => {
+    const ended = new AbortController()
+    return new Promise<void>((resolve, reject) => {
+      const cancel = (): void =>
+        reject(new CancelledError('the wait was aborted', { cause: signal?.reason }))
+      if (signal?.aborted) return cancel()
+      if (stops.size >= waitersMax) {
+        throw new LimitExceededError(`${waitersMax} calls wait for ${subject} already`)
+      }
+      const late = `${subject} has not reached position ${seq} within ${timeoutMs} ms; the command is stored`
+      const timer = timers.schedule(timeoutMs, () =>
+        reject(new DeadlineExceededError('unknown', late)),
+      )
+      const leave = stops.add(reject)
+      signal?.addEventListener('abort', cancel)
+      ended.signal.addEventListener('abort', () => {
+        timer.cancel()
+        leave()
+        signal?.removeEventListener('abort', cancel)
+      })
+      reach(seq, ended.signal).then(resolve, reject)
+    }).finally(() => ended.abort(null))
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * A projection (the query side of CQRS) keeps tables of yours up to date with the events of an aggregate.
+ *
+ * Promised: each event takes effect in the read model once, in the order of its key, and the events of a command together.
+ * An event that fails stops the projection; none is passed over.
+ * Not promised: one call of `apply`, since a transaction can roll back. So it must do nothing outside `tx`.
+ */
+import { ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+import {
+  drainMsOf,
+  requireFunction,
+  requireGiven,
+  requireInteger,
+  requireNode,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Running, StopOptions, Waiting } from '../../ports/node.ts'
+import type { Database } from '../../ports/transaction.ts'
+import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { subscribers } from '../../runtime/notifier.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { type Aggregate, storeOf } from './aggregate.ts'
+import type { ReadModelTables } from './checkpoint-table.ts'
+import { supportedDialect } from './event-store.ts'
+import { positionWaits } from './position-waits.ts'
+import { follow, type Projector, rebuild } from './projector.ts'
+import { type ReadModelOptions, readModel } from './read-model.ts'
+
+export interface ProjectionOptions<Tx, State, Event, Table extends string = never> {
+  readonly from: Aggregate<State, Event>
+  /** `postgres(pool)` or `sqlite(connection)`. It may be another database than that of the events. */
+  readonly into: Database<Tx>
+  /** All tables that `apply` writes. They are created at the first start, and replaced by `rebuild`, which needs them. */
+  readonly tables?: ReadModelTables<Table>
+  /** Synchronous on SQLite. `tables` has the names to use: during a rebuild they are others. */
+  readonly apply: (
+    tx: Tx,
+    event: Event,
+    key: string,
+    tables: Readonly<Record<Table, string>>,
+  ) => unknown
+  /** Of `tables` and `apply`. A process writes only a read model of its own version. 1 to 1_000_000. Default 1. */
+  readonly version?: number
+  /** How long after the death or pause of its process another takes over. 1_000 to 86_400_000. Default 10_000. */
+  readonly ttlMs?: number
+}
+
+export interface Projection extends Running {
+  /**
+   * Returns when the read model includes this position.
+   * @param options `timeoutMs`: 1 to 86_400_000. Default 30_000; then it throws `deadline-exceeded`.
+   */
+  wait(position: string, options?: { readonly timeoutMs?: number } & Waiting): Promise<void>
+  /** Builds it anew beside the old one, then swaps them. Continues an unfinished rebuild of the same version. */
+  rebuild(options?: Waiting): Promise<void>
+}
+
+/** With the suffix of a rebuild it stays within the 63 characters of Postgres. */
+const tableName = /^[a-z][a-z0-9_]{0,39}$/
+
+/** Defines a projection. Opens nothing; from `node.start()` on one of all processes that define it applies events. */
+export function projection<Tx, State, Event, Table extends string = never>(
+  node: HoldfastNode,
+  name: string,
+  options: ProjectionOptions<Tx, State, Event, Table>,
+): Projection {
+  requireNode(node)
+  requireText('name of the projection', name, 100)
+  const subject = `the projection "${name}"`
+  requireGiven(`options of ${subject}`, options)
+  const { from, into, apply, tables = {}, version = 1, ttlMs = 10_000 } = options
+  const store = storeOf(`from of ${subject}`, from)
+  if (typeof into?.session !== 'function') {
+    throw new InvalidArgumentError(
+      `into of ${subject} is ${shownValue(into)}; expected postgres(pool) or sqlite(connection)`,
+    )
+  }
+  const dialect = supportedDialect(`into of ${subject}`, into.dialect)
+  requireFunction(`apply of ${subject}`, apply)
+  requireInteger(`version of ${subject}`, version, 1, 1_000_000)
+  requireInteger(`ttlMs of ${subject}`, ttlMs, 1_000, 86_400_000)
+  requireOptions(`tables of ${subject}`, tables)
+  for (const [table, create] of Object.entries(tables)) {
+    requireFunction(`${shownValue(table)} in tables of ${subject}`, create)
+    if (tableName.test(table)) continue
+    throw new InvalidArgumentError(
+      `tables of ${subject} has ${shownValue(table)}; expected up to 40 of a-z, 0-9 and _, a letter first`,
+    )
+  }
+  const path = `${node.namespace}/${name}`
+  return node.part('projection', name, options, () =>
+    projectionPart(node, name, { path, store, into, dialect, apply, tables, version, ttlMs }),
+  )
+}
+
+function projectionPart<Tx, Event>(
+  node: HoldfastNode,
+  name: string,
+  definition: Omit<ReadModelOptions<Tx, Event>, 'aborted'>,
+): Projection & Part {
+  const { runtime, observer } = node
+  const { store, version, ttlMs } = definition
+  const [over, drained] = [new AbortController(), new AbortController()]
+  const model = readModel(runtime.timers, { ...definition, aborted: drained.signal })
+  const progress = subscribers<number>()
+  const projector = { node, name, version, store, model, over: over.signal, moved: progress.notify }
+  const reached = positionWaits(projector, progress)
+  let leases: LeaseHolder | undefined
+  let following: Promise<void> | undefined
+  let withdraw: (() => void) | undefined
+
+  async function stop(options?: StopOptions): Promise<void> {
+    const drainMs = drainMsOf(options)
+    const reason = new ClosedError(`the projection "${name}" was stopped`)
+    over.abort(reason)
+    withdraw?.()
+    if (following !== undefined) await settledWithin(runtime.timers, drainMs, following)
+    drained.abort(reason)
+    await leases?.close(reason)
+  }
+
+  return {
+    async wait(position, options = {}) {
+      if (typeof position !== 'string' || !/^\d{1,18}$/.test(position)) {
+        throw new InvalidArgumentError(
+          `position is ${shownValue(position)}; expected one that run() returned`,
+        )
+      }
+      requireOptions('options', options)
+      const { timeoutMs = 30_000, signal } = options
+      requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
+      over.signal.throwIfAborted()
+      await reached(position, timeoutMs, signal)
+    },
+    async rebuild(options = {}) {
+      requireOptions('options', options)
+      if (Object.keys(definition.tables).length === 0) {
+        throw new ConfigurationError(
+          `the projection "${name}" has no tables; expected that option for a rebuild`,
+        )
+      }
+      over.signal.throwIfAborted()
+      await rebuild(
+        projector,
+        options.signal ? AbortSignal.any([over.signal, options.signal]) : over.signal,
+      )
+    },
+    role: 'worker',
+    signal: over.signal,
+    async start() {
+      await store.open()
+      await model.copies()
+      leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })
+      if (over.signal.aborted) return
+      withdraw ??= observer.snapshot(`projections/${name}`, () => viewOf(projector))
+      following ??= leasedLoop(runtime, {
+        leases,
+        name: `projection/${name}/${version}`,
+        over: over.signal,
+        label: 'projection',
+        work: (isHeld, progressed) => follow(projector, isHeld, progressed),
+        failed: (error, retryMs) =>
+          observer.event('projectionFailed', { projection: name, error: String(error), retryMs }),
+      })
+    },
+    stop,
+    [Symbol.asyncDispose]: () => stop(),
+  }
+}
+
+async function viewOf({ model }: Projector): Promise<object> {
+  const { live, next } = await model.copies()
+  return { version: live.version, checkpoint: live.position, rebuiltUpTo: next?.position }
+}

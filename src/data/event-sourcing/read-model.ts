@@ -1,0 +1,155 @@
+/**
+ * The read model of a projection: applies a batch of events and moves the checkpoint in one transaction.
+ */
+import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
+import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { openedOnce } from '../../primitives/join/ensure-tables.ts'
+import { join } from '../../primitives/join/join.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import {
+  advance,
+  type Copy,
+  copyOf,
+  createLive,
+  createNext,
+  guardLive,
+  lockLive,
+  type ModelDefinition,
+  selectCopies,
+  swap,
+  tableNames,
+} from './checkpoint-table.ts'
+import type { EventStore, PositionedCommand } from './event-store.ts'
+
+export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
+  readonly store: EventStore<Event>
+  readonly into: Database<Tx>
+  readonly ttlMs: number
+  /** Rolls back what is under way. */
+  readonly aborted: AbortSignal
+  apply(tx: Tx, event: Event, key: string, tables: Readonly<Record<string, string>>): unknown
+}
+
+export interface ReadModel {
+  copies(): Promise<{ readonly live: Copy; readonly next: Copy | undefined }>
+  /** @param discarded a generation that must not be continued. @returns the generation that is built. */
+  beginRebuild(discarded?: number): Promise<number>
+  /**
+   * @param swapUpTo makes this copy the live one, unless that has passed this position: readers never go back.
+   * @returns the copy after the commands, or `undefined` if another process has moved it.
+   */
+  apply(
+    copy: Copy,
+    commands: readonly PositionedCommand[],
+    swapUpTo?: number,
+  ): Promise<Copy | undefined>
+}
+
+/** Yields what may be a promise and hears its value, so one text is synchronous on SQLite and waits on Postgres. */
+type Steps<Result> = Generator<unknown, Result, unknown>
+
+const transactionMaxMs = 60_000
+
+export function readModel<Tx, Event>(
+  timers: Timers,
+  model: ReadModelOptions<Tx, Event>,
+): ReadModel {
+  const { store, into, path, aborted } = model
+  const open = openedOnce(() => transact((tx) => joined(tx, createLive(model))))
+
+  async function transact<Result>(work: (tx: Tx) => Steps<Result>): Promise<Result> {
+    aborted.throwIfAborted()
+    const ended = new AbortController()
+    const end = (): void => ended.abort()
+    const timer = timers.schedule(transactionMaxMs, end, { background: true })
+    aborted.addEventListener('abort', end)
+    function* bounded(tx: Tx): Steps<Result> {
+      // A paused process would keep the lock on the checkpoint, and nobody could take over.
+      const limit = `SET LOCAL idle_in_transaction_session_timeout = ${model.ttlMs}`
+      if (into.dialect === 'postgres') yield* joined(tx, statement(limit))
+      return yield* work(tx)
+    }
+    try {
+      const options = { isolation: 'read committed', signal: ended.signal } as const
+      return await into.transaction((tx) => runSteps(bounded(tx)), options)
+    } catch (cause) {
+      return failed(cause)
+    } finally {
+      timer.cancel()
+      aborted.removeEventListener('abort', end)
+    }
+  }
+
+  async function selected() {
+    if (into.dialect === 'postgres')
+      return transact((tx) => joined(tx, statement(selectCopies, path)))
+    // On SQLite a transaction would take the write lock.
+    const { ask, release } = await into.session()
+    return ask(selectCopies, path)
+      .catch(failed)
+      .finally(() => release(true))
+  }
+
+  return {
+    async copies() {
+      await open()
+      const rows = await selected()
+      const live = copyOf(rows, 'live')
+      if (live !== undefined) return { live, next: copyOf(rows, 'next') }
+      throw new CorruptDataError(`table holdfast_projection has lost the checkpoint of "${path}"`)
+    },
+    async beginRebuild(discarded) {
+      await open()
+      return transact((tx) => joined(tx, createNext(model, discarded)))
+    },
+    async apply(copy, commands, swapUpTo) {
+      const batch = await Promise.all(
+        commands.map(async (command) => ({
+          key: command.key,
+          events: await store.decode(command),
+        })),
+      )
+      const { position, id } = commands.at(-1) ?? copy
+      const moved = { ...copy, position, id }
+      const names = tableNames(model, copy)
+      return transact(function* (tx): Steps<Copy | undefined> {
+        const live =
+          swapUpTo === undefined ? undefined : copyOf(yield* joined(tx, lockLive(model)), 'live')
+        if (!(yield* joined(tx, advance(model, copy, moved)))) return undefined
+        const check = copy.role === 'next' ? yield* joined(tx, guardLive(model)) : undefined
+        for (const { key, events } of batch) {
+          for (const event of events) yield model.apply(tx, event, key, names)
+        }
+        if (check !== undefined) yield* joined(tx, check)
+        if (live === undefined || live.position > (swapUpTo ?? 0)) return moved
+        yield* joined(tx, swap(model, moved))
+        return { ...moved, role: 'live' }
+      })
+    },
+  }
+}
+
+/** Errors of the client and of `apply` come before the commit. */
+function failed(cause: unknown): never {
+  if (isHoldfastError(cause)) throw cause
+  throw new UnavailableError(`the read model was not changed: ${cause}`, { cause })
+}
+
+function* statement(
+  text: string,
+  ...values: string[]
+): TransactionPart<readonly Record<string, unknown>[]> {
+  return (yield { text, values }).rows
+}
+
+function* joined<Result>(tx: unknown, part: TransactionPart<Result>): Steps<Result> {
+  return (yield join(tx as Transaction, () => part)) as Result
+}
+
+function runSteps<Result>(steps: Steps<Result>, heard?: unknown): Result | Promise<Result> {
+  for (let step = steps.next(heard); ; step = steps.next(step.value)) {
+    if (step.done) return step.value
+    if (typeof (step.value as PromiseLike<unknown> | undefined)?.then !== 'function') continue
+    return Promise.resolve(step.value).then((value) => runSteps(steps, value))
+  }
+}

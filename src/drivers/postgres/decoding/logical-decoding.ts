@@ -1,0 +1,107 @@
+/**
+ * Logical decoding for an outbox: its options, and the checks of the server at the start.
+ */
+import { ConfigurationError, InvalidArgumentError, outcomeOf } from '../../../errors.ts'
+import { requireInteger, requireOptions, shownValue } from '../../../ports/arguments.ts'
+import type { CommitStream } from '../../../ports/data/commit-stream.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { type PgPool, type PostgresConnection, postgresConnection } from '../client.ts'
+
+export interface LogicalDecodingOptions {
+  /**
+   * A slot that keeps more WAL is dropped and made anew; no message is lost by that. It is measured every two seconds. A
+   * healthy slot keeps what the whole server writes in about half a minute. At least 1 MiB. Default 1 GiB.
+   */
+  readonly walBytesMax?: number
+}
+
+/**
+ * For `outbox(node, 'mail', { from: logicalDecoding(pool) })`. Needs the package pg-logical-replication.
+ * @param pool of pg, without a pooler between, for a role that may replicate. One more connection is made from its options.
+ */
+export function logicalDecoding(pool: PgPool, options: LogicalDecodingOptions = {}): CommitStream {
+  const made = (pool as { readonly options?: { readonly password?: unknown } } | null)?.options
+  if (typeof pool?.connect !== 'function' || !made) {
+    throw new InvalidArgumentError(
+      `pool of logicalDecoding() is ${shownValue(pool)}; expected a pool of pg`,
+    )
+  }
+  requireOptions('options of logicalDecoding()', options)
+  const { walBytesMax = 2 ** 30 } = options
+  requireInteger('walBytesMax', walBytesMax, 2 ** 20, Number.MAX_SAFE_INTEGER)
+
+  async function open({ timers }: Runtime) {
+    const { loadLibrary, publication } = await import('./replication-connection.ts')
+    const connection = postgresConnection(pool, { timers })
+    await checkServer(connection)
+    return { timers, connection, publication, library: await loadLibrary() }
+  }
+  return {
+    walBytesMax,
+    async prepare(runtime, identity) {
+      const { connection, publication } = await open(runtime)
+      const same = await connection
+        .query('select from holdfast_database where id = $1', [identity])
+        .catch(invalidOnly)
+      if (!Array.isArray(same) || same.length === 0) {
+        const reason = same instanceof Error ? `: ${same.message}` : ''
+        throw new ConfigurationError(
+          `the pool of logicalDecoding() does not read the database of the outbox${reason}`,
+        )
+      }
+      await publish(connection, publication)
+    },
+    async follow(runtime, listener) {
+      const { follow } = await import('./follow.ts')
+      const opened = await open(runtime)
+      await publish(opened.connection, opened.publication)
+      // The pool hides its password from those who copy its options.
+      const client = { ...made, password: made.password }
+      await follow({ ...opened, client, walBytesMax }, listener)
+    },
+  }
+}
+
+/** What is needed, and the condition that shows it. */
+const needs = {
+  'Postgres 14 or later': `current_setting('server_version_num')::int >= 140000`,
+  'wal_level = logical': `current_setting('wal_level') = 'logical'`,
+  'a role with REPLICATION': `exists (select from pg_roles
+    where (rolname = current_user and (rolsuper or rolreplication))
+      or (rolname = 'rds_replication' and pg_has_role(oid, 'member')))`,
+  'synchronous_standby_names without "*", or the relay would count as a standby that has your data': `current_setting('synchronous_standby_names') not like '%*%'`,
+}
+
+async function checkServer(connection: PostgresConnection): Promise<void> {
+  const [row] = await connection.plain<{ met: boolean[] }>(
+    `select array[${Object.values(needs)}] as met`,
+  )
+  const missing = Object.keys(needs).filter((_, index) => !row?.met[index])
+  if (missing.length > 0)
+    throw new ConfigurationError(`logical decoding needs ${missing.join('; ')}`)
+}
+
+/** Updates are published because a redrive moves a row back. An outbox table of another schema joins the publication. */
+async function publish(connection: PostgresConnection, name: string): Promise<void> {
+  const [found] = await connection.query<{ has: boolean }>(
+    `select exists (select from pg_publication_rel
+      where prpubid = p.oid and prrelid = 'holdfast_outbox'::regclass) as has
+    from pg_publication p where pubname = $1`,
+    [name],
+  )
+  if (found?.has) return
+  const statement = found
+    ? `ALTER PUBLICATION ${name} ADD TABLE holdfast_outbox`
+    : `CREATE PUBLICATION ${name} FOR TABLE holdfast_outbox WITH (publish = 'insert, update')`
+  const cause = await connection.migrate(statement).catch(invalidOnly)
+  // 42710: another process was faster.
+  if (!cause || (cause.cause as { code?: string } | undefined)?.code === '42710') return
+  throw new ConfigurationError(`${cause.message}; the owner of the table can run: ${statement}`, {
+    cause,
+  })
+}
+
+function invalidOnly(error: Error): Error {
+  if (outcomeOf(error) === 'invalid') return error
+  throw error
+}

@@ -1,0 +1,121 @@
+/**
+ * A replication connection with a temporary slot, over the package pg-logical-replication. The slot ends with the
+ * connection, and the server ends a connection that is silent. So a dead or paused process keeps no WAL.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+
+/** The part of a message of pgoutput used here. */
+export interface Change {
+  readonly tag: string
+  readonly xid?: number
+  readonly relation?: { readonly relationOid: number }
+  readonly new?: Readonly<Record<string, unknown>>
+}
+
+interface Plugin {
+  parse(bytes: Uint8Array): Change
+  start(
+    client: { query(text: string): Promise<unknown> },
+    slot: string,
+    lsn: string,
+  ): Promise<unknown>
+}
+
+/** The part of pg-logical-replication used here. */
+export interface ReplicationLibrary {
+  readonly PgoutputPlugin: new (options: object) => Plugin
+  readonly LogicalReplicationService: new (
+    client: object,
+    options: object,
+  ) => {
+    on(event: string, listener: (...values: never[]) => void): unknown
+    subscribe(plugin: Plugin, slot: string): Promise<unknown>
+    acknowledge(lsn: string, wantsAnswer: boolean): Promise<unknown>
+    stop(): Promise<unknown>
+  }
+}
+
+export interface ReplicationOptions {
+  /** For a client of pg. */
+  readonly client: object
+  readonly slot: string
+  started(): void
+  changed(change: Change): void
+  failed(error: unknown): void
+}
+
+export const publication = 'holdfast_outbox'
+export const silenceMaxMs = 10_000
+
+export async function loadLibrary(): Promise<ReplicationLibrary> {
+  const name = 'pg-logical-replication' // in a variable, so that bundlers leave it to those who have it
+  try {
+    return (await import(name)) as ReplicationLibrary
+  } catch (cause) {
+    throw new ConfigurationError(`${name} cannot be loaded: run "npm install ${name}"`, { cause })
+  }
+}
+
+export interface ReplicationConnection {
+  /** Lets the server forget all that was received. @returns has it sent anything since the last call? */
+  acknowledge(): boolean
+  close(): void
+}
+
+export function replicationConnection(
+  library: ReplicationLibrary,
+  { client, slot, started, changed, failed }: ReplicationOptions,
+): ReplicationConnection {
+  const service = new library.LogicalReplicationService(
+    { ...client, application_name: slot, query_timeout: 0 },
+    { acknowledge: { auto: false, timeoutSeconds: 0 } },
+  )
+  const pgoutput = new library.PgoutputPlugin({ protoVersion: 1, publicationNames: [publication] })
+  let received: string | undefined
+  let hasHeard = false
+  const acknowledge = (wantsAnswer: boolean): void =>
+    void service.acknowledge(received ? lsnBefore(received) : '0/0', wantsAnswer).catch(failed)
+
+  service.on('start', started)
+  service.on('error', failed)
+  service.on('data', (lsn: string, change: Change) => {
+    hasHeard = true
+    if (change.tag === 'commit') received = lsn
+    changed(change)
+  })
+  service.on('heartbeat', (lsn: string, _atMs: number, wantsAnswer: boolean) => {
+    hasHeard = true
+    received = lsn
+    if (wantsAnswer) acknowledge(false)
+  })
+  const plugin: Plugin = {
+    parse: (bytes) => pgoutput.parse(bytes),
+    async start(session, ...from) {
+      // One limit for each stage: while the slot waits for open transactions, before the stream, and during it.
+      const limits = ['lock_timeout', 'idle_session_timeout', 'wal_sender_timeout']
+      await session.query(limits.map((name) => `SET ${name} = ${silenceMaxMs}`).join(';'))
+      await session.query(
+        `CREATE_REPLICATION_SLOT ${slot} TEMPORARY LOGICAL pgoutput NOEXPORT_SNAPSHOT`,
+      )
+      return pgoutput.start(session, ...from)
+    },
+  }
+  service.subscribe(plugin, slot).then(() => failed(new Error('the stream has ended')), failed)
+
+  return {
+    acknowledge() {
+      const hadHeard = hasHeard
+      hasHeard = false
+      acknowledge(true)
+      return hadHeard
+    },
+    close: () => void service.stop().catch(() => {}), // it was closed already
+  }
+}
+
+/** The library adds 1 to what it acknowledges, but a server that shuts down waits for exactly what it has sent. */
+function lsnBefore(lsn: string): string {
+  const [high, low = ''] = lsn.split('/')
+  const before = BigInt(`0x${high}${low.padStart(8, '0')}`) - 1n
+  return `${(before >> 32n).toString(16)}/${BigInt.asUintN(32, before).toString(16)}`
+}

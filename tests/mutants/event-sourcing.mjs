@@ -1,0 +1,45 @@
+/** Bugs in aggregates and projections. */
+export const eventSourcing = [
+  [
+    'append-conflict-ignored',
+    'event-store.ts',
+    'if (rows[0] === undefined) return undefined',
+    "if (rows[0] === undefined) return '1'",
+    'a command that lost against another is confirmed',
+  ],
+  [
+    'repeat-decides-again',
+    'aggregate.ts',
+    'if (seen.repeated)',
+    'if (seen.repeated && !isRefusal(decide(seen.state)))',
+    'a stored command is refused when it comes again',
+  ],
+  [
+    'projector-not-fenced',
+    'checkpoint-table.ts',
+    'AND position = ?`',
+    'AND position >= ?`',
+    'two processes apply the same batch',
+  ],
+  [
+    'swap-while-behind',
+    'read-model.ts',
+    ' || live.position > (swapUpTo ?? 0)',
+    '',
+    'a rebuild takes away what a reader has seen',
+  ],
+  [
+    'wait-one-short',
+    'position-waits.ts',
+    '(await looking) >= position',
+    '(await looking) >= position - 1',
+    'wait returns before the read model has the command',
+  ],
+].map(([id, file, from, to, breaks]) => ({
+  id,
+  trial: 'event-sourcing',
+  file: `src/data/event-sourcing/${file}`,
+  from,
+  to,
+  breaks,
+}))

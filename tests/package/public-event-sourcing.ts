@@ -1,0 +1,62 @@
+/**
+ * The table of aggregates and projections, for `public-api.ts`.
+ */
+import { aggregate, projection } from '../../src/data/index.ts'
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import type { SyncSqlite } from '../../src/runtime/sqlite.ts'
+import {
+  any,
+  type Made,
+  name,
+  only,
+  optional,
+  options,
+  row,
+  signal,
+  text,
+  waiting,
+} from './public-api.ts'
+
+export function ofEventSourcing(node: HoldfastNode, db: object): Pick<Made, 'calls' | 'objects'> {
+  const apply = () => 0
+  const into = sqlite(db as SyncSqlite)
+  const from = aggregate(node, 'account', { initial: 0, apply })
+  const tables = { balance: (table: string) => `CREATE TABLE ${table} (cents INT)` }
+  const balances = projection(node, 'balances', { from, into, tables, apply })
+  const number = optional(only(1_000))
+  const calls = {
+    aggregate: row(aggregate, () => [
+      only(node),
+      name(),
+      options({ initial: any(0), apply: only(apply), version: number, snapshotVersion: number }),
+    ]),
+    'aggregate().run': row(from.run, () => [
+      text(),
+      only(() => [1]),
+      options({ id: optional(text()), signal }),
+    ]),
+    'aggregate().get': row(from.get, () => [text()]),
+    projection: row(
+      (...values: Parameters<typeof projection>) => projection(...values).stop(),
+      () => [
+        only(node),
+        name(),
+        options({
+          from: only(from),
+          into: only(into),
+          apply: only(apply),
+          version: number,
+          ttlMs: number,
+          tables: { good: {}, legal: ['undefined', 'an object'] },
+        }),
+      ],
+    ),
+    'projection().wait': row(balances.wait, () => [
+      only('1'),
+      options({ timeoutMs: number, signal }),
+    ]),
+    'projection().rebuild': row(balances.rebuild, () => [waiting]),
+  }
+  return { calls, objects: { 'aggregate()': from, 'projection()': balances } }
+}
