@@ -4,14 +4,18 @@
 // PROFILE
 //
 //   node bench/peers/event-sourcing.mjs
-import { CommandHandler } from '@event-driven-io/emmett'
-import { getPostgreSQLEventStore } from '@event-driven-io/emmett-postgresql'
+//
+// Emmett's packages name no licence, so they are not among the dependencies. It takes part after, in bench/peers:
+//   npm i --no-save @event-driven-io/{emmett@0.42.0,emmett-postgresql@0.42.0,pongo@0.16.11,dumbo@0.12.7} async-retry uuid@10 ansis@3
 import { holdfast } from 'holdfast'
 import { aggregate, projection } from 'holdfast/data'
 import { postgres } from 'holdfast/drivers/postgres'
 import pg from 'pg'
 import { bench, check, load, now, postgresServer, version } from './lib.mjs'
 
+const peer = await import('@event-driven-io/emmett-postgresql').catch(({ message }) =>
+  console.error(`without Emmett: ${message}`),
+)
 const server = await postgresServer()
 const pool = new pg.Pool({ connectionString: server.url })
 const apply = (cents, { data }) => cents + data.cents
@@ -38,11 +42,13 @@ async function ours() {
     tables: { balance },
     apply: (tx, _event, key, tables) => add(tx, tables.balance, key),
   })
+  await rebuild()
   return { run: (key) => accounts.run(key, decide), rebuild, close: () => node.stop() }
 }
 
 async function emmett() {
-  const store = getPostgreSQLEventStore(server.url)
+  const { CommandHandler } = await import('@event-driven-io/emmett')
+  const store = peer.getPostgreSQLEventStore(server.url)
   await store.schema.migrate()
   const handle = CommandHandler({ evolve: apply, initialState: () => 0 })
   return { run: (key) => handle(store, key, decide), close: () => store.close() }
@@ -84,14 +90,14 @@ await bench({
   subject: 'event sourcing',
   contestants: [
     { name: 'plain SQL', floor: true, open: floor },
-    {
+    peer && {
       name: 'emmett',
       version: version('@event-driven-io/emmett'),
       skip: ['rebuild'],
       open: emmett,
     },
     { name: 'holdfast', version: version('holdfast'), open: ours },
-  ],
+  ].filter(Boolean),
   measures: [
     {
       metric: 'commands on short streams, 16 at a time',

@@ -154,25 +154,25 @@ engineSuiteWith(describe, { controlled: true })(
     })
 
     test('OB-5, OB-8: the stream overtakes neither a blocked message nor the backlog behind it', async () => {
-  const { pool, node, orders, mail, received, send, logged } = await shop()
-  await node.start()
-  await logged(/Started/)
-  const working = orders.send
-  orders.send = () => Promise.reject(new UnavailableError('the queue is out of reach'))
-  await postgres(pool).transaction(async (tx) => {
-    for (let value = 0; value < 600; value++) await mail.send(tx, orders, value)
-  })
-  await send('a', 1)
-  await logged(/Blocked.*Blocked/)
-  orders.send = working
-  await eventually(() => received['']).toBeDefined()
-  await send('a', 2)
-  await eventually(() => received.a).toContain(2)
-  expect(received.a).toEqual([1, 2])
-  await eventually(() => received['']).toHaveLength(600)
-})
+      const { pool, node, orders, mail, received, send, logged } = await shop()
+      await node.start()
+      await logged(/Started/)
+      const working = orders.send
+      orders.send = () => Promise.reject(new UnavailableError('the queue is out of reach'))
+      await postgres(pool).transaction(async (tx) => {
+        for (let value = 0; value < 600; value++) await mail.send(tx, orders, value)
+      })
+      await send('a', 1)
+      await logged(/Blocked.*Blocked/)
+      orders.send = working
+      await eventually(() => received['']).toBeDefined()
+      await send('a', 2)
+      await eventually(() => received.a).toContain(2)
+      expect(received.a).toEqual([1, 2])
+      await eventually(() => received['']).toHaveLength(600)
+    })
 
-test('a server that is not set up for it is refused by name', async () => {
+    test('a server that is not set up for it is refused by name', async () => {
       const { node } = await shop({
         wal_level: 'replica',
         synchronous_standby_names: '*',

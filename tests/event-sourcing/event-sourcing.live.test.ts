@@ -103,8 +103,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'event sourcing on P
   test('CQ-1, CQ-3, CQ-4: two nodes write the same keys while both rebuild; then the server is killed', async () => {
     const { server, pool, ask } = await ownPostgres()
     const [one, other] = [open(postgres(pool)), open(postgres(pool))]
-    await one.node.start()
-    await other.node.start()
+    await Promise.all([one.node.start(), other.node.start()])
     await ask(beforeCommit('PERFORM pg_sleep(0.02) WHERE NEW.seq % 10 = 0'))
     let cents = 0
     async function loadDuring(work: () => Promise<unknown>, isReading: boolean): Promise<void> {

@@ -38,4 +38,6 @@ const balances = projection(node, 'balances', {
 })
 const begin = during === 'rebuild' ? balances.rebuild : node.start
 // On a busy machine a transaction can outlast the short ttlMs.
-await begin().catch(() => begin()).catch(() => begin())
+await begin()
+  .catch(() => begin())
+  .catch(() => begin())

@@ -24,8 +24,8 @@ export const eventSourcing = [
   [
     'swap-while-behind',
     'read-model.ts',
-    ' || live.position > (swapUpTo ?? 0)',
-    '',
+    'live.position > (swapUpTo ?? 0)',
+    'false',
     'a rebuild takes away what a reader has seen',
   ],
   [

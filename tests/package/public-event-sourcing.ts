@@ -24,12 +24,13 @@ export function ofEventSourcing(node: HoldfastNode, db: object): Pick<Made, 'cal
   const from = aggregate(node, 'account', { initial: 0, apply })
   const tables = { balance: (table: string) => `CREATE TABLE ${table} (cents INT)` }
   const balances = projection(node, 'balances', { from, into, tables, apply })
+  const initial = any(0)
   const number = optional(only(1_000))
   const calls = {
     aggregate: row(aggregate, () => [
       only(node),
       name(),
-      options({ initial: any(0), apply: only(apply), version: number, snapshotVersion: number }),
+      options({ initial, apply: only(apply), version: number, snapshotVersion: number }),
     ]),
     'aggregate().run': row(from.run, () => [
       text(),

@@ -32,6 +32,8 @@ export interface ModelDefinition {
 export interface Copy extends Cursor {
   readonly role: 'live' | 'next'
   readonly generation: number
+  /** Of the live copy: a rebuild has nearly caught up, and asks it to stand still. */
+  readonly isPaused: boolean
   readonly version: number
 }
 
@@ -44,6 +46,7 @@ CREATE TABLE IF NOT EXISTS holdfast_projection (
   tables TEXT NOT NULL,
   position BIGINT NOT NULL DEFAULT 0,
   id TEXT NOT NULL DEFAULT '',
+  paused SMALLINT NOT NULL DEFAULT 0,
   PRIMARY KEY (projection, role)
 )`
 export const projectionTables: PartTables = { postgres: [table], sqlite: [table], mysql: [] }
@@ -55,7 +58,8 @@ export function copyOf(rows: PartAnswer['rows'], role: Copy['role']): Copy | und
   const row = rows.find((one) => one.role === role)
   if (row === undefined) return undefined
   const [generation, version] = [Number(row.generation), Number(row.version)]
-  return { role, generation, version, position: Number(row.position), id: String(row.id) }
+  const isPaused = Number(row.paused) === 1
+  return { role, generation, version, isPaused, position: Number(row.position), id: String(row.id) }
 }
 
 export function tableNames(
@@ -126,11 +130,16 @@ export function* advance(
   to: Cursor,
 ): TransactionPart<boolean> {
   const { changed } = yield sql(
-    `UPDATE holdfast_projection SET position = ?, id = ?
-      WHERE projection = ? AND role = ? AND generation = ? AND position = ?`,
-    ...[to.position, to.id, path, copy.role, copy.generation, copy.position],
+    `UPDATE holdfast_projection SET position = ?, id = ?, paused = 0
+      WHERE projection = ? AND role = ? AND generation = ? AND paused = ? AND position = ?`,
+    ...[to.position, to.id, path, copy.role, copy.generation, Number(copy.isPaused), copy.position],
   )
   return changed === 1
+}
+
+/** Under steady load the live copy would be one batch ahead at every attempt to swap. */
+export function* pauseLive({ path }: ModelDefinition): TransactionPart<void> {
+  yield sql(`UPDATE holdfast_projection SET paused = 1 WHERE projection = ? AND role = 'live'`, path)
 }
 
 /** The live row is changed in place: others may be waiting for its lock. */
@@ -143,8 +152,8 @@ export function* swap(model: ModelDefinition, next: Copy): TransactionPart<void>
     yield sql(`ALTER TABLE "${built}" RENAME TO "${name}"`)
   }
   yield sql(
-    `UPDATE holdfast_projection SET generation = ?, version = ?, tables = ?, position = ?, id = ?
-      WHERE projection = ?`,
+    `UPDATE holdfast_projection SET generation = ?, version = ?, tables = ?, position = ?, id = ?,
+      paused = 0 WHERE projection = ?`,
     ...[next.generation, next.version, names.join(), next.position, next.id, model.path],
   )
 }

@@ -188,6 +188,22 @@ test('CQ-3: a new version resumes its rebuild beside the old one, which then sto
   expect([cents(), calls]).toEqual([524, 262])
 })
 
+test('CQ-3: a rebuild ends though new events reach the live copy before each of its batches', async ({ node, another, database, cents }) => {
+  await using other = another()
+  const { accounts } = bank(node, database)
+  let deposits = 0
+  const transaction: typeof database.transaction = async (work) => {
+    if (++deposits > 10) throw new Error('it does not catch up')
+    await accounts.run('ann', book(1))
+    await sleep(node.runtime.timers, 100)
+    return database.transaction(work)
+  }
+  await node.start()
+  await bank(other, { ...database, transaction }).balances.rebuild()
+  await sleep(node.runtime.timers, 100)
+  expect(cents()).toBe(deposits)
+})
+
 test('CQ-3: a rebuild that writes the live table changes nothing', async ({
   node,
   database,

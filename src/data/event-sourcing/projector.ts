@@ -14,6 +14,7 @@ export interface Projector {
   readonly node: HoldfastNode
   readonly name: string
   readonly version: number
+  readonly ttlMs: number
   readonly store: Pick<EventStore<unknown>, 'read' | 'listen' | 'positionOf'>
   readonly model: ReadModel
   readonly over: AbortSignal
@@ -32,7 +33,7 @@ export async function follow(
   isHeld: () => boolean,
   progressed: () => void,
 ): Promise<void> {
-  const { node, name, version, store, model, over } = projector
+  const { node, name, version, store, over } = projector
   const { timers } = node.runtime
   const wakes = notifier(timers)
   const unlisten = await store.listen(wakes.notify)
@@ -41,7 +42,7 @@ export async function follow(
   try {
     for (let emptyLooks = 0; isHeld(); ) {
       wakes.clear()
-      live ??= (await model.copies()).live
+      live ??= await afterPause(projector)
       if (live.version !== version) {
         const fields = { projection: name, version, stored: live.version }
         if (!hasWarned) node.observer.event('projectionVersionDiffered', fields)
@@ -60,6 +61,17 @@ export async function follow(
     }
   } finally {
     unlisten()
+  }
+}
+
+/** Waits for the swap that a rebuild has announced, but no longer than `ttlMs`: its process may have died. */
+async function afterPause({ node, model, ttlMs, over }: Projector): Promise<Copy> {
+  const { clock, timers } = node.runtime
+  const endMs = clock.monotonicMs() + ttlMs
+  for (;;) {
+    const { live } = await model.copies()
+    if (!live.isPaused || clock.monotonicMs() >= endMs) return live
+    await sleep(timers, looks.baseMs, { signal: over, background: true })
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The read model of a projection: applies a batch of events and moves the checkpoint in one transaction.
  */
-import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
+import { CorruptDataError, InvalidArgumentError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
@@ -13,7 +13,7 @@ import {
   createLive,
   createNext,
   guardLive,
-  lockLive,
+  lockLive,pauseLive,
   type ModelDefinition,
   selectCopies,
   swap,
@@ -110,7 +110,7 @@ export function readModel<Tx, Event>(
         })),
       )
       const { position, id } = commands.at(-1) ?? copy
-      const moved = { ...copy, position, id }
+      const moved = { ...copy, position, id, isPaused: false }
       const names = tableNames(model, copy)
       return transact(function* (tx): Steps<Copy | undefined> {
         const live =
@@ -121,7 +121,11 @@ export function readModel<Tx, Event>(
           for (const event of events) yield model.apply(tx, event, key, names)
         }
         if (check !== undefined) yield* joined(tx, check)
-        if (live === undefined || live.position > (swapUpTo ?? 0)) return moved
+        if (live === undefined) return moved
+if (live.position > (swapUpTo ?? 0)) {
+yield* joined(tx, pauseLive(model))
+return moved
+}
         yield* joined(tx, swap(model, moved))
         return { ...moved, role: 'live' }
       })
@@ -132,7 +136,10 @@ export function readModel<Tx, Event>(
 /** Errors of the client and of `apply` come before the commit. */
 function failed(cause: unknown): never {
   if (isHoldfastError(cause)) throw cause
-  throw new UnavailableError(`the read model was not changed: ${cause}`, { cause })
+  // Postgres: a mistake in a statement, or a view that depends on a table.
+  const isMistake = /^(42|2B)...$/.test(String((cause as { code?: unknown } | null)?.code))
+  const Failure = isMistake ? InvalidArgumentError : UnavailableError
+  throw new Failure(`the read model was not changed: ${cause}`, { cause })
 }
 
 function* statement(
