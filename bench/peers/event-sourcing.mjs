@@ -1,7 +1,8 @@
 // Aggregates and projections on one Postgres, beside Emmett.
 // An instance has: run(key), which reads the key and appends one event; rebuild() → commands applied.
 //
-// PROFILE
+// A command is two round trips and a commit; a rebuild is one round trip for each event. In a profile of
+// the whole run the process mostly waits for Postgres, and socket writes take a quarter of the rest.
 //
 //   node bench/peers/event-sourcing.mjs
 //

@@ -13,6 +13,13 @@ export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.
 export type { CacheOptions, SaveOptions } from './cache/options.ts'
 export type { WarmOptions } from './cache/warm-up.ts'
 export {
+  type Aggregate,
+  type AggregateOptions,
+  aggregate,
+  type Decided,
+} from './event-sourcing/aggregate.ts'
+export { type Projection, type ProjectionOptions, projection } from './event-sourcing/projection.ts'
+export {
   type ReadWriteSplit,
   type ReadWriteSplitOptions,
   readWriteSplit,
@@ -20,13 +27,6 @@ export {
 export type { Replication } from './replication/replicated-database.ts'
 export { type ReplicationOptions, replication } from './replication/replication.ts'
 export type { Resharding, ReshardingInput } from './resharding/resharding.ts'
-export {
-  type Aggregate,
-  type AggregateOptions,
-  aggregate,
-  type Decided,
-} from './event-sourcing/aggregate.ts'
-export { type Projection, type ProjectionOptions, projection } from './event-sourcing/projection.ts'
 export type { HighlightPart } from './search/analyzer.ts'
 export type { FieldKind } from './search/fields.ts'
 export { searchEngines } from './search/search-engines.ts'

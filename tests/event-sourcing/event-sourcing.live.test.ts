@@ -113,8 +113,8 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'event sourcing on P
         const { deposit, shown } = lane % 2 ? one : other
         while (!isOver || cents < untilCents) {
           const position = await deposit(`key-${cents++ % 5}`)
-          if (!isReading || lane < 4) continue
-          await shown(position)
+          await shown(position) // so the writers cannot outrun a projector
+          if (!isReading) continue
           const own = `SELECT wrong FROM holdfast_event JOIN balance USING (key)
             WHERE seq = ${position} AND number >= revision`
           expect(await ask(own)).toEqual([{ wrong: 0 }])

@@ -139,7 +139,10 @@ export function* advance(
 
 /** Under steady load the live copy would be one batch ahead at every attempt to swap. */
 export function* pauseLive({ path }: ModelDefinition): TransactionPart<void> {
-  yield sql(`UPDATE holdfast_projection SET paused = 1 WHERE projection = ? AND role = 'live'`, path)
+  yield sql(
+    `UPDATE holdfast_projection SET paused = 1 WHERE projection = ? AND role = 'live'`,
+    path,
+  )
 }
 
 /** The live row is changed in place: others may be waiting for its lock. */

@@ -188,7 +188,12 @@ test('CQ-3: a new version resumes its rebuild beside the old one, which then sto
   expect([cents(), calls]).toEqual([524, 262])
 })
 
-test('CQ-3: a rebuild ends though new events reach the live copy before each of its batches', async ({ node, another, database, cents }) => {
+test('CQ-3: a rebuild ends though new events reach the live copy before each of its batches', async ({
+  node,
+  another,
+  database,
+  cents,
+}) => {
   await using other = another()
   const { accounts } = bank(node, database)
   let deposits = 0

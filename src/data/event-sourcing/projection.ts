@@ -106,7 +106,16 @@ function projectionPart<Tx, Event>(
   const [over, drained] = [new AbortController(), new AbortController()]
   const model = readModel(runtime.timers, { ...definition, aborted: drained.signal })
   const progress = subscribers<number>()
-  const projector = { node, name, version, ttlMs, store, model, over: over.signal, moved: progress.notify }
+  const projector = {
+    node,
+    name,
+    version,
+    ttlMs,
+    store,
+    model,
+    over: over.signal,
+    moved: progress.notify,
+  }
   const reached = positionWaits(projector, progress)
   let leases: LeaseHolder | undefined
   let following: Promise<void> | undefined

@@ -1,7 +1,12 @@
 /**
  * The read model of a projection: applies a batch of events and moves the checkpoint in one transaction.
  */
-import { CorruptDataError, InvalidArgumentError, isHoldfastError, UnavailableError } from '../../errors.ts'
+import {
+  CorruptDataError,
+  InvalidArgumentError,
+  isHoldfastError,
+  UnavailableError,
+} from '../../errors.ts'
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
@@ -13,8 +18,9 @@ import {
   createLive,
   createNext,
   guardLive,
-  lockLive,pauseLive,
+  lockLive,
   type ModelDefinition,
+  pauseLive,
   selectCopies,
   swap,
   tableNames,
@@ -122,10 +128,10 @@ export function readModel<Tx, Event>(
         }
         if (check !== undefined) yield* joined(tx, check)
         if (live === undefined) return moved
-if (live.position > (swapUpTo ?? 0)) {
-yield* joined(tx, pauseLive(model))
-return moved
-}
+        if (live.position > (swapUpTo ?? 0)) {
+          yield* joined(tx, pauseLive(model))
+          return moved
+        }
         yield* joined(tx, swap(model, moved))
         return { ...moved, role: 'live' }
       })
