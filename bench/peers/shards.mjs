@@ -2,6 +2,7 @@
 // An instance has: read(user) → rows, write(user), top() → rows.
 //
 // Values are processor time of this process; `serverUs` is that of the server's connections.
+// In a profile of the query of one key, writing to the socket takes about half of it.
 //
 //   node bench/peers/shards.mjs
 import { readFileSync } from 'node:fs'
@@ -59,17 +60,25 @@ const ofUser = (tables, user) =>
 const newest = (tables) =>
   tables.selectFrom('orders').select(['id', 'cents']).orderBy('id', 'desc').limit(10)
 const update = 'UPDATE orders SET cents = cents + 1 WHERE user_id = $1'
-const kysely = new Kysely({ dialect: new PostgresDialect({ pool: whole }) })
-const rows = (...statement) => whole.query(...statement).then((found) => found.rows)
+const kyselyOn = (pool) => new Kysely({ dialect: new PostgresDialect({ pool }) })
+const kysely = kyselyOn(whole)
+// To read one key all contestants use the same connections: the others are told where each user is.
+const homes = []
+for (const pool of [pools.a, pools.b]) {
+  const home = { pool, kysely: kyselyOn(pool) }
+  for (const row of (await pool.query('SELECT DISTINCT user_id FROM orders')).rows)
+    homes[row.user_id] = home
+}
+const rows = (pool, ...statement) => pool.query(...statement).then((found) => found.rows)
 let written = 0
 
 const floor = {
-  read: (user) => rows('SELECT id, cents FROM orders WHERE user_id = $1', [user]),
-  write: (user) => rows(update, [user]),
-  top: () => rows('SELECT id, cents FROM orders ORDER BY id DESC LIMIT 10'),
+  read: (user) => rows(homes[user].pool, 'SELECT id, cents FROM orders WHERE user_id = $1', [user]),
+  write: (user) => rows(whole, update, [user]),
+  top: () => rows(whole, 'SELECT id, cents FROM orders ORDER BY id DESC LIMIT 10'),
 }
 const peer = {
-  read: (user) => ofUser(kysely, user).execute(),
+  read: (user) => ofUser(homes[user].kysely, user).execute(),
   write: (user) =>
     kysely.transaction().execute((tx) =>
       tx
@@ -97,7 +106,7 @@ const serverUs = () =>
   )
 
 const cost = (metric, rounds, call) => ({
-  ...{ metric, rounds, unit: 'µs of processor time', better: 'lower', warmMs: rounds * 100 },
+  ...{ metric, rounds, unit: 'µs of processor time', better: 'lower' },
   async run(instance, ms) {
     const [serverBefore, before] = [serverUs(), process.cpuUsage()]
     let calls = 0
@@ -110,6 +119,12 @@ const cost = (metric, rounds, call) => ({
     }
   },
 })
+
+// By count, so that the compiler has done its work on a slow machine too.
+for (const { read } of [floor, peer, ours]) {
+  for (let turn = 0; turn < 2_000; turn++)
+    await Promise.all(Array.from({ length: 8 }, () => read(anyUser())))
+}
 
 await bench({
   subject: 'two shards',

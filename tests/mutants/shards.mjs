@@ -26,7 +26,7 @@ export const shards = [
   mutant(
     'shard-read-unconfirmed',
     'sharding/query/scatter-gather.ts',
-    '(await router.confirm(view)) ? answer : undefined',
+    'confirmed === true || (await confirmed) ? answer : undefined',
     'answer',
     'a query reads where the rows no longer are',
   ),

@@ -168,8 +168,8 @@ export function movesIn({ buckets }: Holdings, wanted: Bucket['state']): readonl
   const moves = new Map<string, Move>()
   for (const [bucket, { state, peer, moveId }] of buckets) {
     if (state !== wanted) continue
-    const move = moves.get(`${peer} ${moveId}`) ?? { peer, moveId, buckets: [] }
-    moves.set(`${peer} ${moveId}`, move)
+    const move = moves.get(moveId || peer) ?? { peer, moveId, buckets: [] }
+    moves.set(moveId || peer, move)
     move.buckets.push(bucket)
   }
   return [...moves.values()]

@@ -46,9 +46,10 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
   const { views, refresh, confirm } = shardViews(set)
   const holds = (bucket: number): boolean =>
     isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
-  const namesOf = (buckets: readonly number[]) => [
-    ...new Set(buckets.map((one) => owners[one] ?? '')),
-  ]
+  function namesOf(buckets: readonly number[]): string[] {
+    const names = buckets.map((bucket) => owners[bucket] ?? '')
+    return names.length === 1 ? names : [...new Set(names)]
+  }
   const known: Router['known'] = (buckets) =>
     buckets.every(holds) ? namesOf(buckets).map((name) => views.get(name) as View) : undefined
   let mapVersion = version
@@ -66,6 +67,7 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
       owners[bucket] = shardNamed(set, next).name
       peers.add(next)
     }
+    if (peers.size === 0) return
     for (const move of movesIn(view, 'left').filter(({ peer }) => peers.has(peer))) {
       const target = await refresh(move.peer)
       const waiting = arriving(target, move)

@@ -59,7 +59,8 @@ export function scatterGather(router: Router, builder: Builder): Query {
     // A snapshot costs more, but lets a query end that takes longer than the time between two moves.
     if (isRepeat) return view.shard.read(atVersion(view, statement), signal)
     const answer = await view.shard.run(statement, signal)
-    return (await router.confirm(view)) ? answer : undefined
+    const confirmed = router.confirm(view)
+    return confirmed === true || (await confirmed) ? answer : undefined
   }
 
   async function gather(views: readonly View[], attempt: Attempt): Promise<Answer | undefined> {

@@ -43,18 +43,22 @@ const isLeaf = ({ kind }: Node): boolean =>
   kind === 'TableNode' ||
   kind === 'PrimitiveValueListNode'
 
+type Test = (node: Node, parent: object) => boolean
+
 /** The first node below this one that passes the test. */
-export function findBelow(
-  parent: object,
-  test: (node: Node, parent: object) => boolean,
-): Node | undefined {
-  for (const child of Array.isArray(parent) ? parent : Object.values(parent)) {
-    if (typeof child !== 'object' || child === null) continue
-    if (test(child, parent)) return child
-    const found = isLeaf(child) ? undefined : findBelow(child, test)
-    if (found !== undefined) return found
-  }
-  return undefined
+export function findBelow(parent: object, test: Test): Node | undefined {
+  let found: Node | undefined
+  if (Array.isArray(parent))
+    for (let at = 0; at < parent.length; at++) found ??= findFrom(parent[at], parent, test)
+  else for (const name in parent) found ??= findFrom(parent[name as keyof object], parent, test)
+  return found
+}
+
+function findFrom(node: Node | undefined, parent: object, test: Test): Node | undefined {
+  if (typeof node !== 'object' || node === null) return undefined
+  if (Array.isArray(node)) return findBelow(node, test)
+  if (test(node, parent)) return node
+  return isLeaf(node) ? undefined : findBelow(node, test)
 }
 
 /** Replaces nodes from the top down. A replacement is not searched again. */

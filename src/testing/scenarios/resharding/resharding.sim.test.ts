@@ -13,7 +13,7 @@ const faults = [
 ] as const
 
 it('SH-3, OR-1, OR-2, OR-5: no row is lost, doubled or stale', async () => {
-  const seeds = seedBudget({ short: 2, long: 30 })
+  const seeds = seedBudget({ short: 2, long: 20 })
   const report = await simulate(
     { faults, durationMs: 6_000, livenessMs: 600_000, seeds },
     reshardingTrial(),

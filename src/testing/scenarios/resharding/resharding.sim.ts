@@ -32,7 +32,10 @@ function remote(connection: UserDatabase, { timers, random }: Runtime): Database
     dialect: 'sqlite',
     session: () => travel().then(database.session),
     async transaction(work) {
-      await travel(random.fraction('late') < 0.015 ? 3_000 : 10)
+      const luck = random.fraction('late')
+      // Some outlast the pause that is allowed, and a few the time limit too.
+      if (luck < 0.1) await travel(luck < 0.015 ? 3_000 : 280)
+      await travel()
       const result = await database.transaction(work)
       if (random.fraction('lost') < 0.005) throw new OutcomeUnknownError('the answer was lost')
       return result
@@ -115,7 +118,7 @@ export function reshardingTrial(): (world: World) => void {
       const { resharding } = define(node)
       await node.start()
       for (const databases of goals.slice(round)) {
-        const { id } = await resharding.begin({ databases, pauseMaxMs: 100 }, { id: String(round) })
+        const { id } = await resharding.begin({ databases, pauseMaxMs: 50 }, { id: String(round) })
         if (random.fraction('cancel') < 0.3) {
           await sleep(timers, 1_500 * random.fraction('cancel'))
           await resharding.cancel(id, 'cancelled')
