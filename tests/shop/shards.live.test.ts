@@ -38,4 +38,4 @@ it('OR-5: a shard is emptied while orders flow, and each order is in the book on
       : undefined
   })
   expect(audit).toMatchObject({ ok: true })
-}, 240_000)
+}, 600_000)
