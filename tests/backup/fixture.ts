@@ -8,7 +8,7 @@ import { type Backup, type BackupOptions, backup } from '../../src/data/index.ts
 import { files } from '../../src/drivers/files/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../src/index.ts'
-import type { ObjectStorage, ObjectStore } from '../../src/ports/index.ts'
+import type { Driver, ObjectStorage, ObjectStore } from '../../src/ports/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
 import { freshFolder, type Ledger, totals, transfer } from './databases.ts'
 
@@ -16,13 +16,22 @@ export const isFull = process.env.HOLDFAST_TEST_ENGINES === 'all'
 export const eventually = <T>(what: string, ask: () => T | Promise<T>) => until(what, 180_000, ask)
 const timing = { everyMs: 3_600_000, retainMs: 3_600_000, logEveryMs: 40, ttlMs: 600_000 }
 
-export function defined({ from }: Pick<Ledger, 'from'>, options: Partial<BackupOptions> = {}) {
+export function defined(
+  { from }: Pick<Ledger, 'from'>,
+  options: Partial<BackupOptions> = {},
+  leases?: Driver<'leases'>,
+) {
   const folder = freshFolder()
   const events: Record<string, unknown>[] = []
   const observe = [
     { event: (event: string, fields = {}) => void events.push({ event, ...fields }) },
   ]
-  const node = holdfast({ namespace: 'bank', otherwise: sqlite(join(folder, 'node.db')), observe })
+  const node = holdfast({
+    namespace: 'bank',
+    otherwise: sqlite(join(folder, 'node.db')),
+    ...(leases && { leases }),
+    observe,
+  })
   const stop = () => node.stop({ drainMs: 100_000 })
   onTestFinished(stop)
   return {

@@ -60,7 +60,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
     const to = intercepted((write) =>
       isAway ? Promise.reject(new UnavailableError('away')) : write(),
     )
-    const first = defined(ledger, { to })
+    const first = defined(ledger, { to }, postgres(ledger.pool))
     await first.node.start()
     await first.nightly.wait()
     const writes = writer(ledger)
@@ -72,7 +72,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
     await first.stop()
     await ledger.run(reuseLog)
     isAway = false
-    const { node, nightly } = defined(ledger, { to })
+    const { node, nightly } = defined(ledger, { to }, postgres(ledger.pool))
     await node.start()
     await nightly.wait()
     await writes.expectRestored(nightly, at)

@@ -7,6 +7,7 @@ import { type ConsoleView, mayAct, session } from '../data/view.ts'
 import { Head, Panel } from '../parts/panel.tsx'
 import { counted } from '../parts/quantity.tsx'
 import { Search } from '../parts/rows.tsx'
+import { Backups } from './backups.tsx'
 import { Configurations } from './configurations.tsx'
 import { Engines } from './engines.tsx'
 
@@ -28,6 +29,7 @@ export function Settings({ view }: { readonly view: ConsoleView }): JSX.Element 
       </Head>
       <Configurations view={view} search={search} />
       <Access />
+      <Backups view={view} />
       <Engines view={view} />
     </>
   )
