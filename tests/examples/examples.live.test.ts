@@ -122,6 +122,7 @@ describe('on a cluster', () => {
     'outbox',
     'queue',
     'topic',
+    'tracing',
     'transactional-message',
   ]
   const possible = programs.filter((name) => !ofQueues.includes(name.replace('.mjs', '')))

@@ -99,13 +99,16 @@ export async function logLinesOf(view: ConsoleView, traceId: string): Promise<Ga
   const silent: string[] = []
   const answers = [...new Map(searches.map(({ name, instance }) => [name, instance]))].map(
     ([name, instance]) =>
-      ask<{ readonly lines: readonly TraceLine[] }>(instance, name, { trace: traceId }).catch(
-        ({ code }) => {
-          // Log lines are for those who may act; the others see the spans alone.
-          if (code !== 'forbidden') silent.push(`the logs of ${instance}`)
-          return { lines: [] }
-        },
-      ),
+      ask<{ readonly lines: readonly TraceLine[] }>(
+        instance,
+        name,
+        { trace: traceId },
+        { timeoutMs: 30_000 },
+      ).catch(({ code }) => {
+        // Log lines are for those who may act; the others see the spans alone.
+        if (code !== 'forbidden') silent.push(`the logs of ${instance}`)
+        return { lines: [] }
+      }),
   )
   return { items: (await Promise.all(answers)).flatMap(({ lines }) => lines), silent }
 }

@@ -4,6 +4,7 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { offers } from '../data/ask.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Head, Panel } from '../parts/panel.tsx'
@@ -35,7 +36,7 @@ function Trace({ view, id }: Props): JSX.Element {
     ({ isOpen }) => isOpen,
   )
   const trace = read?.items[0]
-  const lines = useGathered(trace?.rows.length, () => logLinesOf(view, id))
+  const lines = useGathered([trace?.rows.length, offers(view, 'logs/')], () => logLinesOf(view, id))
   const silent = <Silent instances={[...(read?.silent ?? []), ...(lines?.silent ?? [])]} />
   if (read === undefined) return <p class="q">Reading the trace …</p>
   if (trace === undefined) {
