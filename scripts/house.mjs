@@ -35,6 +35,11 @@ export const areas = {
     floor: 'contracts',
     imports: ['errors', 'runtime:types', 'observability:types'],
   },
+  'observability/logs': {
+    about: 'log collection',
+    floor: 'features',
+    imports: [...foundation, 'data/search'],
+  },
   resilience: { about: 'policies around a call', floor: 'mechanisms', imports: foundation },
   'observability/tracing/recorder': {
     about: 'keeps traces',
@@ -111,7 +116,13 @@ export const areas = {
   console: {
     about: 'the page',
     floor: 'door',
-    imports: [...underFeatures, ...features, 'node', 'observability/profiling'],
+    imports: [
+      ...underFeatures,
+      ...features,
+      'node',
+      'observability/profiling',
+      'observability/logs:types',
+    ],
   },
   'testing/simulator': {
     about: 'the world from a seed',

@@ -9,6 +9,7 @@ import { type Command, command } from './command-line/command.ts'
 import { completionScript } from './command-line/completion.ts'
 import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
+import { logs } from './logs/command-line.ts'
 import { policy } from './policy/command-line.ts'
 import { reencrypt } from './reencrypt/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
@@ -28,7 +29,7 @@ const completion = command({
 })
 
 export const commands: readonly Command[] = [
-  ...[up, doctor, simulate, check, dns],
+  ...[up, doctor, simulate, check, dns, logs],
   ...clusterCommands,
   ...transactionCommands,
   tables,

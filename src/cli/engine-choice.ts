@@ -19,29 +19,36 @@ export interface EngineChoice {
 export async function engineOf({
   file,
   engine,
-}: EngineChoice): Promise<Pick<HoldfastOptions, 'otherwise'>> {
+}: EngineChoice): Promise<Pick<HoldfastOptions, 'otherwise' | 'search'>> {
   if (engine === undefined) return file === undefined ? {} : { otherwise: sqlite(file) }
   if (file !== undefined) {
     throw new InvalidArgumentError('--file and --engine were given; expected one of them')
   }
-  const { otherwise } = await import(pathToFileURL(resolve(engine)).href)
-  if (typeof otherwise?.open === 'function') return { otherwise }
+  const { otherwise, search } = await import(pathToFileURL(resolve(engine)).href)
+  if (typeof otherwise?.open === 'function') return { otherwise, ...(search && { search }) }
   throw new InvalidArgumentError(
     `"otherwise" of ${shownValue(engine)} is ${shownValue(otherwise)}; expected a driver`,
   )
 }
 
-/** Opens the stores of others, with the secrets in `HOLDFAST_SECRETS`. */
+type Place = EngineChoice & { readonly namespace: string }
+
+/** With the secrets in `HOLDFAST_SECRETS`. */
+export async function nodeOf(place: Place): Promise<HoldfastNode> {
+  const secrets = (process.env.HOLDFAST_SECRETS || undefined)?.split(',')
+  return holdfast({ namespace: place.namespace, secrets, ...(await engineOf(place)) })
+}
+
+/** Opens the stores of others. */
 export async function withNode(
-  place: EngineChoice & { readonly namespace: string },
+  place: Place,
   work: (node: HoldfastNode) => Promise<number>,
 ): Promise<number> {
-  const { namespace, file } = place
+  const { file } = place
   // A typing error would make an empty file, and report that all is well.
   if (file !== undefined && !existsSync(file)) {
     throw new InvalidArgumentError(`--file is ${shownValue(file)}; expected a file that exists`)
   }
-  const secrets = (process.env.HOLDFAST_SECRETS || undefined)?.split(',')
-  const node = holdfast({ namespace, secrets, ...(await engineOf(place)) })
+  const node = await nodeOf(place)
   return work(node).finally(() => node.stop())
 }

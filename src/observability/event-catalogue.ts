@@ -311,6 +311,14 @@ const engines: Section = {
   ),
 }
 
+const logs: Section = {
+  logCollectionPaused: warn('{name}: lines wait in their files[: {error}][; {next}]'),
+  logFileUnreadable: warn('{name}: cannot read {path}[: {error}]; it is tried again'),
+  logFileLost: error('{name}: {path} vanished with {bytes} bytes that may not be stored'),
+  logLineRefused: error('{name}: OTLP refused the line at byte {position} of {path}; dropped'),
+  logRetentionFailed: warn('{name}: old lines were not deleted[: {error}]; it is tried again'),
+}
+
 const sessions: Section = {
   sessionRefused: {
     ...debug('{name}: a session was refused as {reason}; its request has no session'),
@@ -377,6 +385,7 @@ export const eventSections: Readonly<Record<string, Section>> = {
   Replicas: replicas,
   Caches: caches,
   Engines: engines,
+  'Log collection': logs,
   Sessions: sessions,
   'Raft groups': raft,
 }

@@ -18,6 +18,18 @@ export interface Disk {
   /** Creates the folder and its parents. */
   makeDirectory(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
+  /** Follows links. @returns `undefined` if there is no regular file. */
+  stat(path: string): Promise<FileStatus | undefined>
+  /** The content of a gzip file in pieces, as far as the file is written. Absent in the simulator. */
+  readonly gunzip?: (file: DiskFile) => AsyncIterator<Uint8Array>
+}
+
+export interface FileStatus {
+  /** Device and inode. It stays over a rename, and a later file can get that of a deleted one. */
+  readonly id: string
+  readonly sizeBytes: number
+  /** Changes when the file is written. */
+  readonly revision: string
 }
 
 /** `read`: must exist. `update`: must exist. `create`: created if absent, else kept as it is. */

@@ -230,9 +230,10 @@ engineSuite('nats', 'on NATS', () => {
 })
 
 engineSuite('opensearch', 'on OpenSearch', () => {
-  it('search.mjs', async () => {
+  it('search.mjs, logs.mjs', async () => {
     await using server = await opensearchServer()
     expectPrinted('search.mjs', `opensearch:${server.url}`)
+    expectPrinted('logs.mjs', `opensearch:${server.url}`)
   }, 300_000)
 })
 

@@ -100,6 +100,11 @@ a second holder: undefined
 another invoice is free: true
 the token grew: true
 the first holder still had it: false`,
+  'logs.mjs': `
+order-1 error timeout of payment
+in the trace: timeout of payment
+in the trace: order 7 placed
+lines about timeouts: 2`,
   'membership.mjs': `
 before anybody joins: []
 till-1 is alive at the harbour

@@ -20,6 +20,7 @@ import { least } from './fewest-faults.mjs'
 import { proxying } from './gateway.mjs'
 import { once } from './idempotency.mjs'
 import { concurrencyControl } from './isolation.mjs'
+import { logCollection } from './log-collection.mjs'
 import { logs } from './logs.mjs'
 import { kernels } from './primitives.mjs'
 import { failover } from './replicas.mjs'
@@ -60,6 +61,7 @@ export const mutants = [
   ...caches,
   ...search,
   ...once,
+  ...logCollection,
   ...logins,
   ...shards,
   ...security,

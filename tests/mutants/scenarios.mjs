@@ -58,6 +58,10 @@ export const trials = {
   commit: scenario('src/testing/scenarios/commit/commit.sim.test.ts', 'money is conserved'),
   commitMatrix: test('src/testing/scenarios/commit/crash-matrix.sim.test.ts', 'TC-2'),
   resharding: scenario('src/testing/scenarios/resharding/resharding.sim.test.ts', 'no row is lost'),
+  logCollection: scenario(
+    'src/testing/scenarios/log-collection/log-collection.sim.test.ts',
+    'each line is stored once',
+  ),
   logins: scenario('src/testing/scenarios/sessions/sessions.sim.test.ts', 'no session comes back'),
   ids: scenario('src/testing/scenarios/ids/ids.sim.test.ts', 'no id comes twice'),
   sagaBranches: scenario('src/testing/scenarios/saga/saga.sim.test.ts', 'with parallel branches'),

@@ -30,6 +30,7 @@ import { ofIds } from './public-ids.ts'
 import { ofIsolation } from './public-isolation.ts'
 import { type Connection, ofJoined } from './public-joined.ts'
 import { ofLimits } from './public-limits.ts'
+import { ofLogs } from './public-logs.ts'
 import { ofMetrics } from './public-metrics.ts'
 import { ofNotifications } from './public-notifications.ts'
 import { ofQueues } from './public-queues.ts'
@@ -368,6 +369,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     ofMetrics(node),
     ofCommits(node),
     ofReplicas(node),
+    ofLogs(node),
     ofSessions(node),
     ofSearch(node),
     ofShards(node),

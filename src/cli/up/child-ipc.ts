@@ -3,6 +3,7 @@
  * every question ends with an answer or, if the child is dead or slow, with nothing.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 import type { FromChild, Question, Sections } from './ipc-messages.ts'
 
@@ -33,9 +34,7 @@ export function childIpc({ entry, environment, log, ready, died }: ChildOptions)
   let nextRequest = 1
 
   for (const stream of [child.stdout, child.stderr]) {
-    stream?.setEncoding('utf8').on('data', (text: string) => {
-      for (const line of text.trimEnd().split('\n')) log(line)
-    })
+    if (stream) createInterface({ input: stream }).on('line', log)
   }
   child.on('message', (message: FromChild) => {
     if (message.type === 'ready') return ready(message.httpAddress)

@@ -22,6 +22,7 @@ export interface InstanceOptions {
   readonly drivers: DriverNames
   readonly dataFolder: string
   log(line: string): void
+  readonly output?: ((instance: string, line: string) => void) | undefined
   changed(): void
 }
 
@@ -88,7 +89,10 @@ export function supervisedInstance(options: InstanceOptions): Instance {
         HOLDFAST_QUEUES: drivers.queues,
         HOLDFAST_OTHERWISE: drivers.otherwise,
       },
-      log: (line) => log(`${name}: ${line}`),
+      log(line) {
+        log(`${name}: ${line}`)
+        options.output?.(name, line)
+      },
       ready(address) {
         httpAddress = address
         if (state === 'starting') become('ready')

@@ -7,7 +7,12 @@ import type { CommandRequest, CommandResult } from '../../observability/publicat
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Sections } from './ipc-messages.ts'
 import type { DriverNames, Plan } from './plan.ts'
-import { type Instance, type InstanceStatus, supervisedInstance } from './supervised-process.ts'
+import {
+  type Instance,
+  type InstanceOptions,
+  type InstanceStatus,
+  supervisedInstance,
+} from './supervised-process.ts'
 
 export interface Supervisor {
   /** Starts every instance. Before it nothing runs. */
@@ -38,6 +43,8 @@ export interface SupervisorOptions {
   /** The folder that entries of the plan are relative to. */
   readonly baseFolder: string
   log(line: string): void
+  /** Gets each line that an instance writes. */
+  readonly output?: InstanceOptions['output']
 }
 
 export function supervisor(options: SupervisorOptions): Supervisor {
@@ -52,6 +59,7 @@ export function supervisor(options: SupervisorOptions): Supervisor {
         drivers,
         dataFolder,
         log,
+        output: options.output,
         changed: changes.notify,
       }),
     ),

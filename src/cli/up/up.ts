@@ -8,6 +8,7 @@ import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { consoleAccess } from '../../console/server/index.ts'
 import { ConfigurationError } from '../../errors.ts'
+import { processLogs } from '../logs/process-logs.ts'
 import { consoleToken, consoleUrl } from './console-token.ts'
 import { checkedPlan, type DriverNames, type Plan, withDrivers } from './plan.ts'
 import { openPublicServer, type PublicServer } from './public-server.ts'
@@ -55,7 +56,10 @@ export async function bringUp(request: UpRequest): Promise<void> {
   const dataFolder = dataFolderOf(request.data)
   const log = (line: string): void => void process.stdout.write(`${line}\n`)
   log(`${plan.name}: data in ${dataFolder}`)
-  const running = supervisor({ plan, drivers, dataFolder, baseFolder: dirname(path), log })
+  const { attach, write: output } = processLogs(plan.name, dataFolder)
+  const running = attach(
+    supervisor({ plan, drivers, dataFolder, baseFolder: dirname(path), log, output }),
+  )
 
   let front: PublicServer | undefined
   let leaving: Promise<void> | undefined

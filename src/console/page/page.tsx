@@ -11,6 +11,7 @@ import { Login } from './frame/login.tsx'
 import { type Place, route } from './frame/route.ts'
 import { keepTheme } from './frame/theme.ts'
 import { Locks } from './locks/locks.tsx'
+import { Logs } from './logs/logs.tsx'
 import { Overview } from './overview/overview.tsx'
 import { Dialogs } from './parts/dialog.tsx'
 import { ProcessPage } from './processes/process.tsx'
@@ -34,6 +35,7 @@ const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
   overview: [Overview],
   services: [Services, ServicePage],
   settings: [Settings, ConfigurationPage],
+  logs: [Logs, Logs],
   queues: [Queues, QueuePage],
   transactions: [Transactions, TransactionPage],
   locks: [Locks],

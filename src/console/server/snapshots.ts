@@ -30,5 +30,8 @@ export function sortSnapshots(
     for (const [name] of own) if (name.startsWith(shared)) seen.add(name)
     fresh[instance] = Object.fromEntries(own)
   }
+  // The supervisor of `holdfast up` offers commands, and is not among the processes.
+  const { supervisor } = published
+  if (supervisor && !('supervisor' in silent)) fresh.supervisor ??= supervisor
   return { fresh, silent }
 }

@@ -4,7 +4,7 @@
  * the next sync a success.
  */
 import { constants } from 'node:fs'
-import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../disk.ts'
 
@@ -38,6 +38,18 @@ export function nodeDisk(): Disk {
         throw failure(`list ${path}`, cause)
       }
     },
+    async stat(path) {
+      try {
+        const found = await stat(path, { bigint: true })
+        if (!found.isFile()) return undefined
+        const { dev, ino, size, mtimeNs } = found
+        return { id: `${dev}:${ino}`, sizeBytes: Number(size), revision: `${size}@${mtimeNs}` }
+      } catch (cause) {
+        if (codeOf(cause) === 'ENOENT') return undefined
+        throw failure(`stat ${path}`, cause)
+      }
+    },
+    gunzip,
     async makeDirectory(path) {
       await told(`make ${path}`, mkdir(path, { recursive: true }))
     },
@@ -54,6 +66,21 @@ export function nodeDisk(): Disk {
       }
     },
   }
+}
+
+async function* gunzip(file: DiskFile): AsyncGenerator<Uint8Array> {
+  const [zlib, { pipeline }] = await Promise.all([import('node:zlib'), import('node:stream')])
+  async function* compressed(): AsyncGenerator<Uint8Array> {
+    for (let position = 0; ; ) {
+      const bytes = await file.readAt(position, 65_536)
+      if (bytes.length === 0) return
+      position += bytes.length
+      yield bytes
+    }
+  }
+  const options = { chunkSize: 262_144, finishFlush: zlib.constants.Z_SYNC_FLUSH }
+  // A failure destroys the last stream, and so reaches the reader.
+  yield* pipeline(compressed, zlib.createGunzip(options), () => {})
 }
 
 function diskFile(path: string, handle: FileHandle): DiskFile {

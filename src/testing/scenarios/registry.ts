@@ -14,6 +14,7 @@ import { idempotencyTrial } from './idempotency/idempotency.sim.ts'
 import { idsTrial } from './ids/ids.sim.ts'
 import { leaseTrial } from './lease/lease.sim.ts'
 import { lockTrial } from './lock/lock.sim.ts'
+import { logCollectionTrial, logFaults } from './log-collection/log-collection.sim.ts'
 import { nodeTrial } from './node/node.sim.ts'
 import { outboxTrial } from './outbox/outbox.sim.ts'
 import { paxosTrial, paxosTrialFaults } from './paxos/paxos.sim.ts'
@@ -114,6 +115,11 @@ export const scenarios: Readonly<Record<string, NamedScenario>> = {
     about: 'transfers under two locks each: money is conserved, nobody waits for ever',
     options: { faults: oneMachine, durationMs: 3_000, livenessMs: 60_000 },
     scenario: lockTrial(),
+  },
+  'log-collection': {
+    about: 'each line of a rotated file is stored once, in order',
+    options: { faults: logFaults, durationMs: 2_000, livenessMs: 120_000 },
+    scenario: logCollectionTrial(),
   },
   node: {
     about: 'nodes that come and go: one number kept right, engines opened once and closed last',

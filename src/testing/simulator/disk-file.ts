@@ -9,6 +9,8 @@ export interface FileNode {
   write(position: number, bytes: Uint8Array): void
   truncate(sizeBytes: number): void
   sizeBytes(): number
+  /** How often it was written or truncated. */
+  changes(): number
   /** @returns whether there was anything to make safe. */
   sync(): boolean
   /**
@@ -39,10 +41,12 @@ export function fileNode(): FileNode {
   const seen: Content = { bytes: new Uint8Array(0), size: 0 }
   const safe: Content = { bytes: new Uint8Array(0), size: 0 }
   let unsynced: Change[] = []
+  let changes = 0
 
   function change(entry: Change): void {
     apply(seen, entry)
     unsynced.push(entry)
+    changes += 1
   }
 
   return {
@@ -51,6 +55,7 @@ export function fileNode(): FileNode {
     write: (position, bytes) => change({ position, bytes }),
     truncate: (sizeBytes) => change({ sizeBytes }),
     sizeBytes: () => seen.size,
+    changes: () => changes,
     sync() {
       const some = unsynced.length > 0
       for (const entry of unsynced) apply(safe, entry)

@@ -4,7 +4,7 @@
  * synced and a drawn part of the rest: all, nothing, a prefix of the writes, or single sectors.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import type { Disk, DiskFile, OpenMode } from '../../runtime/disk.ts'
+import type { Disk, DiskFile, FileStatus, OpenMode } from '../../runtime/disk.ts'
 import type { Core } from './core.ts'
 import { type FileNode, fileNode, sectorBytes } from './disk-file.ts'
 import { type Incarnation, never } from './incarnation.ts'
@@ -41,6 +41,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
   let durableNames = new Map<string, FileNode>()
   let changes: NameChange[] = []
   const folders = new Set<string>(roots)
+  const statusOf = fileStatuses()
   const trouble = weather.diskOf(machine)
   const crashDraws = streamOf(core.key, `disk crash of ${machine}`)
 
@@ -155,6 +156,7 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
         operation(times.quick, 'disk rename', () => rename(normal(source), normal(target))),
       remove: (path) => operation(times.quick, 'disk remove', () => remove(normal(path))),
       list: (path) => operation(times.quick, 'disk list', () => list(normal(path))),
+      stat: (path) => operation(times.quick, 'disk list', () => statusOf(names.get(normal(path)))),
       makeDirectory: (path) => operation(times.quick, 'disk mkdir', () => makeDirectory(path)),
       syncDirectory: (path) =>
         operation(times.sync, 'disk sync', () => {
@@ -214,6 +216,18 @@ export function machineDisk(core: Core, machine: string): MachineDisk {
       names = new Map(durableNames)
       durableNames = new Map(names)
     },
+  }
+}
+
+/** A file gets its inode number when it is first asked for. */
+function fileStatuses(): (node: FileNode | undefined) => FileStatus | undefined {
+  const ids = new WeakMap<FileNode, string>()
+  let count = 0
+  return (node) => {
+    if (node === undefined) return undefined
+    const id = ids.get(node) ?? `1:${++count}`
+    ids.set(node, id)
+    return { id, sizeBytes: node.sizeBytes(), revision: `${node.sizeBytes()}@${node.changes()}` }
   }
 }
 

@@ -12,7 +12,8 @@ export interface Offer {
 
 /** Who offers one command by its name, or a family by the beginning that ends in a slash. */
 export function offers(view: ConsoleView, wanted: string): Offer[] {
-  return view.processes.flatMap(({ instance }) =>
+  const instances = new Set([...view.processes.map(({ instance }) => instance), 'supervisor'])
+  return [...instances].flatMap((instance) =>
     Object.entries((view.snapshots[instance]?.commands ?? {}) as Record<string, Offer['access']>)
       .filter(([name]) => (wanted.endsWith('/') ? name.startsWith(wanted) : name === wanted))
       .map(([name, access]) => ({ instance, name, access })),

@@ -10,6 +10,7 @@ export interface Place {
     | 'queues'
     | 'transactions'
     | 'locks'
+    | 'logs'
     | 'processes'
     | 'releases'
     | 'services'
@@ -27,6 +28,7 @@ export const places: readonly (Place & { readonly page: IconName })[] = [
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
   { page: 'services', name: 'Services', key: 's' },
   { page: 'traces', name: 'Traces', key: 't' },
+  { page: 'logs', name: 'Logs', key: 'g' },
   { page: 'processes', name: 'Processes', key: 'p' },
   { page: 'releases', name: 'Releases', key: 'r' },
   { page: 'settings', name: 'Settings', key: 'c' },

@@ -15,6 +15,7 @@ const paths = {
   overview: 'M1.5 8.5H5L7 3l3 10 1.8-4.5h2.7',
   services: 'M6 2h4v3.5H6zM2 10.5h4V14H2zM10 10.5h4V14h-4zM8 5.5V8M4 10.5V8h8v2.5',
   settings: 'M2 5h12M2 11h12M6 3v4M10.5 9v4',
+  logs: 'M3.5 2h9v12h-9zM6 5.5h4M6 8h4M6 10.5h2',
   queues: 'M2 4h12M2 8h12M2 12h7',
   transactions: 'M3 5h10l-2.5-2.5M13 11H3l2.5 2.5',
   locks: 'M3.5 7h9v6.5h-9zM5.5 7V5a2.5 2.5 0 0 1 5 0v2',

@@ -41,9 +41,11 @@ export function postingsOf({ body, words, values }: IndexedDocument): Postings {
   const counts = new Map<string, number>()
   for (const word of words) counts.set(word, (counts.get(word) ?? 0) + 1)
   const distinctWords = [...counts.keys()]
-  const valueTerms = Object.entries(values).flatMap(([field, all]) =>
-    all.map((value) => valueTerm(field, value)),
-  )
+  const valueTerms = Object.entries(values).flatMap(([field, all]) => {
+    // Escaping `=` is the costly part, and a field can have thousands of values.
+    const start = valueTerm(field, '')
+    return all.map((value) => start + lowerCaseName(String(value)))
+  })
   return {
     distinctWords,
     repeats: [...counts].filter(([, count]) => count > 1),

@@ -1,0 +1,41 @@
+/**
+ * The command line of `holdfast logs`.
+ */
+import { levels } from '../../observability/logs/line-parser.ts'
+import { type Command, command } from '../command-line/command.ts'
+import { flag, optional, required, withDefault } from '../command-line/option.ts'
+import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
+
+export const logs: Command = command({
+  name: 'logs',
+  about: 'Collects log files through rotation and restarts, or searches what was collected.',
+  notes:
+    "With a PATTERN it collects; quote it, as in 'logs/*.log', so that later files are found. " +
+    'Without one it prints the lines that match, the newest first. ' +
+    'OTEL_EXPORTER_OTLP_HEADERS in the environment has the headers for --otlp.',
+  operands: [{ name: 'PATTERN', about: 'the files to follow', count: 'any' }],
+  options: {
+    namespace: required(text('NAME', 100), 'as in holdfast({ namespace })'),
+    name: optional(text('NAME', 50), 'as in logs(node, name); else the namespace'),
+    file: optional(text('FILE'), 'the SQLite file; else the one that a node takes by itself'),
+    engine: optional(
+      text('MODULE'),
+      'for other engines: a JavaScript module that exports the driver "otherwise", and maybe "search"',
+    ),
+    otlp: optional(text('URL'), 'send lines there instead: http://localhost:4318/v1/logs'),
+    'retain-days': withDefault(wholeNumber(1, 3_650), '30', 'how long lines are kept and found'),
+    machine: optional(text('NAME', 253), 'whose checkpoints these are; else the host name'),
+    once: flag('collect what the files have now, and end'),
+    find: optional(text('WORDS', 1_000), 'only lines with all these words'),
+    level: optional(oneOf(levels), 'only lines of this level'),
+    trace: optional(text('ID', 32), 'only lines of this trace'),
+    limit: withDefault(wholeNumber(1, 1_000), '100', 'how many lines to print'),
+    json: flag('print each line as JSON, with all its fields'),
+  },
+  async run({ 'retain-days': days, ...values }, files) {
+    const { collectLogs, printLogs } = await import('./logs.ts')
+    const name = values.name ?? values.namespace
+    const request = { ...values, name, files, retainMs: days * 86_400_000 }
+    return files.length > 0 ? collectLogs(request) : printLogs(request)
+  },
+})

@@ -1,0 +1,69 @@
+/**
+ * `holdfast logs`: a node that only collects log files until it gets a signal, or searches them once.
+ */
+import process from 'node:process'
+import { InvalidArgumentError } from '../../errors.ts'
+import { type LogFilter, type LogsOptions, logs } from '../../observability/logs/logs.ts'
+import { type EngineChoice, nodeOf, withNode } from '../engine-choice.ts'
+
+export interface LogsRequest extends EngineChoice, LogFilter, Omit<LogsOptions, 'otlp'> {
+  readonly namespace: string
+  readonly name: string
+  readonly otlp: string | undefined
+  readonly once: boolean
+  readonly find: string | undefined
+  readonly limit: number
+  readonly json: boolean
+}
+
+/** `name=value,name=value`, with percent-encoded values, as OpenTelemetry's exporters read it. */
+function otlpHeaders(): Record<string, string> {
+  const pairs = (process.env.OTEL_EXPORTER_OTLP_HEADERS ?? '').matchAll(/([^,=\s]+)\s*=([^,]*)/g)
+  return Object.fromEntries(
+    [...pairs].map(([, name, value = '']) => [name, decodeURIComponent(value.trim())]),
+  )
+}
+
+/** @returns the exit code. */
+export async function collectLogs(request: LogsRequest): Promise<number> {
+  const { name, files, retainMs, machine, otlp: url } = request
+  if (request.find ?? request.level ?? request.trace) {
+    throw new InvalidArgumentError('a PATTERN and a search were given; expected one of them')
+  }
+  const node = await nodeOf(request)
+  const ended = new Promise<void>((resolve) => {
+    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve())
+  })
+  try {
+    const otlp = url === undefined ? undefined : { url, headers: otlpHeaders() }
+    const collected = logs(node, name, { files, retainMs, machine, otlp })
+    await node.start()
+    process.stdout.write(`collecting ${files.join(' ')}\n`)
+    if (!request.once) return await ended.then(() => 0)
+    const flushed = collected.flush({ timeoutMs: 86_400_000 })
+    return await Promise.race([flushed.then(() => 0), ended.then(() => 1)])
+  } finally {
+    await node.stop()
+  }
+}
+
+/** @returns the exit code. */
+export function printLogs(request: LogsRequest): Promise<number> {
+  const { name, retainMs, find = '', level, trace, limit, json } = request
+  if (request.otlp !== undefined || request.once) {
+    throw new InvalidArgumentError('PATTERN is missing; expected the files to collect')
+  }
+  return withNode(request, async (node) => {
+    const found = logs(node, name, { files: [], retainMs }).find(find, { level, trace, limit })
+    for await (const line of found) {
+      const text = json
+        ? JSON.stringify(line)
+        : `${line.at.toISOString()} ${line.level.padEnd(5)} ${line.process} ${line.text}`
+      // Strangers write into logs: their text must neither steer the terminal nor pass for a line of its own.
+      process.stdout.write(
+        `${text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd').replaceAll('\n', '\n  ')}\n`,
+      )
+    }
+    return 0
+  })
+}

@@ -1,0 +1,88 @@
+/**
+ * The logs of `holdfast up`: the output of each instance goes to `logs/<instance>.log` in the data folder. The files are
+ * collected from the first search on, so a system that nobody looks at pays only for writing them.
+ */
+import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs'
+import { parseLine } from '../../observability/logs/line-parser.ts'
+import type { Supervisor } from '../up/supervisor.ts'
+
+export interface ProcessLogs {
+  write(instance: string, line: string): void
+  /** Logs the states of its instances. @returns the same supervisor, which now offers the search itself. */
+  attach(supervisor: Supervisor): Supervisor
+}
+
+/** No instance has this name: theirs end in a number. */
+const ownName = 'supervisor'
+/** One rotated file is kept beside it. */
+const fileBytesMax = 16_000_000
+const retainMs = 7 * 86_400_000
+const levelOfState: Readonly<Record<string, string>> = { resting: 'warn', quarantined: 'error' }
+
+async function collecting(name: string, folder: string) {
+  const { holdfast } = await import('../../node/index.ts')
+  const { sqlite } = await import('../../drivers/sqlite/index.ts')
+  const { logs } = await import('../../observability/logs/logs.ts')
+  const node = holdfast({ namespace: ownName, otherwise: sqlite(`${folder}/index.db`) })
+  const options = { files: [`${folder}/*.log`], retainMs, machine: ownName }
+  return { node, collected: logs(node, name, options) }
+}
+
+export function processLogs(planName: string, dataFolder: string): ProcessLogs {
+  const name = planName.slice(0, 50)
+  const folder = `${dataFolder}/logs`
+  mkdirSync(folder, { recursive: true })
+  const states = new Map<string, string>()
+  let opened: ReturnType<typeof collecting> | undefined
+  let isFailing = false
+
+  function write(instance: string, line: string): void {
+    const path = `${folder}/${instance}.log`
+    const needsTime = /^[^\s{]/.test(line) && parseLine(line).atMs === undefined
+    try {
+      appendFileSync(path, needsTime ? `${new Date().toISOString()} ${line}\n` : `${line}\n`)
+      if (statSync(path).size > fileBytesMax) renameSync(path, `${path}.1`)
+      isFailing = false
+    } catch (error) {
+      // A full disk must not end the supervisor; the line is on its standard output, too.
+      if (!isFailing) process.stderr.write(`holdfast: cannot write ${path}: ${String(error)}\n`)
+      isFailing = true
+    }
+  }
+
+  function attach(supervisor: Supervisor): Supervisor {
+    supervisor.subscribe(() => {
+      for (const { instance, state, paused, lastExit } of supervisor.statuses()) {
+        const level = levelOfState[state]
+        const line = level
+          ? `${level}: ${instance} died (${lastExit}) and is ${state}`
+          : `info: ${instance} is ${paused ? 'paused' : state}`
+        const isUnstarted = state === 'stopped' && lastExit === undefined
+        if (!isUnstarted && states.get(instance) !== line) write(instance, line)
+        states.set(instance, line)
+      }
+    })
+    return {
+      ...supervisor,
+      snapshots: async (timeoutMs) => ({
+        ...(await supervisor.snapshots(timeoutMs)),
+        [ownName]: { commands: { [`logs/${name}/find`]: 'act' } },
+      }),
+      async ask(instance, request) {
+        if (instance !== ownName) return supervisor.ask(instance, request)
+        opened ??= collecting(name, folder)
+        const { node, collected } = await opened
+        await node.start()
+        // If this takes longer, the answer says how much is still to be read.
+        await collected.flush({ timeoutMs: 1_000 }).catch(() => {})
+        return node.publications.run(request, AbortSignal.timeout(request.timeoutMs))
+      },
+      async stop(drainMs) {
+        await supervisor.stop(drainMs)
+        await (await opened)?.node.stop({ drainMs: 0 })
+      },
+    }
+  }
+
+  return { write, attach }
+}

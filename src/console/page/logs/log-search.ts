@@ -1,0 +1,84 @@
+/**
+ * The state of a log search: the query as it is typed, the pages that were loaded, and the live tail.
+ */
+import { useEffect, useState } from 'preact/hooks'
+import type { FoundLogs } from '../../../observability/logs/find-command.ts'
+import { type Answer, ask, type Offer } from '../data/ask.ts'
+
+export type Line = FoundLogs['lines'][number]
+export type Query = Partial<Record<'text' | 'level' | 'process' | 'trace', string>>
+
+const filters = /(?<!\S)(level|process|trace):(\S+)/g
+/** Older pages push the newest lines off the page. */
+const linesMax = 1_000
+
+/** `timeout level:error process:order-1` */
+export function queryOf(typed: string): Query {
+  const named = [...typed.matchAll(filters)].map(([, name, value]) => [name, value])
+  return { ...Object.fromEntries(named), text: typed.replace(filters, '').trim() }
+}
+
+export function typedOf({ text, ...named }: Query): string {
+  const parts = Object.entries(named).map(([name, value]) => value && `${name}:${value}`)
+  return [text, ...parts].filter(Boolean).join(' ')
+}
+
+/** Without the time and the level at its start, which have columns of their own. */
+export const messageOf = ({ text }: Line): string =>
+  text.replace(/^\d{4}-\S+Z (?:(?:holdfast )?(?:info|warn|error): )?/, '')
+
+/** Lines that differ only in numbers and ids have one pattern. */
+export const patternOf = (line: Line): string =>
+  messageOf(line)
+    .slice(0, 200)
+    .replace(/\w*\d[\w.,]*/g, '…')
+
+/** The pattern of at least ten lines and half of all, if there is one. */
+export function repeatedIn(lines: readonly Line[]): readonly [string, number] | undefined {
+  const counts = new Map<string, number>()
+  for (const pattern of lines.map(patternOf)) counts.set(pattern, (counts.get(pattern) ?? 0) + 1)
+  return [...counts].find(([, count]) => count >= Math.max(10, lines.length / 2))
+}
+
+export interface Request {
+  readonly typed: string
+  readonly isLive: boolean
+  /** Adds the lines behind this one to those that are shown. */
+  readonly after?: string | undefined
+}
+
+/**
+ * Asks for each new `request` object. In the live tail, and while the collector is behind, it asks again a second after
+ * each answer, unless the reader has scrolled down.
+ */
+export function useLogs({ instance, name }: Offer, request: Request): Answer<FoundLogs> {
+  const [answer, setAnswer] = useState<Answer<FoundLogs>>({})
+  useEffect(() => {
+    const { typed, isLive, after } = request
+    const shown = answer.output?.lines ?? []
+    const newer = shown.slice(0, shown.findIndex(({ id }) => id === after) + 1)
+    let isCurrent = true
+    let isBehind = false
+    async function load(): Promise<void> {
+      const input = { ...queryOf(typed), after }
+      const next: Answer<FoundLogs> = await ask<FoundLogs>(instance, name, input, {
+        timeoutMs: 30_000,
+      }).then(
+        (found) => ({ output: { ...found, lines: [...newer, ...found.lines].slice(-linesMax) } }),
+        (error: Error) => ({ error: error.message }),
+      )
+      isBehind = (next.output?.lagMs ?? 0) > 0
+      if (isCurrent) setAnswer(next)
+    }
+    void load().then(async () => {
+      while ((isLive || isBehind) && isCurrent) {
+        await new Promise((resolve) => setTimeout(resolve, 1_000))
+        if (isCurrent && scrollY < 300 && !document.hidden) await load()
+      }
+    })
+    return () => {
+      isCurrent = false
+    }
+  }, [instance, name, request])
+  return answer
+}

@@ -1,0 +1,127 @@
+/**
+ * The chunk store: writes, lists and expires the chunks of one name in the search port.
+ */
+import { UnavailableError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { SearchConditions, SearchShard } from '../../ports/search/search-store.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import type { Batch } from './batch-reader.ts'
+import {
+  type ChunkSummary,
+  chunksOf,
+  dayMs,
+  descending,
+  hourMs,
+  periodOf,
+  summaryOf,
+} from './chunk.ts'
+
+/** Chunks whose last line lies between two moments, both included. */
+export interface ChunkQuery extends Pick<SearchConditions, 'equal'> {
+  readonly sinceMs: number
+  readonly untilMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+export interface ChunkStore {
+  /** Safe to repeat. */
+  write(batch: Batch): Promise<void>
+  /** The newest first, in groups that are small enough to fetch. */
+  list(query: ChunkQuery): AsyncIterable<readonly ChunkSummary[]>
+  /** Bodies by id. */
+  fetch(chunks: readonly ChunkSummary[], signal?: AbortSignal): Promise<Map<string, string>>
+  expire(untilMs: number, signal: AbortSignal): Promise<void>
+}
+
+const pageLength = 1_000
+const groupLength = 16
+const readTimeoutMs = 30_000
+const unranked = {
+  words: [],
+  ranges: [],
+  facets: [],
+  facetValuesMax: 1,
+  ranking: { weights: [], base: 0, slope: 0 },
+  limit: pageLength,
+}
+
+/** Ends the wait for the store, not the work. */
+export function inTime<Answer>(
+  timers: Timers,
+  name: string,
+  { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
+  work: Promise<Answer>,
+): Promise<Answer> {
+  const over = new AbortController()
+  const either = signal ? AbortSignal.any([signal, over.signal]) : over.signal
+  const late = sleep(timers, timeoutMs, { signal: either }).then(() => {
+    throw new UnavailableError(`the store of the logs "${name}" needs more than ${timeoutMs} ms`)
+  })
+  return Promise.race([late, work]).finally(() => over.abort())
+}
+
+export function chunkStore(node: HoldfastNode, name: string, machine: string): ChunkStore {
+  const { clock, timers } = node.runtime
+  let opened: Promise<SearchShard> | undefined
+
+  async function ask<Answer>(work: (shard: SearchShard) => Promise<Answer>): Promise<Answer> {
+    opened ??= node.port('search').then((store) => {
+      const copies = store.capabilities.distributes ? 2 : 1
+      const layout = 'log chunks; format 1'
+      return store.open({ index: `logs.${name}`, layout, shards: 1, copies, shard: 0, copy: 0 })
+    })
+    try {
+      return await work(await opened)
+    } catch (error) {
+      opened = undefined
+      throw error
+    }
+  }
+
+  const read = <Answer>(
+    signal: AbortSignal | undefined,
+    work: (shard: SearchShard) => Promise<Answer>,
+  ) => inTime(timers, name, { signal, timeoutMs: readTimeoutMs }, ask(work))
+
+  /** An engine sorts all matches. So this asks for one hour, and only after finding nothing for a day, and then for all. */
+  async function* list({ equal, sinceMs, untilMs, signal }: ChunkQuery) {
+    let cursor = { lastMs: untilMs, id: descending(untilMs) }
+    for (let misses = 0; cursor.lastMs >= sinceMs; ) {
+      const { lastMs, id } = cursor
+      const spanMs = lastMs - sinceMs < hourMs ? hourMs : [hourMs, hourMs, dayMs][misses]
+      const period = spanMs ? [['period', periodOf(lastMs, spanMs)] as const] : []
+      const query = { ...unranked, equal: [...equal, ...period], after: { id, score: 0 } }
+      const { hits, shardsMissing } = await read(signal, (shard) => shard.query(query))
+      if (shardsMissing) throw new UnavailableError(`a shard of the logs "${name}" did not answer`)
+      const chunks = hits.map(summaryOf)
+      const wanted = chunks.filter((chunk) => chunk.lastMs >= sinceMs)
+      while (wanted.length > 0) yield wanted.splice(0, groupLength)
+      const earlierMs = spanMs ? lastMs - (lastMs % spanMs) - 1 : sinceMs - 1
+      cursor = chunks[pageLength - 1] ?? { lastMs: earlierMs, id: descending(earlierMs) }
+      misses = hits.length === 0 ? misses + 1 : 0
+    }
+  }
+
+  return {
+    list,
+    async write(batch) {
+      await ask((shard) => Promise.all(chunksOf(batch, machine).map((one) => shard.apply(one))))
+    },
+    async fetch(chunks, signal) {
+      if (chunks.length === 0) return new Map()
+      const found = await read(signal, (shard) => shard.fetch(chunks.map(({ id }) => id)))
+      return new Map(found.map(({ id, body }) => [id, body]))
+    },
+    async expire(untilMs, signal) {
+      for await (const chunks of list({ equal: [], sinceMs: 0, untilMs, signal })) {
+        signal.throwIfAborted()
+        const tombstones = chunks.map(({ id, version: stored }) => {
+          const version = Math.max(stored + 1, Math.floor(clock.wallMs()) * 1_000)
+          return { id, version, body: '', words: [], values: {} }
+        })
+        await ask((shard) => Promise.all(tombstones.map((one) => shard.apply(one))))
+      }
+    },
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * Log collection: follows the log files of this machine, stores their lines, and finds those of all machines.
+ *
+ * Promised: each complete line is stored once and in the order of its file, through crashes and rotation.
+ * Not promised: lines whose file is deleted or truncated before they were read, unless rotation has left a copy beside it.
+ */
+import { wordsOf } from '../../data/search/analyzer.ts'
+import { CapabilityMissingError, ClosedError, InvalidArgumentError } from '../../errors.ts'
+import {
+  drainMsOf,
+  requireGiven,
+  requireInteger,
+  requireLength,
+  requireList,
+  requireNode,
+  requireOneOf,
+  requireOptions,
+  requirePage,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { HoldfastNode, Page, Part, Running, StopOptions, Waiting } from '../../ports/node.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
+import { clockSkewMaxMs } from './batch-reader.ts'
+import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
+import { type ChunkStore, chunkStore, inTime } from './chunk-store.ts'
+import { collector, type LogStats } from './collector.ts'
+import { findCommand } from './find-command.ts'
+import { type LogLevel, levels, parseLine, processOf } from './line-parser.ts'
+import { countLines, findLines, type LineQuery } from './line-search.ts'
+import { type OtlpTarget, otlpExporter, requireOtlpTarget } from './otlp-exporter.ts'
+
+export interface LogsOptions {
+  /** Up to 100 paths; `*` stands for any characters but `/`. Their rotated files are read, too. Empty: only search. */
+  readonly files: readonly string[]
+  /** One minute to ten years. Older lines are not found, and collectors delete them within an hour. */
+  readonly retainMs: number
+  /** Between two looks at the files. 10 to 60_000. Default 500. */
+  readonly everyMs?: number
+  /** Whose checkpoints these are. Default: the host name. Set it where files outlive that name, as on a container's volume. */
+  readonly machine?: string | undefined
+  /** Sends the lines there instead of storing them. */
+  readonly otlp?: OtlpTarget | undefined
+}
+
+export interface LogLine {
+  /** For `after`. */
+  readonly id: string
+  /** The line's own time; without one, that of its neighbour or of its collection. */
+  readonly at: Date
+  readonly level: LogLevel
+  /** The message of a JSON line, or else `raw`. */
+  readonly text: string
+  readonly raw: string
+  readonly trace: string | undefined
+  /** The name of the file without folder and extension. */
+  readonly process: string
+  readonly machine: string
+  readonly file: string
+  /** In bytes from the start of the file. */
+  readonly position: number
+}
+
+export interface LogFilter extends Waiting {
+  readonly since?: Date | undefined
+  /** Exactly this one. */
+  readonly level?: LogLevel | undefined
+  /** 32 hex digits. */
+  readonly trace?: string | undefined
+  readonly process?: string | undefined
+}
+
+export interface Logs extends Running {
+  /** The lines that have all words of `text`, in any field, the newest first. Without `limit`, all of them. */
+  find(text: string, options?: LogFilter & Page): AsyncIterable<LogLine>
+  /** How many lines `find` would give: a value for `alert()`. */
+  count(text: string, options?: LogFilter): Promise<number>
+  /** Waits until the complete lines that the readable files have now are stored. `timeoutMs` is up to a day; default a minute. */
+  flush(options?: Waiting & { readonly timeoutMs?: number }): Promise<void>
+  stats(): LogStats
+}
+
+/** Defines a log collection. It reads from `node.start()` or the first `flush()` on. @param name 1 to 50 characters. @experimental */
+export function logs(node: HoldfastNode, name: string, options: LogsOptions): Logs {
+  requireNode(node)
+  requireText('name of the logs', name, 50)
+  const of = `of the logs "${name}"`
+  requireGiven(`options ${of}`, options)
+  const { files, retainMs, everyMs = 500, machine = node.runtime.identity.machine, otlp } = options
+  if (!Array.isArray(files) || files.length > 0) requireList(`files ${of}`, files, 100)
+  for (const pattern of files) {
+    requireText(`a file ${of}`, pattern, 1_024)
+    if (pattern.includes('**')) refuse(`a file ${of}`, pattern, 'one * for each level of folders')
+  }
+  requireInteger(`retainMs ${of}`, retainMs, minuteMs, 3_650 * dayMs)
+  requireInteger(`everyMs ${of}`, everyMs, 10, minuteMs)
+  requireText(`machine ${of}`, machine, 253)
+  if (otlp !== undefined) requireOtlpTarget(`otlp ${of}`, otlp)
+  const definition = { name, files, retainMs, everyMs, machine, otlp }
+  return node.part('logs', name, options, () => logsPart(node, definition))
+}
+
+type Definition = Required<LogsOptions> & { readonly name: string; readonly machine: string }
+
+function refuse(subject: string, value: unknown, expected: string): never {
+  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
+}
+
+function checkedQuery(text: string, filter: LogFilter, nowMs: number, retainMs: number): LineQuery {
+  requireLength('text', text, 1_000)
+  requireOptions('options of the search', filter)
+  const { since = new Date(0), level, trace, process, signal } = filter
+  if (!(since instanceof Date) || Number.isNaN(+since)) refuse('since', since, 'a valid Date')
+  if (level !== undefined) requireOneOf('level', level, levels)
+  if (process !== undefined) requireText('process', process, 255)
+  if (trace !== undefined && !(typeof trace === 'string' && /^[\da-f]{32}$/i.test(trace))) {
+    refuse('trace', trace, '32 hex digits')
+  }
+  const words = [...new Set(wordsOf(`${text} ${trace ?? ''}`))]
+  if (words.length > 32) refuse('text', text, 'at most 32 words')
+  const sinceMs = Math.max(0, +since, nowMs - retainMs)
+  return { words, level, process, sinceMs, untilMs: nowMs + clockSkewMaxMs, signal }
+}
+
+async function* limited(groups: AsyncIterable<StoredLine[]>, limit = Number.POSITIVE_INFINITY) {
+  let left = limit
+  for await (const lines of groups) {
+    for (const { id, orderMs, level, raw, machine, file, position } of lines) {
+      const { atMs = orderMs, text, trace } = parseLine(raw)
+      const process = processOf(file)
+      yield { id, at: new Date(atMs), level, text, raw, trace, process, machine, file, position }
+      if (--left === 0) return
+    }
+  }
+}
+
+async function expireLines(
+  { runtime, observer }: HoldfastNode,
+  { name, retainMs }: Definition,
+  store: ChunkStore,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let delayMs = minuteMs; !signal.aborted; delayMs = Math.min(retainMs, hourMs)) {
+    try {
+      await sleep(runtime.timers, delayMs, { signal, background: true })
+      await store.expire(Math.floor(runtime.clock.wallMs()) - retainMs - 1, signal)
+    } catch (error) {
+      if (!signal.aborted) observer.event('logRetentionFailed', { name, error: String(error) })
+    }
+  }
+}
+
+function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
+  const { name, files, retainMs, machine, otlp } = definition
+  const { clock, timers, tasks } = node.runtime
+  const over = new AbortController()
+  const { signal } = over
+  const store = chunkStore(node, name, machine)
+  const send = otlp ? otlpExporter(node, { ...otlp, name, machine }, signal) : store.write
+  const collecting = collector(node, { ...definition, signal, send })
+  const { stats } = collecting
+  let running: Promise<void> | undefined
+
+  function queryOf(text: string, filter: LogFilter = {}): LineQuery {
+    signal.throwIfAborted()
+    if (otlp) throw new CapabilityMissingError(`the logs "${name}" go to OTLP; search them there`)
+    return checkedQuery(text, filter, Math.floor(clock.wallMs()), retainMs)
+  }
+  const find: Logs['find'] = (text, options = {}) => {
+    requirePage(options)
+    const { after, limit } = options
+    if (after !== undefined && !isLineId(after)) refuse('after', after, 'the id of a line')
+    return limited(findLines(store, queryOf(text, options), after), limit)
+  }
+  const byMinute = (text: string, filter?: LogFilter) => countLines(store, queryOf(text, filter))
+
+  async function start(): Promise<void> {
+    await Promise.all([files.length > 0 && node.port('records'), otlp ?? node.port('search')])
+    if (running !== undefined || signal.aborted || files.length === 0) return
+    running = collecting.run()
+    tasks.spawn(`logs ${name}`, async () => running)
+    if (!otlp) tasks.spawn(`retention ${name}`, () => expireLines(node, definition, store, signal))
+  }
+  const flushed = async () => (running && !signal.aborted ? collecting.flush() : undefined)
+  async function stop(options?: StopOptions): Promise<void> {
+    await settledWithin(timers, drainMsOf(options), flushed())
+    over.abort(new ClosedError(`the logs "${name}" were stopped`))
+    for (const withdraw of withdrawals.splice(0)) withdraw()
+    await running
+  }
+
+  const withdrawals = [node.observer.snapshot(`logs/${name}`, stats)]
+  const command = findCommand({ find, byMinute, stats, retainMs, clock })
+  if (!otlp)
+    withdrawals.push(node.observer.command(`logs/${name}/find`, { access: 'act' }, command))
+  return {
+    role: files.length > 0 ? 'worker' : 'tool',
+    find,
+    async count(text, filter) {
+      const minutes = [...(await byMinute(text, filter)).values()]
+      return minutes.flatMap(Object.values).reduce((sum, count) => sum + count, 0)
+    },
+    async flush(options = {}) {
+      requireOptions('options of flush', options)
+      const { timeoutMs = minuteMs } = options
+      requireInteger('timeoutMs', timeoutMs, 1, dayMs)
+      await inTime(timers, name, { ...options, timeoutMs }, start().then(flushed))
+      signal.throwIfAborted()
+    },
+    stats,
+    start,
+    signal,
+    stop,
+    [Symbol.asyncDispose]: () => stop(),
+  }
+}

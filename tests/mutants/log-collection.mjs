@@ -1,0 +1,40 @@
+/** Bugs in the collection of log files. */
+const mutant = (id, file, from, to, breaks) => ({
+  id,
+  trial: 'logCollection',
+  file: `src/observability/logs/${file}`,
+  from,
+  to,
+  breaks,
+})
+
+export const logCollection = [
+  mutant(
+    'log-checkpoint-before-store',
+    'collector.ts',
+    'await save(session, tail, batch.before)',
+    'await save(session, tail, batch.after)',
+    'lines are lost when the collector dies between checkpoint and store',
+  ),
+  mutant(
+    'log-batch-without-intent',
+    'collector.ts',
+    'await save(session, tail, batch.before)',
+    '',
+    'a batch that is read again is stored twice',
+  ),
+  mutant(
+    'log-truncation-unnoticed',
+    'file-tracker.ts',
+    'if (isSame !== false) return true',
+    'return true',
+    'what is written after a truncation is never read',
+  ),
+  mutant(
+    'log-copy-read-again',
+    'file-tracker.ts',
+    'if (isHeld(tail)) return\n',
+    'if (isHeld(tail)) continue\n',
+    'the copy that logrotate makes is collected as a file of its own',
+  ),
+]

@@ -1,0 +1,39 @@
+/**
+ * The table of log collection, for `public-api.ts`.
+ */
+import { logs } from '../../src/observability/index.ts'
+import type { HoldfastNode } from '../../src/ports/node.ts'
+import { type Made, name, only, optional, options, row, signal, text } from './public-api.ts'
+
+export function ofLogs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
+  const shop = logs(node, 'shop', { files: [], retainMs: 60_000 })
+  const words = { good: 'timeout', legal: ['empty text', '"__proto__"', 'a lone surrogate'] }
+  const filter = {
+    since: optional(only(new Date(0))),
+    level: optional(only('error')),
+    trace: optional(only('a'.repeat(32))),
+    process: optional(text()),
+    signal,
+  }
+  const calls = {
+    logs: row(logs, () => [
+      only(node),
+      name(),
+      options({
+        files: { good: [], legal: ['a list'] },
+        retainMs: only(60_000),
+        everyMs: optional(only(500)),
+        machine: optional(text()),
+        otlp: optional(options({ url: only('http://127.0.0.1:4318/v1/logs') })),
+      }),
+    ]),
+    'logs().find': row(shop.find, () => [
+      words,
+      options({ ...filter, after: optional(only(undefined)), limit: optional(only(1)) }),
+    ]),
+    'logs().count': row(shop.count, () => [words, options(filter)]),
+    'logs().flush': row(shop.flush, () => [options({ signal, timeoutMs: optional(only(5_000)) })]),
+    'logs().stats': row(shop.stats, () => []),
+  }
+  return { calls, objects: { 'logs()': shop } }
+}
