@@ -5,20 +5,10 @@
  * event. What is in brackets is left out if a field in it is missing, so that an older or a shorter event still
  * reads well. `{next}` is what comes next: `retry in 2 s`, by `retryMs`, or the field `next`. `docs/events.md` is made from this file by `scripts/events-page.mjs`.
  */
-
+import type { EventDescription, EventLevel, Section } from './event-description.ts'
 import type { Fields } from './observer.ts'
 
-export type EventLevel = 'debug' | 'info' | 'warn' | 'error'
-
-export interface EventDescription {
-  /** `error`: someone must act, or work is lost. `warn`: it goes on by itself, but not as it should. */
-  readonly level: EventLevel
-  readonly sentence: string
-  /** One value of one field that makes the same event more or less serious. */
-  readonly except?: { readonly field: string; readonly value: string; readonly level: EventLevel }
-}
-
-type Section = Readonly<Record<string, EventDescription>>
+export type { EventDescription, EventLevel }
 
 const debug = (sentence: string): EventDescription => ({ level: 'debug', sentence })
 const info = (sentence: string): EventDescription => ({ level: 'info', sentence })

@@ -1,0 +1,15 @@
+/**
+ * Event descriptions: what the catalogue says about one event.
+ */
+
+export type EventLevel = 'debug' | 'info' | 'warn' | 'error'
+
+export interface EventDescription {
+  /** `error`: someone must act, or work is lost. `warn`: it goes on by itself, but not as it should. */
+  readonly level: EventLevel
+  readonly sentence: string
+  /** One value of one field that makes the same event more or less serious. */
+  readonly except?: { readonly field: string; readonly value: string; readonly level: EventLevel }
+}
+
+export type Section = Readonly<Record<string, EventDescription>>
