@@ -87,6 +87,7 @@ export function useGathered<Item>(
 }
 
 export interface TraceLine {
+  readonly id: string
   readonly atMs: number
   readonly level: string
   readonly text: string
@@ -94,21 +95,21 @@ export interface TraceLine {
 }
 
 export async function logLinesOf(view: ConsoleView, traceId: string): Promise<Gathered<TraceLine>> {
-  // The processes of one collection share its store, so one of them is enough.
+  // Collections of one name may share a store or not, so all are asked and each line is kept once.
   const searches = offers(view, 'logs/').filter(({ name }) => name.endsWith('/find'))
   const silent: string[] = []
-  const answers = [...new Map(searches.map(({ name, instance }) => [name, instance]))].map(
-    ([name, instance]) =>
-      ask<{ readonly lines: readonly TraceLine[] }>(
-        instance,
-        name,
-        { trace: traceId },
-        { timeoutMs: 30_000 },
-      ).catch(({ code }) => {
-        // Log lines are for those who may act; the others see the spans alone.
-        if (code !== 'forbidden') silent.push(`the logs of ${instance}`)
-        return { lines: [] }
-      }),
+  const answers = searches.map(({ name, instance }) =>
+    ask<{ readonly lines: readonly TraceLine[] }>(
+      instance,
+      name,
+      { trace: traceId },
+      { timeoutMs: 30_000 },
+    ).catch(({ code }) => {
+      // Log lines are for those who may act; the others see the spans alone.
+      if (code !== 'forbidden') silent.push(`the logs of ${instance}`)
+      return { lines: [] }
+    }),
   )
-  return { items: (await Promise.all(answers)).flatMap(({ lines }) => lines), silent }
+  const all = (await Promise.all(answers)).flatMap(({ lines }) => lines)
+  return { items: [...new Map(all.map((line) => [line.id, line])).values()], silent }
 }

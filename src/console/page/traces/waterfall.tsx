@@ -11,7 +11,7 @@ import type { AssembledTrace, SpanRow } from './assembled-trace.ts'
 import type { TraceLine } from './trace-requests.ts'
 import { fineTime, slowMs } from './trace-words.tsx'
 
-type Line = Omit<TraceLine, 'process'>
+type Line = Omit<TraceLine, 'id' | 'process'>
 const indentMax = 12
 const tones: Readonly<Record<string, string>> = { warn: 'warn', error: 'bad', fatal: 'bad' }
 
