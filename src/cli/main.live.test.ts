@@ -62,7 +62,10 @@ it('without a command the help goes to the error stream, with 2', () => {
 })
 
 it.each([
-  ['', 'up doctor simulate check dns cluster transactions tables completion help --help --version'],
+  [
+    '',
+    'up doctor simulate check dns cluster transactions tables reencrypt policy completion help --help --version',
+  ],
   ['sim', 'simulate'],
   ['cluster st', 'start status'],
   ['cluster add a b --m', '--members'],
