@@ -6,6 +6,7 @@
 // named: the SDK with its batch processor, which exports every span to a real Zipkin whose time is not counted.
 // So does `context`, the floor of every tracer: an active AsyncLocalStorage, and no span.
 // The shops run side by side and get their orders in turn. `rise` is the median over the rounds, each against its own `none`.
+import { readdirSync, readFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
@@ -58,7 +59,19 @@ async function open(name) {
   shops.push(shop)
   const processes = await (await fetch(new URL('/api/processes', shop.url))).json()
   shop.pids = [shop.pid, ...processes.map(({ pid }) => pid)]
+  if (name === 'metrics') await keepScraping(join(root, name, 'metrics'))
   await msPerOrder(shop, Number(values.warm))
+}
+
+/** As Prometheus would. Without scrapes, nothing samples the event loop and the garbage collector. */
+async function keepScraping(folder) {
+  const addresses = readdirSync(folder).flatMap(
+    (file) => JSON.parse(readFileSync(join(folder, file)))[0].targets,
+  )
+  const scrape = () =>
+    Promise.all(addresses.map(async (at) => (await fetch(`http://${at}`)).text()))
+  await scrape()
+  setInterval(() => scrape().catch(() => {}), 15_000).unref()
 }
 
 async function msPerOrder(shop, orders) {

@@ -2,8 +2,9 @@
 import { pbkdf2Sync } from 'node:crypto'
 import { holdfast } from 'holdfast'
 import { serviceProcess } from 'holdfast/cli'
+import { inspectable } from 'holdfast/console'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { allowInspector } from 'holdfast/observability'
+import { alert, allowInspector } from 'holdfast/observability'
 
 let receipts = []
 
@@ -25,7 +26,9 @@ await serviceProcess(async ({ instance, dataFolder, observer, onStop }) => {
   const otherwise = sqlite(`${dataFolder}/platform.db`)
   const node = holdfast({ namespace: 'shop', process: instance, otherwise, observe: [observer] })
   onStop(() => node.stop())
+  inspectable(node)
   allowInspector(node)
+  alert(node, 'receipts-kept', { when: () => receipts.length, above: 0, forMs: 0 })
   await node.start()
   pay()
   return {}

@@ -2,7 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { holdfast } from 'holdfast'
+import { type HoldfastNode, holdfast } from 'holdfast'
+import { inspectable } from 'holdfast/console'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { profile } from 'holdfast/observability'
 import { Profile } from 'pprof-format'
@@ -48,13 +49,31 @@ function heaviestStack(bytes: Uint8Array): string {
     .join(' ')
 }
 
-it('a process records one profile of a kind at a time, and is free again after an abort', async () => {
+function toolNode(): HoldfastNode {
   const node = holdfast({
     namespace: 'shop',
     process: 'tool',
     otherwise: sqlite(`${system.dataFolder}/platform.db`),
   })
   onTestFinished(() => node.stop())
+  return node
+}
+
+it('profile() finds the function that computes and the one that keeps memory, in another process', async () => {
+  const node = toolNode()
+  inspectable(node)
+  await node.start()
+  for (const [kind, culprit] of [
+    ['cpu', 'signReceipt pay'],
+    ['heap', 'keepReceipt pay'],
+  ] as const) {
+    const stack = async () => heaviestStack(await profile(node, 'payment-1', { kind, forMs: 300 }))
+    await expect.poll(stack, { timeout: 100_000 }).toContain(culprit)
+  }
+})
+
+it('a process records one profile of a kind at a time, and is free again after an abort', async () => {
+  const node = toolNode()
   const over = new AbortController()
   const long = { kind: 'heap', forMs: 200_000, signal: over.signal } as const
   const both = [profile(node, 'tool', long), profile(node, 'tool', long)]
@@ -98,12 +117,14 @@ it('only an operator reaches the inspector, and the process survives its mistake
   await until('the log', () => /the inspector runs: nobody/.exec(system.output())?.[0])
 })
 
-it('the console names the slow function, saves its profile, and shows its variables', async () => {
+it('the console shows the alert, names the slow function, saves its profile, and shows its variables', async () => {
   const browser = await openBrowser()
   onTestFinished(() => browser.close())
   const { page } = await openPage(browser, 'about:blank', { height: 1_150 })
   page.setDefaultTimeout(120_000)
   await page.setExtraHTTPHeaders(operator)
+  await page.goto(system.url)
+  await page.getByText('The alert receipts-kept is raised').first().waitFor()
   await page.goto(`${system.url}#/processes/payment-1`)
   const click = (name: string | RegExp) => page.getByRole('button', { name }).first().click()
   await click(/^1 s$/)
@@ -116,7 +137,8 @@ it('the console names the slow function, saves its profile, and shows its variab
     .poll(finding, { timeout: 150_000 })
     .toMatch(/pbkdf2Sync, called by signReceipt \(metrics\/payment/)
   const [download] = await Promise.all([page.waitForEvent('download'), click('Save as pprof')])
-  expect(heaviestStack(readFileSync(await download.path()))).toContain('signReceipt pay')
+  const saved = Profile.decode(gunzipSync(readFileSync(await download.path())))
+  expect(saved.stringTable.strings).toContain('signReceipt')
 
   await click('Open a session')
   await click('Open the session')
@@ -126,6 +148,9 @@ it('the console names the slow function, saves its profile, and shows its variab
   expect(await page.getByRole('log').textContent()).toContain(
     "order.cents * 2 = 998\norder = { id: 'order-7', cents: 499 }\nrounds = 50000\n  at signReceipt",
   )
-  await click(/^signReceipt/)
+  await page
+    .getByRole('button', { name: /^signReceipt/ })
+    .first()
+    .press('Enter')
   await page.locator('.flame [aria-label^=signReceipt][style*="width: 100%"]').waitFor()
 })

@@ -1,20 +1,21 @@
 /**
- * The panels for profiles and the inspector, as far as a process offers them.
+ * The panels for profiles and the inspector, as far as a process offers them and the reader may act.
  */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
 import { offers } from '../data/ask.ts'
-import type { ConsoleView } from '../data/view.ts'
+import { type ConsoleView, mayAct } from '../data/view.ts'
 import { Inspector } from './inspector.tsx'
 import { Profile } from './profile.tsx'
 
 export function Profiling(props: {
   readonly view: ConsoleView
   readonly instance: string
-}): JSX.Element {
+}): JSX.Element | null {
   const { view, instance } = props
   // A busy process falls silent now and then; its panels must keep what they show.
   const offered = useRef(new Set<string>()).current
+  if (!mayAct()) return null
   for (const name of ['profile/cpu', 'inspector/open']) {
     if (offers(view, name).some((offer) => offer.instance === instance)) offered.add(name)
   }
