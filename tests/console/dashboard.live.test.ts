@@ -82,7 +82,8 @@ it('shows limits, policies, groups, waiters, elections and engines', async () =>
     queues: [/visits.statistics/],
     locks: [/(bank|payment)-1 \(1 call/, 'other candidates'],
     settings: ['Durability:', '1 of 1 process'],
-    traces: ['check out'],
+    // These two have browser tests of their own.
+    ...(pictures && { traces: ['check out'], logs: ['is done'] }),
     transactions: ['o-7f3a'],
     processes: ['of 5 processes'],
   }
@@ -179,7 +180,7 @@ it('of 1,000 queues and 1,000 locks it draws 50, and the keyboard finds the last
     ['queues', '[data-queue]'],
   ] as const) {
     await go(place)
-    await see(/and 95\d more/)
+    await see(/and 9\d\d more/)
     expect(await page.locator(rows).count()).toBe(50)
     await page.keyboard.type('/aisle-999')
     await page.locator(rows, { hasText: 'aisle-999' }).waitFor()

@@ -1,5 +1,6 @@
 // One process of a small store without a supervisor: web calls order, order calls stock and payment, payment calls bank.
 // Web mounts the console. One order is late, because its label cannot be printed.
+import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve as listen } from '@hono/node-server'
 import { holdfast, refuse } from 'holdfast'
@@ -7,7 +8,7 @@ import { dashboard, inspectable } from 'holdfast/console'
 import { configuration, election, lock } from 'holdfast/coordination'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { queue, topic } from 'holdfast/messaging'
-import { span, traceRecorder } from 'holdfast/observability'
+import { logs, span, traceRecorder } from 'holdfast/observability'
 import { circuitBreaker, limiter, policy, tokenBucket } from 'holdfast/resilience'
 import { client, procedure, serve, service } from 'holdfast/services'
 import { saga } from 'holdfast/transactions'
@@ -22,6 +23,7 @@ const node = holdfast({
   release: '1.4.0',
   otherwise: sqlite(`${folder}/store.db`),
   records: impatient(sqlite(`${folder}/records.db`)),
+  search: sqlite(`${folder}/search.db`),
   observe: [traceRecorder()],
 })
 inspectable(node)
@@ -32,6 +34,8 @@ const serviceOf = (name) => service(name, { procedures: { work: procedure() } })
 const clients = callees.map((name) => client(node, serviceOf(name), { timeoutMs: 30_000 }))
 async function work() {
   await sleep(role === slow ? 800 : 5)
+  const line = { time: Date.now(), level: role === slow ? 'warn' : 'info', msg: `${role} is done` }
+  appendFileSync(`${folder}/${instance}.log`, `${JSON.stringify(line)}\n`)
   for (const callee of clients) await callee.work()
 }
 
@@ -45,6 +49,7 @@ async function web() {
   visits.group('statistics').consume(() => {}, { concurrency: 1 })
   const checkOut = () => Promise.allSettled([limit.take('ann'), visits.send(1), guarded.run(work)])
   setInterval(() => span(node, 'check out', checkOut), 250)
+  logs(node, 'store', { files: [`${folder}/*.log`], retainMs: 86_400_000 })
   const app = new Hono()
   app.mount('/admin/holdfast', dashboard(node, { allow: () => true }))
   app.mount('/support', dashboard(node, { allow: () => 'view' }))
