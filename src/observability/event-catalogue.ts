@@ -322,6 +322,7 @@ const backups: Section = {
   backupRestored: info('{name}: the backup was restored[ to {reached}]'),
   backupExpired: info('{name}: base backup {generation} and its log were deleted'),
   backupInterrupted: warn('{name}: no moment between {after} and {before} can be restored'),
+  backupUnbounded: warn('{name}: if the backup stops, the log fills the disk; set {setting}'),
   backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; tried again'),
 }
 

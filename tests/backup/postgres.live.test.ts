@@ -62,6 +62,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
     )
     const first = defined(ledger, { to }, postgres(ledger.pool))
     await first.node.start()
+    await first.seen('backupUnbounded')
     await first.nightly.wait()
     const writes = writer(ledger)
     isAway = true

@@ -55,7 +55,8 @@ export async function openBackup(
   const { name, from, to, scratchFolder, unloggedTables } = settings
   const prefix = `holdfast/backups/${folderOf(node.namespace)}/${folderOf(name)}`
   const archive = archiveIn(await to.objectStore(), prefix)
-  const context = { runtime, id: archive.location, scratchFolder, unloggedTables }
+  const unbounded = (setting: string) => observer.event('backupUnbounded', { name, setting })
+  const context = { runtime, id: archive.location, scratchFolder, unloggedTables, unbounded }
   const engine = await from.backupEngine(context)
   const complete = async () => (await archive.generations()).filter(isComplete)
   const untilMsOf = async (number: number) => (await archive.logEnd(number))?.untilMs

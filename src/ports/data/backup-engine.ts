@@ -22,6 +22,8 @@ export interface BackupContext {
   readonly scratchFolder: string | undefined
   /** Tables whose rows may be missing after a restore. */
   readonly unloggedTables: readonly string[]
+  /** Told when the server would keep its log for this backup without a limit. */
+  unbounded(setting: string): void
 }
 
 export interface BackupEngine {

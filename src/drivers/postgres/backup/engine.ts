@@ -115,6 +115,9 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       await refuseTablespaces(column)
       await refuseUnlogged(column, unloggedTables)
       await programs()
+      const setting = 'max_slot_wal_keep_size'
+      const [limit] = await column(`select current_setting('${setting}')`)
+      if (limit === '-1') context.unbounded(setting)
     },
     async begin(generation) {
       const slot = slotOf(generation)
