@@ -17,7 +17,7 @@ export const queueKeys = [
   'blocked', // sorted set of "key NUL token", waiting behind the message of the key that is on its way
   'keys', // key → "open", or "parked:reason"
   'seen', // sorted set of remembered ids by the end of their time
-  'wake', // list of at most one element, on which idle consumers sleep
+  'wake', // list of at most two elements, on which idle consumers sleep
   'counter',
   'settings',
   'dead', // sorted set of tokens by position
@@ -285,6 +285,8 @@ call('DEL', MINE)
 call('ZREM', CONSUMERS, ARGV[1])
 if leaves then call('DEL', ALARM) end -- it may have been the one to look
 if leaves or #numbers > 0 then wake() end
+-- The server may not yet know that its sleeping connection is closed, and would give that one the wake-up.
+if leaves and call('LLEN', WAKE) == 1 then call('RPUSH', WAKE, 1) end
 return #numbers`
 
 /** ARGV: an id. @returns 1 if a message was taken back. */
