@@ -1,39 +1,16 @@
 import { readdirSync } from 'node:fs'
 import { defineConfig, type UserConfig } from 'tsdown'
 
-/** Everything under `src` but tests, one output file per source file: the folder is the import path. */
+/** Everything in a folder but its tests and pages. */
 function sources(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
     .map((entry) => `${entry.parentPath}/${entry.name}`)
-    .filter(
-      (path) => !/\.(test|sim|bench|d)\.tsx?$/.test(path) && !/\/page\/|^src\/lab\//.test(path),
-    )
+    .filter((path) => !/\.(test|sim|bench|d)\.tsx?$/.test(path) && !path.includes('/page/'))
 }
 
+/** The pages and the shop. `scripts/transpile.mjs` compiles the library. */
 const config: UserConfig[] = defineConfig([
-  {
-    entry: sources('src'),
-    outDir: 'dist',
-    format: 'esm',
-    platform: 'node',
-    target: 'node20',
-    unbundle: true,
-    // `scripts/declarations.mjs` writes them.
-    dts: false,
-    fixedExtension: false,
-    deps: {
-      neverBundle: [
-        /^node:/,
-        '@photostructure/sqlite',
-        'kysely',
-        'hyparquet',
-        /^csv-parse/,
-        /^@(connectrpc|bufbuild)\//,
-      ],
-    },
-    logLevel: 'warn',
-  },
   {
     entry: { page: 'src/console/page/page.tsx' },
     outDir: 'dist/console/page',

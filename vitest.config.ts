@@ -48,7 +48,7 @@ const config: ViteUserConfig = defineConfig({
         test: {
           name: 'unit',
           include: ['{src,tests,examples}/**/*.test.ts'],
-          exclude: ['**/*.live.test.ts', ...searches, ...elsewhere],
+          exclude: ['**/*.{live,long}.test.ts', ...searches, ...elsewhere],
           ...inVirtualTime,
         },
       },
@@ -66,7 +66,7 @@ const config: ViteUserConfig = defineConfig({
         extends: true,
         test: {
           name: 'live',
-          include: ['{src,tests,examples}/**/*.live.test.ts'],
+          include: ['{src,tests,examples}/**/*.{live,long}.test.ts'],
           exclude: elsewhere,
           setupFiles: ['scripts/keep-engine-logs.ts'],
           testTimeout: 240_000,

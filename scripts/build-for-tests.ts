@@ -9,9 +9,6 @@ export function setup(): void {
   execFileSync(
     process.execPath,
     [fileURLToPath(new URL('build.mjs', import.meta.url)), '--if-stale'],
-    {
-      env: { ...process.env, HOLDFAST_BUILD_TYPES: '0' },
-      stdio: 'inherit',
-    },
+    { stdio: 'inherit' },
   )
 }

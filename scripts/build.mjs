@@ -5,8 +5,8 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { writeDeclarations } from './declarations.mjs'
 import { writeLabPage } from './lab-page.mjs'
+import { transpile } from './transpile.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const stamp = join(root, 'dist', '.built')
@@ -43,11 +43,10 @@ function prune(folder, builtAtMs) {
 const always = !process.argv.includes('--if-stale')
 if (always || stale()) {
   const startedAtMs = Date.now() - 1_000
+  transpile(root, { changedOnly: !always })
   const tsdown = join(root, 'node_modules', 'tsdown', 'dist', 'run.mjs')
   execFileSync(process.execPath, [tsdown, '--no-clean'], { cwd: root, stdio: 'inherit' })
   writeLabPage()
-  // Tests need only the code.
-  if (process.env.HOLDFAST_BUILD_TYPES !== '0') writeDeclarations()
   mkdirSync(dirname(stamp), { recursive: true })
   writeFileSync(stamp, '')
   if (always) for (const name of ['dist', 'build']) prune(join(root, name), startedAtMs)

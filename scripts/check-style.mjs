@@ -25,7 +25,7 @@ const medianMax = 150
 function meetsTheMachine(path) {
   const [, driver] = /^src\/drivers\/([^/]+)/.exec(path) ?? []
   return (
-    /\.live\.test\.ts$/.test(path) ||
+    /\.(live|long)\.test\.ts$/.test(path) ||
     machineFiles.includes(path) ||
     [...machineFolders, ...pageFolders].some((folder) => path.startsWith(folder)) ||
     (driver !== undefined && !driversInWorlds.includes(driver))

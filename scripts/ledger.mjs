@@ -43,7 +43,6 @@ function copyOf(commit) {
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   execFileSync(process.execPath, [join(folder, 'scripts', 'build.mjs')], {
     cwd: folder,
-    env: { ...process.env, HOLDFAST_BUILD_TYPES: '0' },
     stdio: ['ignore', 'ignore', 'inherit'],
   })
   return folder

@@ -119,7 +119,10 @@ export function loadSnapshot(
   loadTexts(state, decoded(pieces, decoder), make)
 }
 
-function* decoded(pieces: readonly Uint8Array[], decoder: TextDecoder): Generator<string> {
+function* decoded(
+  pieces: readonly Uint8Array[],
+  decoder: InstanceType<typeof TextDecoder>,
+): Generator<string> {
   for (const piece of pieces) yield decoder.decode(piece, { stream: true })
   yield decoder.decode()
 }

@@ -48,7 +48,7 @@ export function browserPlatform(options: BrowserPlatformOptions = {}): Platform 
         }
         // Two turns: a rejection that nobody caught is told in a turn after that of its event.
         let settled = true
-        near.onmessage = () => {
+        ;(near as unknown as { onmessage: () => void }).onmessage = () => {
           settled = !settled
           if (!settled) return void far.postMessage(undefined)
           try {

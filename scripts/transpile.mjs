@@ -1,0 +1,49 @@
+/**
+ * Compiles `src` to `dist` file by file: JavaScript, and type declarations as `isolatedDeclarations` allows. Each
+ * output depends on its own source alone, so a rebuild compiles only what changed.
+ */
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import { transformSync } from 'rolldown/utils'
+
+const options = {
+  target: 'node20',
+  tsconfig: false,
+  typescript: {
+    onlyRemoveTypeImports: true,
+    rewriteImportExtensions: 'rewrite',
+    declaration: { sourcemap: false },
+  },
+}
+
+/** Everything but tests and the pages, which are bundled for the browser. */
+function sources(root) {
+  return readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
+    .map((entry) => relative(root, join(entry.parentPath, entry.name)).replaceAll('\\', '/'))
+    .filter((path) => !/\.(test|bench|d)\.tsx?$/.test(path) && !/\/page\/|^src\/lab\//.test(path))
+}
+
+const modifiedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+
+export function transpile(root, { changedOnly }) {
+  for (const path of sources(root)) {
+    const source = join(root, path)
+    const stem = join(root, path.replace(/^src/, 'dist').replace(/\.tsx?$/, ''))
+    if (changedOnly && modifiedMs(`${stem}.d.ts`) > modifiedMs(source)) continue
+    const text = readFileSync(source, 'utf8')
+    const { code, declaration, errors, helpersUsed } = transformSync(path, text, options)
+    if (errors.length > 0) throw new Error(`${path}: ${errors[0].message}`)
+    // The package does not depend on the compiler's helpers. Scenarios are not shipped.
+    const [helper] = Object.keys(helpersUsed)
+    if (helper !== undefined && !path.endsWith('.sim.ts')) {
+      throw new Error(`${path}: Node 20 lacks this syntax, and it would need the helper ${helper}`)
+    }
+    mkdirSync(dirname(stem), { recursive: true })
+    writeFileSync(`${stem}.js`, code)
+    writeFileSync(
+      `${stem}.d.ts`,
+      declaration.replace(/((?:from|import|module)\s*\(?\s*['"]\.[^'"]*)\.tsx?(?=['"])/g, '$1.js'),
+    )
+  }
+}
