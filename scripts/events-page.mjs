@@ -59,7 +59,7 @@ const page = `# Events
 What a node tells while it runs. Words in *italics* are fields of the event; parts whose fields are missing are left
 out; *next* is a retry and its pause, or what comes instead. \`error\`: someone must act, or work is lost. \`warn\`: it goes on by itself, but not as it should.
 
-- Say nothing, and warnings and errors are lines on standard error. Of equal ones the first five in ten seconds are
+- Say nothing, and warnings, errors and recoveries are lines on standard error. Of equal ones the first five in ten seconds are
   written and the others counted.
 - \`holdfast({ observe: [logger(pino())] })\` gives all of them to your logger, with their fields. \`observe: []\` is silence.
 - Each event is also published on \`node:diagnostics_channel\` as \`holdfast:EVENT\`, and each span as the

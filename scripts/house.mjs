@@ -5,7 +5,7 @@
 
 /** Features, in the order in which each may import those before it. */
 export const features = ['coordination', 'messaging', 'services', 'data', 'transactions', 'compute']
-const foundation = ['errors', 'runtime', 'observability', 'ports', 'protocols']
+const foundation = ['errors', 'runtime', 'runtime/lifecycle', 'observability', 'ports', 'protocols']
 const underFeatures = [...foundation, 'resilience', 'protocol-hosts', 'primitives']
 
 /** From the top: what stands on a floor uses its own floor and those below. */
@@ -19,10 +19,16 @@ export const areas = {
   errors: { about: 'did it happen?', floor: 'ground', imports: [] },
   verification: { about: 'checkers of histories', floor: 'ground', imports: [] },
   runtime: { about: 'time, network, disk, SQL', floor: 'ground', imports: ['errors'] },
+  'runtime/lifecycle': {
+    about: 'open, retry, stop',
+    floor: 'contracts',
+    imports: ['errors', 'runtime', 'ports'],
+  },
+  codecs: { about: 'values beyond JSON', floor: 'mechanisms', imports: ['errors', 'ports'] },
   'runtime/nodejs': {
     about: 'the real ones',
     floor: 'engines',
-    imports: ['errors', 'runtime', 'observability'],
+    imports: ['errors', 'runtime', 'runtime/lifecycle', 'observability'],
   },
   observability: { about: 'events, spans', floor: 'ground', imports: ['errors', 'runtime'] },
   ports: {
@@ -101,6 +107,7 @@ export const areas = {
     imports: [
       'errors',
       'runtime',
+      'runtime/lifecycle',
       'observability',
       'ports',
       'drivers/sqlite',
@@ -178,6 +185,7 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 
 /** Packages that a folder depends on. Scenarios do not ship, so they may use what only development needs. */
 export const packagesOf = {
+  'src/codecs/': /^devalue$/,
   'src/runtime/dns/': /^dns-packet$/,
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
@@ -221,6 +229,7 @@ export const entryPoints = [
   'adapters/hono',
   'adapters/nestjs',
   'cli',
+  'codecs',
   'compute',
   'console',
   'coordination',

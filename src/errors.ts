@@ -11,6 +11,8 @@
  * A refusal (held, full, absent, conflict) is an answer, not an error: it is a return value.
  */
 
+import { redact } from './errors/redact.ts'
+
 /** Did the operation take effect? See the top of this file. */
 export type Outcome = 'not-applied' | 'unknown' | 'invalid'
 
@@ -30,7 +32,9 @@ export class HoldfastError extends Error {
   readonly details: Readonly<Record<string, unknown>>
 
   constructor(code: string, outcome: Outcome, message: string, options: ErrorOptions = {}) {
-    super(message, options.cause === undefined ? undefined : { cause: options.cause })
+    // A refusal is the application's answer, and reaches the caller as it was given.
+    const shown = code === 'refused' || typeof message !== 'string' ? message : redact(message)
+    super(shown, options.cause === undefined ? undefined : { cause: options.cause })
     this.name = new.target.name
     this.code = code
     this.outcome = outcome
@@ -41,7 +45,11 @@ export class HoldfastError extends Error {
 
 /** Is this an error of Holdfast, even of another copy of the package? */
 export function isHoldfastError(error: unknown): error is HoldfastError {
-  return typeof error === 'object' && error !== null && brand in error
+  try {
+    return typeof error === 'object' && error !== null && brand in error
+  } catch {
+    return false // a revoked proxy
+  }
 }
 
 /**

@@ -4,11 +4,11 @@
  */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
+import { nearest } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import { exitCodeOf } from './command-line/exit-code.ts'
 import { commandHelp, overview } from './command-line/help.ts'
-import { nearest } from './command-line/suggestion.ts'
 import { commands } from './commands.ts'
 
 // Whoever read our lines may stop reading; what we run goes on.

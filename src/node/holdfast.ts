@@ -30,13 +30,16 @@ const hourMs = 3_600_000
 /** Makes a node. Opens nothing: a port opens when a feature first needs it, or at `start()`. */
 export function holdfast(options: HoldfastOptions): HoldfastNode {
   checkOptions(options)
-  const { namespace, listen = '127.0.0.1:0', advertise } = options
+  const { namespace, listen = '127.0.0.1:0', advertise, strict } = options
   const published: Publications = publications(() => runtime)
   const observer = observerOf(options, published)
   const { runtime, production, closeRuntime } = runtimeOf(options, observer)
   const encryption = keyring(runtime, namespace, options.secrets)
   const wrap = options.secrets && encryptedStores(encryption, observer)
-  const ports = portOpener({ runtime, namespace, observer }, { ...options, production, wrap })
+  const ports = portOpener(
+    { runtime, namespace, observer, strict },
+    { ...options, production, wrap },
+  )
   const events = nodeEvents<Events>(observer)
   const parts = nodeParts((part, error) => {
     observer.event('partStartFailed', { part, error: String(error) })
@@ -65,6 +68,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   const node: HoldfastNode = {
     namespace,
     release: options.release,
+    strict,
     runtime: tasks.runtime,
     observer,
     publications: published,

@@ -38,6 +38,11 @@ export interface HoldfastOptions extends PortDrivers {
    * may leave out the methods that it does not care for.
    */
   readonly observe?: readonly Partial<Observer>[]
+  /**
+   * Makes likely mistakes errors instead of warnings: an unknown option, a value that JSON would damage, a fallback to the
+   * local file beside a shared engine. Default `false`.
+   */
+  readonly strict?: boolean
   /** For the simulator and for tests. Default: Node's. */
   readonly runtime?: Runtime
 }

@@ -2,7 +2,7 @@
  * Rate limiting of log lines: of equal events only the first few become lines, the rest is counted and told in one
  * line at the end of the interval. So a dead database is a handful of lines, not a flood that hides the cause.
  */
-import { type EventLevel, levelOf } from './event-catalogue.ts'
+import { describeEvent, type EventLevel, levelOf } from './event-catalogue.ts'
 import { duration, eventSentence } from './event-sentence.ts'
 import type { Fields } from './observer.ts'
 
@@ -49,7 +49,8 @@ export function eventLines(wallMs: () => number): EventLines {
   return {
     line(name, fields = {}) {
       const level = levelOf(name, fields)
-      if (level !== 'warn' && level !== 'error') return undefined
+      const isLoud = level === 'warn' || level === 'error' || describeEvent(name)?.isRecovery
+      if (!isLoud) return undefined
       const kind = kindOf(name, level, fields)
       if (kind.lines >= linesMax) {
         kind.more += 1
@@ -82,6 +83,8 @@ const subjects = [
   'part',
   'path',
   'operation',
+  'task',
+  'subject',
 ] as const
 
 function subjectOf(fields: Fields): string {

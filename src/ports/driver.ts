@@ -35,6 +35,8 @@ export interface DriverContext {
   /** Prefixes every key on every engine. */
   readonly namespace: string
   readonly observer: Observer
+  /** As on the node. */
+  readonly strict?: boolean | undefined
   /** What the node will ask this driver for. Default: all that it offers. */
   readonly ports?: readonly Port[]
   /** The node's records, for what an engine cannot keep itself. Never await it within `open`. */

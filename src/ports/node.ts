@@ -43,6 +43,8 @@ export interface HoldfastNode extends Running {
   readonly namespace: string
   /** The release that this process runs, if it has named one. */
   readonly release?: string | undefined
+  /** Whether unknown options and values that JSON would damage are errors instead of warnings. */
+  readonly strict?: boolean | undefined
   /** Opens the ports, checks what the features need, and begins what runs by itself. Safe to repeat. */
   start(): Promise<void>
   /** @returns stops listening. */

@@ -1,9 +1,9 @@
 /** The parser with hostile input: every answer names the option, the value and the expectation, in one line. */
 import { describe, expect, it } from 'vitest'
+import { editDistance, nearest } from '../../errors/suggestion.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { command } from './command.ts'
 import { flag, optional, required, withDefault } from './option.ts'
-import { editDistance, nearest } from './suggestion.ts'
 import { address, listOf, oneOf, positiveNumber, text, wholeNumber } from './value-kinds.ts'
 
 /** @returns what the command was given. */

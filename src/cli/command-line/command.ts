@@ -3,10 +3,10 @@
  * mean, and what to say when they mean nothing, is decided here.
  */
 import { parseArgs } from 'node:util'
+import { nearest } from '../../errors/suggestion.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { OptionTable, OptionValues } from './option.ts'
-import { nearest } from './suggestion.ts'
 
 /** An argument that is no option, known by its place. */
 export interface Operand {

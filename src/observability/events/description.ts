@@ -8,6 +8,8 @@ export interface EventDescription {
   /** `error`: someone must act, or work is lost. `warn`: it goes on by itself, but not as it should. */
   readonly level: EventLevel
   readonly sentence: string
+  /** It ends a failure that was a warning, so it is written wherever that warning was. */
+  readonly isRecovery?: true
   /** One value of one field that makes the same event more or less serious. */
   readonly except?: { readonly field: string; readonly value: string; readonly level: EventLevel }
 }
@@ -18,3 +20,8 @@ export const debug = (sentence: string): EventDescription => ({ level: 'debug', 
 export const info = (sentence: string): EventDescription => ({ level: 'info', sentence })
 export const warn = (sentence: string): EventDescription => ({ level: 'warn', sentence })
 export const error = (sentence: string): EventDescription => ({ level: 'error', sentence })
+export const recovery = (sentence: string): EventDescription => ({
+  level: 'info',
+  sentence,
+  isRecovery: true,
+})

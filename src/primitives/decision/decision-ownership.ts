@@ -4,6 +4,7 @@
  * past the time is refused at the next write, whatever it believes.
  */
 import { ClosedError, LeaseLostError } from '../../errors.ts'
+import type { Deadline } from '../../runtime/lifecycle/deadlines.ts'
 import {
   type DecisionSite,
   decisionSpace,
@@ -11,7 +12,6 @@ import {
   type WriteTerms,
   writeDocument,
 } from './conditional-write.ts'
-import type { Deadline } from './deadlines.ts'
 import type { Decided, OwnedUntil, Ownership } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 

@@ -6,8 +6,8 @@
 import { outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { StoredRecord, Taken } from '../../ports/record-store.ts'
+import { type Deadline, type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Deadline, type Deadlines, deadlineOf } from './deadlines.ts'
 import { foreignDecisions } from './foreign-decisions.ts'
 
 /**

@@ -4,8 +4,8 @@
  */
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Deadlines } from '../../primitives/decision/deadlines.ts'
 import type { Decision, Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { attempt } from '../saga/step-attempt.ts'
 
 export const choreographyPrefix: string = 'choreography/'

@@ -11,9 +11,9 @@ import {
   type CompletionWaiters,
   completionWaiters,
 } from '../../primitives/decision/completion-waiters.ts'
-import { deadlineOf } from '../../primitives/decision/deadlines.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
+import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { isSameInput } from '../saga/inputs.ts'
 import { coordinate, newXid } from './phases.ts'

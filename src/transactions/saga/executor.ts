@@ -4,8 +4,8 @@
  * ownership is refused at its next write.
  */
 import type { Observer } from '../../observability/observer.ts'
-import type { Deadlines } from '../../primitives/decision/deadlines.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { runBranches } from './branches.ts'
 import type { SagaPlan } from './definition.ts'

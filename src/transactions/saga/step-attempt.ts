@@ -4,8 +4,8 @@
  * can stop running code. That is why its outcome is then unknown.
  */
 import { DeadlineExceededError, InvalidArgumentError, isRefusal, outcomeOf } from '../../errors.ts'
-import type { Deadline, Deadlines } from '../../primitives/decision/deadlines.ts'
 import type { Clock } from '../../runtime/clock.ts'
+import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { SagaOwnership } from './executor.ts'
 import { type SagaState, stepError } from './state.ts'
 import type { Ending } from './transitions.ts'

@@ -1,8 +1,8 @@
 /**
- * One timer for many deadlines: signs of life, time limits of steps and pauses of all work in flight. Most of what has
+ * One timer for many deadlines: heartbeats, timeouts and pauses of all work in flight. Most of what has
  * a time limit ends long before, so adding one costs no timer, and only the earliest is waited for.
  */
-import type { Clock, Timer, Timers } from '../../runtime/clock.ts'
+import type { Clock, Timer, Timers } from '../clock.ts'
 
 export interface Deadline {
   /** Monotonic. May be moved to later at any time; to earlier by `add`. */

@@ -1,0 +1,2 @@
+export type { AsJson, Codec } from '../ports/values/codec.ts'
+export { lossless } from './lossless.ts'

@@ -1,0 +1,30 @@
+/**
+ * The events of locks, elections and schedules.
+ */
+import { debug, error, info, type Section, warn } from './description.ts'
+
+export const leases: Section = {
+  leaseAcquired: debug('{name}: lease taken[ by {holder}][ for {ttlMs}][, token {token}]'),
+  leaseReleased: debug('{name}: lease released[ by {holder}][, token {token}]'),
+  leaseReleaseFailed: warn(
+    '{name}: lease could not be released[: {error}]; others get it when it expires',
+  ),
+  leaseLost: warn(
+    '{name}: lease lost[ by {holder}][: {error}]; its signal aborts, and its token is refused from now on',
+  ),
+  leaseEvicted: warn('{name}: an operator took the lease away; its holder will find it lost'),
+  leaderElected: info('{name}: this process leads now[, token {token}]'),
+  leaderResigned: info('{name}: this process leads no longer[, token {token}]; another may'),
+  leaderFailed: error(
+    '{name}: the work of the leader failed[: {error}]; it stands for election again',
+  ),
+  scheduledRunEnded: debug('{name}: the run of {due} ended'),
+  scheduledRunRepeated: warn(
+    '{name}: the process that ran {due} has died; it runs again here, under the same id',
+  ),
+  scheduledRunFailed: error('{name}: the run {id} failed[: {error}]; the next runs when it is due'),
+  scheduleDelayed: warn(
+    '{name}: the schedule could not be read or written[: {error}]; tried again soon',
+  ),
+  candidacyFailed: warn('{name}: could not stand for election[: {error}]; tried again'),
+}

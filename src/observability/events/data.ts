@@ -1,0 +1,55 @@
+/**
+ * The events of caches, sessions, replicas, backups, projections and logs.
+ */
+import { debug, error, info, recovery, type Section, warn } from './description.ts'
+
+export const eventSourcing: Section = {
+  aggregateSnapshotFailed: warn('{aggregate}: no snapshot of {key}[: {error}]; it is replayed'),
+  projectionFailed: warn('{projection}: events were not applied[: {error}][; {next}]'),
+  projectionBlocked: error('{projection}: command {id} of {key} failed[: {error}]; the rest waits'),
+  projectionVersionDiffered: warn('{projection} is of version {stored}; {version} needs a rebuild'),
+  projectionRebuilt: info('{projection} was rebuilt in version {version}'),
+}
+
+export const logs: Section = {
+  logCollectionPaused: warn('{name}: lines wait in their files[: {error}][; {next}]'),
+  logFileUnreadable: warn('{name}: cannot read {path}[: {error}]; it is tried again'),
+  logFileLost: error('{name}: {path} vanished with {bytes} bytes that may not be stored'),
+  logLineRefused: error('{name}: OTLP refused the line at byte {position} of {path}; dropped'),
+  logRetentionFailed: warn('{name}: old lines were not deleted[: {error}]; it is tried again'),
+}
+
+export const sessions: Section = {
+  sessionRefused: {
+    ...debug('{name}: a session was refused as {reason}; its request has no session'),
+    except: { field: 'reason', value: 'replayed', level: 'warn' },
+  },
+}
+
+export const backups: Section = {
+  backupTaken: info('{name}: base backup {generation} is complete[ and restores from {since} on]'),
+  backupVerified: info('{name}: a drill has restored the backup[ to {reached}]'),
+  backupRestored: info('{name}: the backup was restored[ to {reached}]'),
+  backupExpired: info('{name}: base backup {generation} and its log were deleted'),
+  backupInterrupted: warn('{name}: no moment between {after} and {before} can be restored'),
+  backupUnbounded: warn('{name}: if the backup stops, the log fills the disk; set {setting}'),
+  backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; tried again'),
+}
+
+export const replicas: Section = {
+  primaryChanged: warn('{name}: the primary moved from {from} to {to}; transactions follow it'),
+  failoverDelayed: error('{name}: a step of the failover failed[: {error}]; tried again'),
+  serverDiverged: error('{name}: {server} cannot follow {primary}; rewind it, or copy it anew'),
+  serverLost: warn('{name}: {server} fails its health check[: {error}]; checked again'),
+  serverFound: recovery('{name}: {server} passes its health check again'),
+  replicaLagged: warn('{name}: {server} lags by more than {lagMaxMs} ms; it gets no reads'),
+}
+
+export const caches: Section = {
+  cacheLost: warn('{cache}: its store does not answer[: {error}]; each process loads for itself'),
+  cacheFound: recovery('{cache}: its store answers again'),
+  cacheValueRefused: warn('{cache}: a copy is refused[: {error}]; the source answers instead'),
+  cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the old value is given out'),
+  cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; tried again'),
+  cacheSaveFailed: error('{cache}: a save[ of {key}] failed[: {error}]; it stays in the journal'),
+}

@@ -1,0 +1,59 @@
+/**
+ * The events of the node, policies and alerts.
+ */
+import { error, info, recovery, type Section, warn } from './description.ts'
+
+export const node: Section = {
+  partStartFailed: error('{part} could not start[: {error}]; it does nothing until it is started'),
+  partStopFailed: warn('{part} did not stop cleanly[: {error}]; the node stops all the same'),
+  nodeNotStarted: warn('node.start() was not called: [{waiting} ]wait for it and do nothing'),
+  listenerFailed: error(
+    'a listener of node.on({event}) threw[: {error}]; the other listeners were called',
+  ),
+  observerFailed: error('an observer threw at {event}[: {error}]; the work it heard of goes on'),
+  decryptionFailed: error('a stored value cannot be read[: {error}]; no handler gets it'),
+  operatorActed: info('an operator ran {command}[ on {name}][: {action}][ {id}]'),
+  auditLogBroken: error('{name}: entry {brokenAt} of the audit log was changed or is missing'),
+  optionUnknown: warn('an option is ignored[: {message}]'),
+  valueNotJson: warn('a value is damaged[: {message}]'),
+  backgroundFailed: warn('{task} is failing[: {error}][; {next}]'),
+  backgroundRecovered: recovery('{task} works again[ after {afterMs}]'),
+  taskFailed: error('the background task {task} failed[: {error}]'),
+  attemptFailed: warn(
+    '[{policy}: ]attempt {attempt}[ of {attemptsMax}] failed[: {error}][; {next}]',
+  ),
+  retriesStopped: warn(
+    '[{policy}: ]gave up after {attempts} attempts[ ({stoppedBy})][: {error}]; the caller gets the error',
+  ),
+  fallbackUsed: warn('[{policy}: ]the call failed[: {error}]; its fallback answers'),
+  fallbackFailed: warn(
+    '[{policy}: ]the fallback failed, too[: {error}]; the caller gets the error of the call',
+  ),
+  circuitOpened: warn(
+    '[{policy}: ]the circuit opened, because too many calls failed or were slow; calls are refused for {openMs} ms',
+  ),
+  circuitClosed: recovery('[{policy}: ]the circuit closed; calls are made again'),
+  reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
+  reshardingEnded: info('{name}: the resharding has ended as {status}[: {reason}]'),
+  searchCopyLost: warn(
+    '{index}: copy {copy} of shard {shard} failed[: {error}]; the other copies answer until it has caught up',
+  ),
+  searchCopyRecovered: recovery('{index}: copy {copy} of shard {shard} has caught up'),
+  ratesLost: warn(
+    'the store of limits does not answer[: {error}]; until it does, each limiter answers by its outage option',
+  ),
+  ratesFound: recovery('the store of limits answers again; limits are counted in all processes'),
+  configurationUnread: warn(
+    '{name}: the configuration could not be read[: {error}]; the last known one holds, and it is tried again',
+  ),
+}
+
+export const alerts: Section = {
+  alertRaised: error('the alert {name} is raised[: {value} is above {above}][: {error}]'),
+  alertCleared: recovery('the alert {name} is cleared[ at {value}]'),
+  alertNotificationDelayed: warn('{name}: the webhook has to wait[: {error}]; it is sent again'),
+  alertNotificationDropped: error('{name}: a webhook of this alert is given up[: {error}]'),
+  inspectorOpened: warn('an operator opened an inspector session[ for {forMs}]'),
+  inspectorUsed: warn('the inspector runs[ at {file}:{line}][: {expression}]'),
+  inspectorClosed: info('the inspector session has ended'),
+}

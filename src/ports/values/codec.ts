@@ -1,0 +1,65 @@
+/**
+ * What becomes of a value that is stored or sent. By default it travels as JSON, and `AsJson` is the type that arrives. With
+ * a codec, the value itself arrives.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import { shownValue } from '../arguments.ts'
+
+/** Turns values into JSON values and back. `lossless` from `holdfast/codecs` is one. */
+export interface Codec {
+  /** @returns a JSON value. */
+  encode(value: unknown): unknown
+  /** Also gets the plain JSON values that were stored before the codec was turned on. */
+  decode(stored: unknown): unknown
+}
+
+type Dropped = undefined | symbol | ((...parameters: never) => unknown)
+type Emptied = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | RegExp | ArrayBuffer
+type JsonValue =
+  | string
+  | number
+  | boolean
+  | null
+  | undefined
+  | readonly JsonValue[]
+  | { readonly [key: string]: JsonValue }
+
+/** The type of a value after `JSON.stringify` and `JSON.parse`: a `Date` is a `string`, a `Map` is empty, methods are gone. */
+export type AsJson<Value> = unknown extends Value
+  ? Value
+  : // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing still does
+    Value extends JsonValue | void
+    ? Value
+    : Value extends { toJSON(): infer Json }
+      ? Json
+      : Value extends Emptied
+        ? Record<never, never>
+        : Value extends bigint
+          ? never
+          : Value extends Dropped
+            ? undefined
+            : Value extends readonly unknown[]
+              ? { [Index in keyof Value]: AsJson<Value[Index]> }
+              : { [Key in keyof Value as KeptKey<Value, Key>]: AsJson<Value[Key]> }
+
+type KeptKey<Value, Key extends keyof Value> = Key extends symbol
+  ? never
+  : unknown extends Value[Key]
+    ? Key
+    : [Value[Key]] extends [undefined]
+      ? Key
+      : [Value[Key]] extends [Dropped]
+        ? never
+        : Key
+
+/** The type that arrives, for the type of the option `codec`. */
+export type Arrived<Value, Chosen> = [Chosen] extends [Codec] ? Value : AsJson<Value>
+
+/** @throws {InvalidArgumentError} it is neither absent nor a codec. */
+export function requireCodec(subject: string, codec: Codec | undefined): void {
+  if (codec === undefined) return
+  if (typeof codec?.encode === 'function' && typeof codec.decode === 'function') return
+  throw new InvalidArgumentError(
+    `${subject} is ${shownValue(codec)}; expected lossless from 'holdfast/codecs', or an object with encode and decode`,
+  )
+}

@@ -1,0 +1,53 @@
+/**
+ * Finds what `JSON.stringify` loses without an error: a `Map` or `Set` becomes `{}`, and `NaN` becomes `null`.
+ */
+
+export interface JsonLoss {
+  /** `items[0].tags`; empty for the value itself. */
+  readonly path: string
+  /** `a Map`, `NaN`. */
+  readonly what: string
+  readonly becomes: '{}' | 'null'
+}
+
+/** @param text `JSON.stringify(value)`. Its success shows that the value has no cycle. */
+export function jsonLossOf(value: unknown, text: string): JsonLoss | undefined {
+  return text.includes('{}') || text.includes('null') ? lossIn(value) : undefined
+}
+
+function lossIn(value: unknown): JsonLoss | undefined {
+  if (typeof value === 'number') {
+    return Number.isFinite(value) ? undefined : { path: '', what: `${value}`, becomes: 'null' }
+  }
+  if (typeof value !== 'object' || value === null) return undefined
+  const { toJSON } = value as { readonly toJSON?: unknown }
+  if (typeof toJSON === 'function') {
+    const isInvalid = kindOf(value) === 'Date' && Number.isNaN(Number(value))
+    return isInvalid ? { path: '', what: 'an invalid Date', becomes: 'null' } : undefined
+  }
+  if (Array.isArray(value)) {
+    for (let index = 0; index < value.length; index += 1) {
+      const loss = lossIn(value[index])
+      if (loss !== undefined) return within(`[${index}]`, loss)
+    }
+    return undefined
+  }
+  const keys = Object.keys(value)
+  for (const key of keys) {
+    const loss = lossIn((value as Record<string, unknown>)[key])
+    if (loss !== undefined) return within(key.slice(0, 60), loss)
+  }
+  const kind = keys.length === 0 ? kindOf(value) : 'Object'
+  if (kind === 'Object' || /^(Number|String|Boolean)$/.test(kind)) return undefined
+  return { path: '', what: `${/^[AEIO]/.test(kind) ? 'an' : 'a'} ${kind}`, becomes: '{}' }
+}
+
+/** Not `instanceof`: values also come from other realms, such as Jest's. */
+function kindOf(value: object): string {
+  return Object.prototype.toString.call(value).slice(8, -1)
+}
+
+function within(step: string, loss: JsonLoss): JsonLoss {
+  const dot = loss.path === '' || loss.path.startsWith('[') ? '' : '.'
+  return { ...loss, path: step + dot + loss.path }
+}

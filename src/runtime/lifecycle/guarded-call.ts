@@ -1,0 +1,20 @@
+/**
+ * Calls a user's callback whose result nobody awaits, such as a listener. Users pass async functions where the type says
+ * `void`, and an unhandled rejection would end their process.
+ */
+
+/** Passes to `failed` what the callback throws, or what its promise rejects with. */
+export function guardedCall(callback: () => unknown, failed: (error: unknown) => void): void {
+  try {
+    catchRejection(callback(), failed)
+  } catch (error) {
+    failed(error)
+  }
+}
+
+/** For a callback that must be synchronous. @returns whether `result` is a promise. */
+export function catchRejection(result: unknown, failed: (error: unknown) => void): boolean {
+  if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return false
+  Promise.resolve(result).catch(failed)
+  return true
+}
