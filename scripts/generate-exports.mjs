@@ -13,7 +13,7 @@ const target = (folder) => {
 }
 const exports = Object.fromEntries([
   ...entryPoints.map((folder) => [
-    folder === '' ? '.' : `./${folder.replace('adapters/', '')}`,
+    folder === '' ? '.' : `./${folder.replace(/^(adapters|compat\/paths)\//, '')}`,
     target(folder),
   ]),
   ['./package.json', './package.json'],

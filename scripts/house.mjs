@@ -146,13 +146,14 @@ export const areas = {
     floor: 'engines',
     imports: ['errors', 'runtime', 'runtime/nodejs', 'testing/simulator'],
   },
+  compat: { about: 'the API of 0.1', floor: 'trials', imports: ['*'] },
   testing: { about: 'trials, contract cases', floor: 'trials', imports: ['*'] },
   lab: { about: 'protocols in a browser', floor: 'trials', imports: ['*'] },
   cli: { about: 'commands', floor: 'trials', imports: ['*'] },
 }
 
 /** Besides `testing` itself and tests, only these may import it. */
-export const importTesting = ['cli', 'lab']
+export const importTesting = ['cli', 'lab', 'compat']
 
 /** Folders that run in a browser, bundled with the packages that they import. */
 export const pageFolders = ['src/console/page/', 'src/lab/page/']
@@ -267,6 +268,23 @@ export const entryPoints = [
   'testing/simulator/node',
   'transactions',
   'verification',
+  // Import paths of 0.1: `holdfast/kernels` is `src/compat/paths/kernels/index.ts`.
+  'compat/paths/console/server',
+  'compat/paths/drivers/embedded',
+  'compat/paths/errors',
+  'compat/paths/hosts/log',
+  'compat/paths/hosts/paxos',
+  'compat/paths/hosts/raft',
+  'compat/paths/hosts/seal',
+  'compat/paths/kernels',
+  'compat/paths/protocols/sessions',
+  'compat/paths/runtime/node',
+  'compat/paths/services/balancing',
+  'compat/paths/services/discovery',
+  'compat/paths/services/rpc',
+  'compat/paths/simulation',
+  'compat/paths/simulation/node',
+  'compat/paths/verification/isolation',
 ]
 
 /** The area of a file below `src`. */
