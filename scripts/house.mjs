@@ -30,7 +30,11 @@ export const areas = {
     floor: 'engines',
     imports: ['errors', 'runtime', 'runtime/lifecycle', 'observability'],
   },
-  observability: { about: 'events, spans', floor: 'ground', imports: ['errors', 'runtime'] },
+  observability: {
+    about: 'events, spans',
+    floor: 'contracts',
+    imports: ['errors', 'runtime', 'runtime/lifecycle'],
+  },
   ports: {
     about: 'what we ask of an engine',
     floor: 'contracts',

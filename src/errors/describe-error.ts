@@ -5,6 +5,7 @@
  * cause is itself. No function here throws. Every result is bounded, free of credentials that `redact` recognises, and
  * valid in every store (no NUL, no unpaired surrogate).
  */
+import { isHoldfastError, type Outcome } from '../errors.ts'
 import { isSecretName, redact } from './redact.ts'
 
 /** A thrown value as JSON. */
@@ -26,6 +27,8 @@ export type ErrorFields = {
   /** One line, from `errorText`. */
   readonly error: string
   readonly errorCode?: string
+  /** Only of Holdfast's own errors. It speaks of the call that threw, not of the callback around it. */
+  readonly errorOutcome?: Outcome
   /** From `errorReport`: the stack traces of the error and its causes. */
   readonly errorStack?: string
 }
@@ -69,6 +72,7 @@ export function errorFields(thrown: unknown): ErrorFields {
   return {
     error: textOf(description),
     ...(code === undefined ? {} : { errorCode: code }),
+    ...(isHoldfastError(thrown) ? { errorOutcome: thrown.outcome } : {}),
     ...(stack === undefined && cause === undefined ? {} : { errorStack: reportOf(description) }),
   }
 }

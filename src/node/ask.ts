@@ -1,6 +1,7 @@
 /**
  * `node.ask`: runs a command in this process, or passes it to the part that `inspectable(node)` gave the node.
  */
+
 import {
   CancelledError,
   DeadlineExceededError,
@@ -16,11 +17,14 @@ import {
 } from '../observability/publications.ts'
 import { requireInteger, requireOptions, requireText } from '../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../ports/node.ts'
+import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
 
 /** The part of the kind `inspectable`, under the name of its process. */
 export interface CommandTransport extends Part {
   ask(process: string, request: CommandRequest, signal?: AbortSignal): Promise<CommandResult>
 }
+
+const names = optionNames<Parameters<HoldfastNode['ask']>[3]>({ timeoutMs: true, signal: true })
 
 export async function ask(
   node: HoldfastNode,
@@ -29,6 +33,7 @@ export async function ask(
   requireText('process', process, 200)
   requireText('command', name, 1_000)
   requireOptions(`options of "${name}"`, options)
+  checkOptionNames(node, 'node.ask()', options, names)
   const { timeoutMs = commandLimits.timeoutMs, signal } = options ?? {}
   requireInteger(`timeoutMs of "${name}"`, timeoutMs, 1, commandLimits.timeoutMsMax)
   if (signal?.aborted) throw new CancelledError(`"${name}" was cancelled`)

@@ -2,8 +2,10 @@
  * Event emitter of a node, typed by the names and fields of its events.
  */
 
+import { errorFields } from '../errors/describe-error.ts'
 import type { Observer } from '../observability/observer.ts'
 import { requireFunction, requireText } from '../ports/arguments.ts'
+import { guardedCall } from '../runtime/lifecycle/guarded-call.ts'
 
 export interface NodeEvents<Known> {
   on<Name extends keyof Known>(name: Name, listener: (event: Known[Name]) => void): () => void
@@ -25,12 +27,12 @@ export function nodeEvents<Known>(observer: Observer): NodeEvents<Known> {
     },
     emit(name, event) {
       for (const listener of listeners.get(name) ?? []) {
-        try {
-          listener(event as never)
-        } catch (error) {
-          // The feature that tells must not fail because somebody who listens does.
-          observer.event('listenerFailed', { event: String(name), error: String(error) })
-        }
+        // A failing listener must not fail the feature that emits.
+        guardedCall(
+          () => listener(event as never),
+          (error) =>
+            observer.event('listenerFailed', { event: String(name), ...errorFields(error) }),
+        )
       }
     },
   }

@@ -125,7 +125,9 @@ describe('a node', () => {
         'stop source',
         'stop worker',
         'stop tool',
-        'partStopFailed {"part":"queue \\"b\\"","error":"Error: stuck"}',
+        expect.stringMatching(
+          /^partStopFailed \{"part":"queue .+b.+"error":"Error: stuck","errorStack"/,
+        ),
       ])
       await expect(node.start()).rejects.toMatchObject({ code: 'closed' })
     }),
@@ -219,7 +221,9 @@ describe('a node', () => {
       unsubscribe('holdfast:partStopFailed', heard)
     }
     expect(written).toEqual([
-      expect.stringMatching(/ holdfast warn: tool "a" did not stop cleanly: stuck; .*\n$/),
+      expect.stringMatching(
+        / holdfast warn: tool "a" did not stop cleanly: stuck; .*\n +at .*holdfast\.test\.ts/,
+      ),
     ])
     expect(heard).toHaveBeenCalledTimes(2)
   })

@@ -3,12 +3,15 @@
  * starts and stops them, gives them their ports, and tells events.
  */
 
+import { errorFields } from '../errors/describe-error.ts'
 import { ClosedError } from '../errors.ts'
 import { type Observer, tellAll } from '../observability/observer.ts'
 import { type Publications, publications } from '../observability/publications.ts'
 import { drainMsOf } from '../ports/arguments.ts'
 import type { Events, HoldfastNode } from '../ports/node.ts'
+import { checkOptionNames } from '../ports/options/option-names.ts'
 import type { Runtime, Timer } from '../runtime/index.ts'
+import { sharedAbortController } from '../runtime/lifecycle/shared-signal.ts'
 import { isProduction } from '../runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../runtime/nodejs/observers/diagnostics-channels.ts'
@@ -18,7 +21,7 @@ import { backgroundTasks } from './background-tasks.ts'
 import { keyring } from './encryption/keyring.ts'
 import { encryptedStores } from './encryption/stores.ts'
 import { nodeEvents } from './events.ts'
-import { checkOptions, type HoldfastOptions } from './options.ts'
+import { checkNames, checkOptions, type HoldfastOptions, stopNames } from './options.ts'
 import { nodeParts, type Parts } from './parts.ts'
 import { portOpener } from './port-opener.ts'
 import { offerProfiles } from './profile-commands.ts'
@@ -33,6 +36,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   const { namespace, listen = '127.0.0.1:0', advertise, strict } = options
   const published: Publications = publications(() => runtime)
   const observer = observerOf(options, published)
+  checkNames({ observer, strict }, options)
   const { runtime, production, closeRuntime } = runtimeOf(options, observer)
   const encryption = keyring(runtime, namespace, options.secrets)
   const wrap = options.secrets && encryptedStores(encryption, observer)
@@ -42,12 +46,12 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   )
   const events = nodeEvents<Events>(observer)
   const parts = nodeParts((part, error) => {
-    observer.event('partStartFailed', { part, error: String(error) })
+    observer.event('partStartFailed', { part, ...errorFields(error) })
   })
   const tasks = backgroundTasks(runtime)
   const alive = keepAlive(runtime)
   const reminder = remindToStart(runtime, observer, parts)
-  const over = new AbortController()
+  const over = sharedAbortController()
   let stopping: Promise<void> | undefined
   let isStarted = false
 
@@ -58,7 +62,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     await tasks.ended(Math.max(0, endMs - runtime.clock.monotonicMs()))
     for (const error of await ports.close()) failures.push({ part: 'port', error })
     for (const { part, error } of failures) {
-      observer.event('partStopFailed', { part, error: String(error) })
+      observer.event('partStopFailed', { part, ...errorFields(error) })
     }
     alive.release()
     over.abort(new ClosedError('the node was stopped'))
@@ -97,6 +101,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     },
     stop(options) {
       const drainMs = drainMsOf(options)
+      checkOptionNames(node, 'node.stop()', options, stopNames)
       stopping ??= stopAll(drainMs)
       return stopping
     },

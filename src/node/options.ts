@@ -4,8 +4,11 @@
 
 import { InvalidArgumentError } from '../errors.ts'
 import type { Observer } from '../observability/observer.ts'
-import { requireRuntime, requireText } from '../ports/arguments.ts'
+import { requireBoolean, requireRuntime, requireText } from '../ports/arguments.ts'
 import type { Driver, Port, PortDrivers } from '../ports/driver.ts'
+import type { StopOptions } from '../ports/node.ts'
+import type { MisuseContext } from '../ports/options/misuse.ts'
+import { checkOptionNames, type OptionNames, optionNames } from '../ports/options/option-names.ts'
 import type { Runtime } from '../runtime/index.ts'
 import { type MutualTls, requireLoopback, requireTls } from '../runtime/tls/credentials.ts'
 import { requireSecrets } from './encryption/keyring.ts'
@@ -59,6 +62,61 @@ const ports: readonly Port[] = [
   'database',
 ]
 
+const names = optionNames<HoldfastOptions>(
+  {
+    namespace: true,
+    otherwise: true,
+    process: true,
+    release: true,
+    listen: true,
+    advertise: true,
+    tls: true,
+    secrets: true,
+    observe: true,
+    strict: true,
+    runtime: true,
+    leases: true,
+    registry: true,
+    records: true,
+    queues: true,
+    logs: true,
+    cache: true,
+    rates: true,
+    search: true,
+    database: true,
+  },
+  {
+    locks: 'leases',
+    lock: 'leases',
+    elections: 'leases',
+    topics: 'logs',
+    topic: 'logs',
+    sagas: 'records',
+    schedules: 'records',
+    limiters: 'rates',
+    discovery: 'registry',
+    driver: 'otherwise',
+    engine: 'otherwise',
+    store: 'otherwise',
+    connection: 'otherwise',
+    url: 'otherwise',
+    redis: 'otherwise',
+    postgres: 'otherwise',
+    logger: 'observe',
+    prefix: 'namespace',
+  },
+)
+
+export const stopNames: OptionNames = optionNames<StopOptions>(
+  { drainMs: true },
+  { timeout: 'drainMs', timeoutMs: 'drainMs', force: 'drainMs', graceful: 'drainMs' },
+)
+
+/** @throws {InvalidArgumentError} an option is unknown, and `strict` is set. */
+export function checkNames(context: MisuseContext, options: HoldfastOptions): void {
+  checkOptionNames(context, 'holdfast()', options, names)
+}
+
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */
 export function checkOptions(options: HoldfastOptions): void {
   if (typeof options !== 'object' || options === null) {
@@ -79,6 +137,7 @@ export function checkOptions(options: HoldfastOptions): void {
       `${name} is no driver; expected one of holdfast/drivers/…, for example sqlite('data/shop.db')`,
     )
   }
+  if (options.strict !== undefined) requireBoolean('strict', options.strict)
   if (options.runtime !== undefined) requireRuntime(options.runtime)
   if (options.observe !== undefined && !Array.isArray(options.observe)) {
     throw new InvalidArgumentError('observe is no list; expected [logger(pino)], or [] for silence')

@@ -1,9 +1,11 @@
 /**
  * The parts of a node: what its features made, each once for its kind and name, started and stopped together.
  */
+
 import { ClosedError, InvalidArgumentError, LimitExceededError } from '../errors.ts'
 import { requireFunction, requireOptions, requireText } from '../ports/arguments.ts'
 import type { Part } from '../ports/node.ts'
+import { type OpenOnce, openOnce } from '../runtime/lifecycle/open-once.ts'
 import { firstDifference } from './same-options.ts'
 
 interface Entry {
@@ -11,7 +13,7 @@ interface Entry {
   readonly name: string
   readonly options: object
   readonly part: Part
-  started: Promise<void> | undefined
+  readonly start: OpenOnce<void>
 }
 
 export interface Parts {
@@ -43,14 +45,6 @@ export function nodeParts(startFailed: (part: string, error: unknown) => void): 
   let starting = false
   let stopped = false
 
-  function begin(entry: Entry): Promise<void> {
-    entry.started ??= (entry.part.start?.() ?? Promise.resolve()).catch((error: unknown) => {
-      entry.started = undefined
-      throw error
-    })
-    return entry.started
-  }
-
   function add(entry: Entry, key: string): void {
     entries.set(key, entry)
     const forget = (): void => {
@@ -58,7 +52,7 @@ export function nodeParts(startFailed: (part: string, error: unknown) => void): 
     }
     entry.part.signal.addEventListener('abort', forget, { once: true })
     if (!starting) return
-    begin(entry).catch((error: unknown) => {
+    entry.start().catch((error: unknown) => {
       // What is stopped while it starts has not failed.
       if (!stopped) startFailed(key, error)
     })
@@ -90,17 +84,17 @@ export function nodeParts(startFailed: (part: string, error: unknown) => void): 
         )
       }
       const part = make()
-      add({ kind, name, options, part, started: undefined }, key)
+      add({ kind, name, options, part, start: openOnce(async () => part.start?.()) }, key)
       return part
     },
     async start() {
       starting = true
-      const results = await Promise.allSettled([...entries.values()].map(begin))
+      const results = await Promise.allSettled([...entries.values()].map(({ start }) => start()))
       for (const result of results) if (result.status === 'rejected') throw result.reason
     },
     running() {
       const own = [...entries].filter(([, entry]) => roleOf(entry) !== 'tool')
-      const waiting = own.filter(([, { started }]) => started === undefined).length
+      const waiting = own.filter(([, { start }]) => start.attempt === undefined).length
       return { names: own.map(([key]) => key), waiting }
     },
     async stop(drainMs, nowMs) {
@@ -111,11 +105,13 @@ export function nodeParts(startFailed: (part: string, error: unknown) => void): 
         const group = [...entries].filter(([, entry]) => roleOf(entry) === role)
         const leftMs = Math.max(0, Math.round(endMs - nowMs()))
         await Promise.all(
-          group.map(([key, { part }]) =>
-            part.stop({ drainMs: leftMs }).catch((error: unknown) => {
+          group.map(async ([key, { part }]) => {
+            try {
+              await part.stop({ drainMs: leftMs })
+            } catch (error) {
               failures.push({ part: key, error })
-            }),
-          ),
+            }
+          }),
         )
       }
       entries.clear()

@@ -3,6 +3,7 @@
  * closes all together.
  */
 
+import { errorMessage } from '../errors/describe-error.ts'
 import {
   CapabilityMissingError,
   ClosedError,
@@ -12,6 +13,8 @@ import {
 } from '../errors.ts'
 import { requireText } from '../ports/arguments.ts'
 import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/driver.ts'
+import { reportMisuse } from '../ports/options/misuse.ts'
+import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import type { WrapStore } from './encryption/stores.ts'
 
 export interface PortOpener {
@@ -32,7 +35,7 @@ interface Opened extends Partial<Stores> {
 
 export function portOpener(context: DriverContext, options: PortOpenerOptions): PortOpener {
   const opened = new Map<Driver<never>, Promise<Opened>>()
-  let ownFile: Promise<Driver<never>> | undefined
+  const ownFile = openOnce(() => defaultFile(context))
   let closed = false
   /** The engine behind each port that was asked for. */
   const served: Partial<Record<Port, string>> = {}
@@ -47,8 +50,8 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   async function driverOf(name: Port): Promise<Driver<never>> {
     const named = namedFor(name)
     if (named !== undefined) return named
-    ownFile ??= defaultFile(context, options.production)
-    return ownFile
+    checkFallback(context, options, name)
+    return ownFile()
   }
 
   /** Those that it is named for, or, for the default file, those that nobody is named for. */
@@ -63,12 +66,12 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     const known = opened.get(driver)
     if (known !== undefined) return known
     const own = { ...context, ports: portsOf(driver), records: () => opener.port('records') }
-    const opening = driver.open(own).catch((error: unknown) => {
+    const opening = (async () => driver.open(own))().catch((error: unknown) => {
       opened.delete(driver)
       if (outcomeOf(error) !== 'unknown') throw error
       // Whatever became of its own questions, nobody else's were asked.
       throw new UnavailableError(
-        `driver "${driver.name}" could not be opened: ${messageOf(error)}`,
+        `driver "${driver.name}" could not be opened: ${errorMessage(error)}`,
         {
           cause: error,
         },
@@ -114,18 +117,40 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   return opener
 }
 
-const messageOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error)
+/** What users know each port by. */
+const usedFor: Readonly<Record<Port, string>> = {
+  leases: 'locks, semaphores and elections',
+  registry: 'service discovery and membership',
+  records: 'sagas, schedules, idempotency keys and counters',
+  queues: 'queues',
+  logs: 'topics',
+  cache: 'caches',
+  rates: 'rate limits',
+  search: 'search indexes',
+  database: 'outboxes and inboxes',
+}
 
-async function defaultFile(
-  { runtime, namespace }: DriverContext,
-  production: boolean,
-): Promise<Driver<never>> {
-  if (production) {
+/**
+ * A port without an engine falls back to a local file. Beside an engine that several machines share, that is rarely
+ * meant: each machine would have locks or schedules of its own.
+ */
+function checkFallback(context: DriverContext, options: PortOpenerOptions, port: Port): void {
+  const shared = (Object.keys(usedFor) as Port[]).find(
+    (name) => options[name] !== undefined && options[name].name !== 'sqlite',
+  )
+  if (shared === undefined) {
+    if (!options.production) return
     throw new ConfigurationError(
       "NODE_ENV is production, and no engine is named. SQLite serves the processes of one machine only, so say where its file is: holdfast({ otherwise: sqlite('data/shop.db') })",
     )
   }
+  const engine = options[shared]?.name
+  const message = `${shared} are on ${engine}, but no engine is named for ${port} (${usedFor[port]}), and a local SQLite file is not shared between machines. Set the option ${port} or otherwise; otherwise: sqlite(path) chooses a local file on purpose`
+  if (options.production) throw new ConfigurationError(`NODE_ENV is production: ${message}`)
+  reportMisuse(context, { event: 'portFellBack', key: port, message, fields: { port, engine } })
+}
+
+async function defaultFile({ runtime, namespace }: DriverContext): Promise<Driver<never>> {
   const { sqlite } = await import('../drivers/sqlite/index.ts')
   await runtime.disk.makeDirectory('.holdfast')
   return sqlite(`.holdfast/${encodeURIComponent(namespace)}.db`)

@@ -73,7 +73,7 @@ describe('a sentence', () => {
       'q: message 1 failed: a b [31mred {id} [{queue}] $&',
     )
     expect(eventSentence('messageFailed', { error: 'x'.repeat(10_000_000) }).length).toBeLessThan(
-      400,
+      1_100,
     )
   })
 

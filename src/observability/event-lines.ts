@@ -3,7 +3,7 @@
  * line at the end of the interval. So a dead database is a handful of lines, not a flood that hides the cause.
  */
 import { describeEvent, type EventLevel, levelOf } from './event-catalogue.ts'
-import { duration, eventSentence } from './event-sentence.ts'
+import { duration, eventSentence, oneLine } from './event-sentence.ts'
 import type { Fields } from './observer.ts'
 
 /** Lines of equal events in one interval. */
@@ -57,7 +57,9 @@ export function eventLines(wallMs: () => number): EventLines {
         return undefined
       }
       kind.lines += 1
-      return opening(level) + eventSentence(name, fields)
+      return (
+        opening(level) + eventSentence(name, fields) + (kind.lines === 1 ? stackOf(fields) : '')
+      )
     },
     gathered() {
       const lines = [...kinds.values(), others]
@@ -70,6 +72,15 @@ export function eventLines(wallMs: () => number): EventLines {
       return lines
     },
   }
+}
+
+/** Indented below the first of equal lines. Holdfast's own errors explain themselves, and get none. */
+function stackOf({ errorStack, errorOutcome }: Fields): string {
+  if (typeof errorStack !== 'string' || errorOutcome !== undefined) return ''
+  const lines = errorStack
+    .split('\n')
+    .filter((line) => /^(\s+at |Caused by: |Contains: )/.test(line))
+  return lines.map((line) => `\n    ${oneLine(line)}`).join('')
 }
 
 const otherKinds = (): Kind => ({ lines: 0, more: 0, level: 'warn', what: 'of other kinds' })

@@ -2,10 +2,14 @@
  * Formatting of events for people: the sentence of the catalogue, filled with the event's fields. Texts come from
  * outside, so control characters are taken out: none can begin a line of its own or colour a terminal.
  */
+import { errorText } from '../errors/describe-error.ts'
+import { redact } from '../errors/redact.ts'
 import { describeEvent } from './event-catalogue.ts'
 import type { Fields } from './observer.ts'
 
 const valueLengthMax = 300
+/** An error with its causes, or advice. */
+const explanationLengthMax = 1_000
 const othersMax = 12
 
 /** Features name the same thing by its role; the sentence asks for one of these names. */
@@ -94,11 +98,15 @@ function plainSentence(name: string, fields: Fields): string {
 function readable(name: string, value: unknown): string {
   if (typeof value === 'number' && name.endsWith('Ms')) return duration(value)
   if (Array.isArray(value)) return oneLine(value.map(asText).join(', '))
-  return oneLine(asText(value)).replace(/^Error: /, '')
+  return oneLine(
+    asText(value),
+    /^(error|message)$/.test(name) ? explanationLengthMax : undefined,
+  ).replace(/^Error: /, '')
 }
 
 function asText(value: unknown): string {
-  if (typeof value !== 'object' || value === null || value instanceof Error) return String(value)
+  if (typeof value !== 'object' || value === null) return String(value)
+  if (value instanceof Error) return errorText(value)
   try {
     return JSON.stringify(value) ?? '?'
   } catch {
@@ -106,8 +114,9 @@ function asText(value: unknown): string {
   }
 }
 
-function oneLine(text: string): string {
-  const short = text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text
+export function oneLine(text: string, lengthMax: number = valueLengthMax): string {
+  const safe = redact(text.slice(0, 4_000))
+  const short = safe.length > lengthMax ? `${safe.slice(0, lengthMax)}…` : safe
   return short.replace(/[\p{Cc}\p{Zl}\p{Zp}]+/gu, ' ').trim()
 }
 

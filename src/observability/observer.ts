@@ -4,7 +4,9 @@
  * true right now. Nobody listening costs one call.
  */
 
+import { errorFields } from '../errors/describe-error.ts'
 import { InvalidArgumentError } from '../errors.ts'
+import { catchRejection } from '../runtime/lifecycle/guarded-call.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 export interface Observer {
@@ -49,6 +51,7 @@ export interface Observer {
 export interface ObservedNode {
   readonly runtime: Runtime
   readonly observer: Observer
+  readonly strict?: boolean | undefined
   /** Aborts when the node has stopped. */
   readonly signal: AbortSignal
 }
@@ -110,11 +113,15 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
   if (first === undefined) return silentObserver
   const next = rest.length === 0 ? silentObserver : tellAll(rest)
   const failed = (name: string, error: unknown): void =>
-    next.event('observerFailed', { event: name, error: String(error) })
+    next.event('observerFailed', { event: name, ...errorFields(error) })
+  /** An async observer fails later. */
+  const follow = (name: string, result: unknown): void => {
+    if (result !== undefined) catchRejection(result, (error) => failed(name, error))
+  }
   return {
     event(name, fields) {
       try {
-        first.event?.(name, fields)
+        follow(name, first.event?.(name, fields))
       } catch (error) {
         failed(name, error)
       }
@@ -122,7 +129,7 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
     },
     count(name, labels, by) {
       try {
-        first.count?.(name, labels, by)
+        follow(name, first.count?.(name, labels, by))
       } catch (error) {
         failed(name, error)
       }
@@ -130,7 +137,7 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
     },
     measure(name, value, labels) {
       try {
-        first.measure?.(name, value, labels)
+        follow(name, first.measure?.(name, value, labels))
       } catch (error) {
         failed(name, error)
       }

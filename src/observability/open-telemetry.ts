@@ -3,11 +3,12 @@
  * span in which they happen. Your SDK samples and exports them.
  */
 
+import { describeError, errorMessage, errorReport } from '../errors/describe-error.ts'
 import { InvalidArgumentError } from '../errors.ts'
 import { levelOf } from './event-catalogue.ts'
 import type { Fields, Labels, Observer, Span, SpanOptions } from './observer.ts'
 import { readTraceparent, type TraceContext, writeTraceparent } from './traceparent.ts'
-import { errorMessageOf, errorTypeOf } from './tracing/conventions.ts'
+import { errorTypeOf } from './tracing/conventions.ts'
 import { comesFromOutside, readTracestate } from './tracing/propagation.ts'
 
 type Attributes = Record<string, string | number | boolean>
@@ -112,11 +113,12 @@ async function within<Result>(
     })
   } catch (error) {
     const type = errorTypeOf(error, options)
-    const message = errorMessageOf(error)
+    const message = errorMessage(error)
     if (type === undefined) span.setAttribute('refused', message)
     else {
       span.setAttribute('error.type', type)
-      span.recordException(error instanceof Error ? error : new Error(message))
+      const { name = 'Error', code } = describeError(error)
+      span.recordException({ name, message, stack: errorReport(error), ...(code && { code }) })
       span.setStatus({ code: failedStatus, message })
     }
     throw error

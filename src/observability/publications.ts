@@ -2,6 +2,7 @@
  * Publications: the snapshot sections and the commands that one process offers. They cost an entry in a map until
  * somebody asks.
  */
+import { errorText } from '../errors/describe-error.ts'
 import {
   HoldfastError,
   InvalidArgumentError,
@@ -108,7 +109,7 @@ export function publications(runtime: () => Pick<Runtime, 'clock' | 'timers'>): 
 export function commandFailure(error: unknown): { readonly error: CommandFailure } {
   const { code, message } = isHoldfastError(error)
     ? error
-    : { code: 'error', message: String(error) }
+    : { code: 'error', message: errorText(error) }
   return { error: { code, message, outcome: outcomeOf(error) } }
 }
 

@@ -2,6 +2,7 @@
  * Snapshot sections, read within a time limit. Some ask an engine, and the console is needed most when that engine hangs: so
  * a section that is late delays none of another kind, and is not asked again before it has answered.
  */
+import { errorText } from '../errors/describe-error.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { settledWithin } from '../runtime/sleep.ts'
 
@@ -39,7 +40,7 @@ export function sectionReader({
     lanes.set(laneName, lane)
     lane.last = lane.last
       .then(() => section.read())
-      .catch((error: unknown) => ({ error: String(error) }))
+      .catch((error: unknown) => ({ error: errorText(error) }))
       .then((value) => {
         lane.answeredAtMs = clock.monotonicMs()
         section.answer = { atMs: lane.answeredAtMs, value }

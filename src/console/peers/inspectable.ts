@@ -5,15 +5,19 @@
  * Promised: without `secret` it listens on loopback only, and admits only callers that can read the registry. With `secret`
  * it admits only callers that also have it. Not promised: different rights for different processes.
  */
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+
+import { InvalidArgumentError } from '../../errors.ts'
 import { type CommandTransport, runHere } from '../../node/ask.ts'
 import { requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   advertisedAddress,
   requireAdvertised,
 } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import { rpcServer } from '../../services/rpc/server.ts'
@@ -41,11 +45,13 @@ type Settings = HoldfastNode['endpoint'] & { readonly secret: string | undefined
 
 const ttlMs = 10_000
 const leaveMsMax = 2_000
+const names = optionNames<InspectableOptions>({ secret: true, listen: true, advertise: true })
 
 /** Works from `node.start()` on. */
 export function inspectable(node: HoldfastNode, options: InspectableOptions = {}): Running {
   requireNode(node)
   const settings = settingsOf(node, options)
+  checkOptionNames(node, 'inspectable()', options, names)
   const { process } = node.runtime.identity
   return node.part('inspectable', process, settings, () => inspectablePart(node, settings))
 }
@@ -82,48 +88,43 @@ function settingsOf({ endpoint }: HoldfastNode, options: InspectableOptions): Se
 
 function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePart {
   const { runtime, publications } = node
-  const over = new AbortController()
   const withdrawals = [
     ...publishActivity(publications, runtime.clock),
     ...offerOperatorCommands(node),
     publications.snapshot('process', processUsage()),
   ]
   let serving: Promise<() => Promise<void>> | undefined
-  let opening: Promise<PeerDirectory> | undefined
+  const opened: OpenOnce<PeerDirectory> = openOnce(() =>
+    peerDirectory(node, settings.secret, life.signal),
+  )
+  const life = lifecycle('the inspection of this process', {
+    async close() {
+      for (const withdraw of withdrawals) withdraw()
+      await Promise.allSettled([
+        serving?.then((close) => close()),
+        opened.attempt?.then(({ close }) => close()),
+      ])
+    },
+  })
 
   async function directory(): Promise<PeerDirectory> {
-    over.signal.throwIfAborted()
-    opening ??= peerDirectory(node, settings.secret, over.signal).catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
-  }
-
-  async function stop(): Promise<void> {
-    over.abort(new ClosedError('this process is no longer inspectable'))
-    for (const withdraw of withdrawals) withdraw()
-    await Promise.allSettled([
-      serving?.then((close) => close()),
-      opening?.then(({ close }) => close()),
-    ])
+    life.signal.throwIfAborted()
+    return opened()
   }
 
   return {
     // It stays while consumers and services drain, and leaves before its session in the registry ends.
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     directory,
     async ask(process, request, signal) {
       const client = (await directory()).client(process)
       return client.run(request, { timeoutMs: request.timeoutMs, ...(signal && { signal }) })
     },
     async start() {
-      serving = servePeers(node, settings, over.signal)
+      serving = servePeers(node, settings, life.signal)
       await serving
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
 }
 

@@ -2,6 +2,7 @@
  * The registered processes as a source of views. Each has at most one question outstanding, and a slow one delays no view:
  * its answer counts for the next.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import type { Sections } from '../../observability/publications.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -40,7 +41,7 @@ export function peerViews(node: HoldfastNode, part: InspectablePart): ViewSource
       peer.sections = await directory.client(peer.entry.instance).read()
       peer.answeredAtMs = clock.wallMs()
     } catch (error) {
-      peer.failure = String(error)
+      peer.failure = errorText(error)
     }
     peer.isAsked = false
   }

@@ -2,8 +2,11 @@
  * The console as a handler from `Request` to `Response`, for the user's own server. It reads only the query of an address
  * (`?file=page.js`, `?api=stream`), so it works under any prefix, whether or not a framework or proxy strips it.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { requireFunction, requireGiven, requireNode } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { isForged } from '../../services/access/cross-site.ts'
 import { inspectableOf } from '../peers/inspectable.ts'
 import { peerViews } from '../peers/peer-views.ts'
@@ -21,6 +24,7 @@ export interface DashboardOptions {
 
 /** Processes are asked for the charts until so long after the last reader has left. */
 const idleMs = 3_600_000
+const names = optionNames<DashboardOptions>({ allow: true })
 
 /** Shows this process and all of its namespace that have called `inspectable(node)`. */
 export function dashboard(
@@ -29,6 +33,7 @@ export function dashboard(
 ): (request: Request) => Promise<Response> {
   requireNode(node)
   requireGiven('options of dashboard()', options)
+  checkOptionNames(node, 'dashboard()', options, names)
   const { allow } = options
   requireFunction('allow of dashboard()', allow)
   const part = inspectableOf(node)
@@ -39,6 +44,10 @@ export function dashboard(
     const answer = await allow(request)
     if (answer === true) return 'act'
     return answer === 'view' ? answer : undefined
+  }
+
+  function allowFailed(error: unknown): undefined {
+    node.observer.event('consoleAccessFailed', errorFields(error))
   }
 
   return async (request) => {
@@ -57,14 +66,15 @@ export function dashboard(
       return assetResponse(assetOf(file === null ? '/' : `/console/${file}`), '?file=')
     }
     if (views === undefined) {
-      views = liveViews({ ...peerViews(node, part), idleMs })
+      const failures = outage(node, { task: 'the console', signal: part.signal })
+      views = liveViews({ ...peerViews(node, part), idleMs, outage: failures })
       part.signal.addEventListener('abort', views.close)
     }
     return apiResponse(route, request, {
       views,
       ask: part.ask,
       session: { access, guard: 'allow', refused },
-      isStillAllowed: async () => (await accessOf(request)) !== undefined,
+      isStillAllowed: async () => (await accessOf(request).catch(allowFailed)) !== undefined,
     })
   }
 }

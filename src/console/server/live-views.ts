@@ -2,6 +2,7 @@
  * The stream of views that keeps pages live (server-sent events), and the histories behind their charts. All readers share one
  * view; while nobody looks, one is taken every 2.5 s.
  */
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { eventLog } from './events.ts'
 import { histories, historySteps } from './histories.ts'
 import { sortSnapshots } from './snapshots.ts'
@@ -22,6 +23,8 @@ export interface LiveViewOptions extends ViewSource {
   readonly beatMs?: number
   /** So long after the last reader has left, no more views are taken. Default: never. */
   readonly idleMs?: number
+  /** Hears of views that cannot be taken. */
+  readonly outage?: Outage
 }
 
 type Reader = ReadableStreamDefaultController<Uint8Array>
@@ -74,7 +77,7 @@ export function liveViews(options: LiveViewOptions): LiveViews {
     if (busy || nowMs - latestMs < pauseMs || nowMs - readAtMs > idleMs) return
     busy = true
     latestMs = nowMs
-    const view = await take().catch(() => undefined)
+    const view = await (options.outage?.track(take()) ?? take()).catch(() => undefined)
     busy = false
     if (view === undefined || readers.size === 0) return
     const bytes = Buffer.from(`data: ${JSON.stringify(view)}\n\n`)

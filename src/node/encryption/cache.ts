@@ -1,6 +1,7 @@
 /**
  * Encryption of the values of a cache store. A copy that cannot be read counts as absent, and is loaded again.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
 import { type Encryption, plainBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
@@ -22,7 +23,7 @@ export function encryptedCache(
     try {
       return { ...answer, value: encryption.decrypt(answer.value, ['cache', space, key]) }
     } catch (error) {
-      observer.event('decryptionFailed', { error: String(error) })
+      observer.event('decryptionFailed', errorFields(error))
       return { leftMs: 0, right: answer.right }
     }
   }

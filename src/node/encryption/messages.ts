@@ -4,6 +4,7 @@
  * A message of an unknown secret is passed on encrypted, and consumers leave it to other processes. A changed or forged
  * one gets a body that is no JSON, so it becomes a dead letter without reaching a handler.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import {
@@ -55,7 +56,7 @@ function messageCipher(encryption: Encryption, observer: Observer, kind: 'queue'
         const headers = { ...headersOf(message, true), ...JSON.parse(text.slice(0, end)) }
         return changed(message, text.slice(end + 1), headers)
       } catch (error) {
-        observer.event('decryptionFailed', { error: String(error) })
+        observer.event('decryptionFailed', errorFields(error))
         if (outcomeOf(error) !== 'invalid') return message
         // The dead letter of a log is a copy, which must fit into a queue.
         const body = kind === 'log' ? message.body.slice(0, 1_000) : message.body

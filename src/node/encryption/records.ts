@@ -2,6 +2,7 @@
  * Encryption of the values of a record store, and their re-encryption after a key rotation. The numbers of `add` stay
  * plain, because the engine calculates with them.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { type Encryption, plainBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
@@ -54,7 +55,7 @@ export function encryptedRecords(
           return decrypted(space, record)
         } catch (error) {
           // It comes back after `holdMs`, and must not hold up those beside it.
-          observer.event('decryptionFailed', { error: String(error) })
+          observer.event('decryptionFailed', errorFields(error))
           return []
         }
       })

@@ -3,6 +3,7 @@
  *
  * Not promised: an HTTP endpoint. You serve `await registry.metrics()` where only Prometheus can reach it.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -11,8 +12,10 @@ import {
   requireOptions,
   shownValue,
 } from '../../ports/arguments.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { nodeClock } from '../../runtime/nodejs/clock.ts'
 import { nodeTimers } from '../../runtime/nodejs/timers.ts'
+import type { Observer } from '../observer.ts'
 import type { PrometheusOptions } from './instruments.ts'
 import { type MetricsObserver, metricsObserver } from './metrics-observer.ts'
 import { processMetrics } from './process-metrics.ts'
@@ -22,7 +25,7 @@ import { isTaken, type PrometheusRegistry } from './registry.ts'
 export function prometheus(
   registry: PrometheusRegistry,
   options: PrometheusOptions = {},
-): MetricsObserver {
+): MetricsObserver & Pick<Observer, 'attach'> {
   if (typeof registry?.registerMetric !== 'function') {
     throw new InvalidArgumentError(
       `registry is ${shownValue(registry)}; expected a Registry of @prometheus-io/client or prom-client`,
@@ -42,8 +45,10 @@ export function prometheus(
   const context = { ...options, registry, seriesMax, clock: nodeClock(), timers: nodeTimers() }
   const observer = metricsObserver(context)
   processMetrics(context, observer)
-  return observer
+  return { ...observer, attach: (node) => checkOptionNames(node, 'prometheus()', options, names) }
 }
+
+const names = optionNames<PrometheusOptions>({ seriesMax: true, buckets: true, traceId: true })
 
 function requireBounds(name: string, bounds: readonly number[]): void {
   const subject = `buckets of ${shownValue(name)}`

@@ -3,8 +3,10 @@
  *
  * Not promised: worker threads, and a process whose event loop never turns again, because that loop takes the request.
  */
+
 import { requireGiven, requireInteger, requireNode, requireOneOf } from '../../ports/arguments.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { CallTree, ProfileKind } from './call-tree.ts'
 
 export interface ProfileOptions extends Waiting {
@@ -16,6 +18,10 @@ export interface ProfileOptions extends Waiting {
 
 /** Those who are profiled are often busy. */
 const answerWithinMs = 30_000
+const names = optionNames<ProfileOptions>(
+  { kind: true, forMs: true, signal: true },
+  { durationMs: 'forMs', duration: 'forMs' },
+)
 
 export function durationOf(options: Pick<ProfileOptions, 'forMs'>): number {
   requireGiven('options of the profile', options)
@@ -35,6 +41,7 @@ export async function profile(
   options: ProfileOptions,
 ): Promise<Uint8Array> {
   requireNode(node)
+  checkOptionNames(node, 'profile()', options, names)
   const forMs = durationOf(options)
   const { kind, signal } = options
   requireOneOf('kind of the profile', kind, ['cpu', 'heap'])

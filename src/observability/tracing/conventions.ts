@@ -3,6 +3,7 @@
  * ours. No payload, header or query string becomes an attribute.
  * https://opentelemetry.io/docs/specs/semconv/
  */
+import { describeError } from '../../errors/describe-error.ts'
 import { isHoldfastError, isRefusal } from '../../errors.ts'
 import type { Fields, Observer, Span, SpanOptions } from '../observer.ts'
 
@@ -39,16 +40,7 @@ export function rpcAttributes(method: string, id: string, attempt?: number): Fie
 export function errorTypeOf(error: unknown, { kind }: SpanOptions): string | undefined {
   if (isRefusal(error) && kind !== 'consumer') return undefined
   if (isHoldfastError(error)) return error.code
-  return error instanceof Error ? error.name : '_OTHER'
-}
-
-/** Anything can be thrown, also what has no text. */
-export function errorMessageOf(error: unknown): string {
-  try {
-    return String(error instanceof Error ? error.message : error)
-  } catch {
-    return typeof error
-  }
+  return describeError(error).name ?? '_OTHER'
 }
 
 export interface ServedRequest {

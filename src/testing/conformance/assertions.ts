@@ -2,6 +2,7 @@
  * The few assertions that conformance cases need, without a test runner and without Node, so that the
  * same cases run under vitest, in the simulator and in a browser.
  */
+import { errorText } from '../../errors/describe-error.ts'
 export class CheckFailed extends Error {
   override readonly name = 'CheckFailed'
 }
@@ -33,7 +34,7 @@ export async function checkRejects(
   }
   const { error } = failure
   if (error instanceof Error && error.name === expected.name) return
-  throw new CheckFailed(`${claim}: expected ${expected.name}, got ${String(error)}`, {
+  throw new CheckFailed(`${claim}: expected ${expected.name}, got ${errorText(error)}`, {
     cause: error,
   })
 }

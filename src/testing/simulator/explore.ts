@@ -11,6 +11,7 @@
  * Not checked: that something good happens in the end. `mayEnd` finds states from which nothing happens at
  * all; endless circles go unseen.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { stateSet } from './explore-set.ts'
 
@@ -161,7 +162,7 @@ function attempt<State>(
   try {
     return { after: next() }
   } catch (error) {
-    return { thrown: String(error) }
+    return { thrown: errorText(error) }
   }
 }
 

@@ -3,6 +3,7 @@
  * checks. The first failure ends the run.
  */
 
+import { errorText } from '../../errors/describe-error.ts'
 import { isHoldfastError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Core, Platform } from './core.ts'
@@ -179,8 +180,8 @@ export async function runOnce(
     },
     threw(process, what, error) {
       if (error instanceof RuntimeBypassedError)
-        return fail('nondeterminism', messageOf(error), error)
-      if (!forgiven(process.role.mayThrow, error)) return fail(what, messageOf(error), error)
+        return fail('nondeterminism', errorText(error), error)
+      if (!forgiven(process.role.mayThrow, error)) return fail(what, errorText(error), error)
       process.end('kill')
       events.after(nature, restartAfterMs * 1_000, 'restart', () => process.start())
     },
@@ -191,7 +192,7 @@ export async function runOnce(
     const process = owner === undefined ? undefined : owners.get(owner)
     if (process === undefined) {
       // The dead do not speak: what a killed life would have thrown never happened.
-      if (owner === undefined || owner === nature) fail('scenario', messageOf(error), error)
+      if (owner === undefined || owner === nature) fail('scenario', errorText(error), error)
       return
     }
     processEvents.threw(process, `uncaught error of ${process.name}`, error)
@@ -207,7 +208,7 @@ export async function runOnce(
             for (const fault of options.plan) faults.plan(fault)
             events.after(nature, options.durationMs * 1_000, 'duration over', heal)
           },
-          (error: unknown) => fail('scenario', messageOf(error), error),
+          (error: unknown) => fail('scenario', errorText(error), error),
         )
     })
   }
@@ -249,7 +250,7 @@ export async function runOnce(
         const verdict = holds()
         if (verdict !== true) fail(name, verdict)
       } catch (error) {
-        fail(name, messageOf(error), error)
+        fail(name, errorText(error), error)
       }
     }
     if (phase === 'faults' && awaited.size > 0 && open.size === 0) heal()
@@ -324,8 +325,4 @@ function forgiven(mayThrow: boolean | 'misfortune', error: unknown): boolean {
 function kindOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined
   return isHoldfastError(error) ? error.code : error.name
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? `${error.name}: ${error.message}` : String(error)
 }

@@ -2,6 +2,7 @@
  * The record of one span while it runs and afterwards. Writing is on the path of every call, so it only keeps what it is
  * given, within limits. Sentences and redaction wait until somebody reads.
  */
+import { redact } from '../../../errors/redact.ts'
 import { levelOf } from '../../event-catalogue.ts'
 import { eventSentence } from '../../event-sentence.ts'
 import type { Fields, Span, SpanOptions } from '../../observer.ts'
@@ -28,6 +29,7 @@ export class SpanRecord implements Span, TraceContext {
   readonly #links: readonly string[] | undefined
   #name: string
   #added: Map<string, AttributeValue> | undefined
+  #report: string | undefined
   #events: { readonly atMs: number; readonly name: string; readonly fields: Fields }[] | undefined
   parentId: string | undefined
   tracestate: string | undefined
@@ -71,8 +73,10 @@ export class SpanRecord implements Span, TraceContext {
     }
   }
 
-  fail(type: string, message: string): void {
+  /** @param report stack traces and causes, which are longer than any other attribute. */
+  fail(type: string, message: string, report: string): void {
     this.error = cut(message || type)
+    this.#report = report
     this.set('error.type', type)
   }
 
@@ -97,7 +101,10 @@ export class SpanRecord implements Span, TraceContext {
       tookMs: Math.min(nowMs, this.endMs) - this.startMs,
       isOpen: this.isOpen,
       error: this.error,
-      attributes: this.#attributes(),
+      attributes: {
+        ...this.#attributes(),
+        ...(this.#report && { 'exception.stacktrace': this.#report }),
+      },
       events: (this.#events ?? []).map(({ atMs, name, fields }) => ({
         afterMs: atMs - this.startMs,
         level: levelOf(name, fields),
@@ -114,7 +121,7 @@ export class SpanRecord implements Span, TraceContext {
       if (value === undefined) continue
       const isFlat = typeof value === 'number' || typeof value === 'boolean'
       if (secretName.test(name)) shown[name] = '[redacted]'
-      else shown[name] = isFlat ? value : cut(String(value))
+      else shown[name] = isFlat ? value : cut(redact(String(value).slice(0, 2_000)))
     }
     return shown
   }

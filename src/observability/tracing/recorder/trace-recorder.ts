@@ -4,6 +4,7 @@
  *
  * Not promised: a whole trace. Each process decides alone what it keeps, and forgets all when it ends.
  */
+
 import { ConfigurationError } from '../../../errors.ts'
 import {
   requireBoolean,
@@ -14,6 +15,7 @@ import {
   requireOptions,
   requireText,
 } from '../../../ports/arguments.ts'
+import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { type Observer, silentObserver } from '../../observer.ts'
 import type { FoundTrace, RecordedTrace, TraceQuery } from '../recorded-trace.ts'
@@ -39,6 +41,11 @@ export interface TraceRecorder extends Pick<Observer, 'span' | 'event' | 'attach
   logFields(): { trace_id?: string; span_id?: string }
 }
 
+const names = optionNames<TraceRecorderOptions>(
+  { slowMs: true, tracesMax: true, sampleShare: true },
+  { sampleRate: 'sampleShare' },
+)
+
 /** `holdfast({ observe: [traceRecorder()] })`. Each node needs one of its own. */
 export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder {
   requireOptions('options of traceRecorder', options)
@@ -53,7 +60,9 @@ export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder
 
   const recorder: TraceRecorder = {
     adoptsIds: true,
-    attach({ runtime, observer, signal }) {
+    attach(node) {
+      const { runtime, observer, signal } = node
+      checkOptionNames(node, 'traceRecorder()', options, names)
       if (clock !== undefined) {
         throw new ConfigurationError('two nodes have one traceRecorder(); expected one for each')
       }

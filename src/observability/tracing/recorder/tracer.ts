@@ -2,10 +2,11 @@
  * The tracer of the recorder: it gives each span its ids and its parent, and times it. Inside another tracer it takes that
  * one's ids, so that the console and the user's own tools show the same trace.
  */
+import { errorMessage, errorReport } from '../../../errors/describe-error.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Observer, Span, SpanOptions } from '../../observer.ts'
 import { readTraceparent } from '../../traceparent.ts'
-import { errorMessageOf, errorTypeOf } from '../conventions.ts'
+import { errorTypeOf } from '../conventions.ts'
 import { comesFromOutside, readTracestate } from '../propagation.ts'
 import type { AsyncContext } from './async-context.ts'
 import { SpanRecord } from './span-record.ts'
@@ -57,8 +58,8 @@ export function tracer(
     const trace = buffer.begun(span)
     const failed = (error: unknown): never => {
       const type = errorTypeOf(error, options)
-      if (type === undefined) span.set('refused', errorMessageOf(error))
-      else span.fail(type, errorMessageOf(error))
+      if (type === undefined) span.set('refused', errorMessage(error))
+      else span.fail(type, errorMessage(error), errorReport(error))
       end(span, trace)
       throw error
     }

@@ -1,0 +1,64 @@
+import { describe, expect, it } from 'vitest'
+import { sqlite } from '../drivers/sqlite/index.ts'
+import { listening } from '../testing/listening.ts'
+import { withNode } from '../testing/with-node.ts'
+
+describe('an unknown option', () => {
+  it.each([
+    ['lease', 'did you mean "leases"?'],
+    ['locks', 'did you mean "leases"?'],
+    ['observers', 'did you mean "observe"?'],
+    ['frobnicate', 'its options are namespace, '],
+  ])('%s is a warning with advice, and an error on a strict node', (option, advice) =>
+    withNode(async ({ another }) => {
+      const { events, observer } = listening()
+      await another({ [option]: 1, observe: [observer] }).stop()
+      expect(events).toMatchObject([
+        { name: 'optionUnknown', option, message: expect.stringContaining(advice) },
+      ])
+      expect(() => another({ [option]: 1, strict: true })).toThrow(advice)
+    })(),
+  )
+
+  it(
+    'is reported once, and not while it is undefined',
+    withNode(async ({ another }) => {
+      const { events, observer } = listening()
+      const node = another({ observe: [observer], lease: undefined })
+      await node.stop({ drain_ms: 1 })
+      await node.stop({ drain_ms: 1 })
+      expect(events).toMatchObject([{ option: 'drain_ms', suggestion: 'drainMs' }])
+    }),
+  )
+})
+
+describe('a port without an engine', () => {
+  const shared = () => ({ ...sqlite('/shared.db'), name: 'redis' })
+
+  it(
+    'warns once beside a shared engine, and is refused on a strict node',
+    withNode(async ({ another }) => {
+      const { events, observer } = listening()
+      const node = another({ otherwise: undefined, queues: shared(), observe: [observer] })
+      for (const port of ['queues', 'leases', 'leases']) await node.port(port)
+      expect(events).toMatchObject([{ name: 'portFellBack', port: 'leases', engine: 'redis' }])
+      const strict = another({ otherwise: undefined, queues: shared(), strict: true })
+      await expect(strict.port('leases')).rejects.toThrow(/no engine is named for leases \(locks/)
+      await Promise.all([node.stop(), strict.stop()])
+    }),
+  )
+
+  it(
+    'is quiet if the local file was chosen, or nothing is shared',
+    withNode(async ({ another }) => {
+      for (const options of [
+        { queues: shared() },
+        { otherwise: undefined, queues: sqlite('/q.db') },
+      ]) {
+        const node = another({ ...options, strict: true })
+        await expect(node.port('leases')).resolves.toBeDefined()
+        await node.stop()
+      }
+    }),
+  )
+})
