@@ -110,7 +110,14 @@ export type {
   Session,
   SessionOptions,
 } from './registry.ts'
-export type { Schema, SchemaIssue, SchemaResult, Versioned } from './schema.ts'
+export type {
+  Schema,
+  SchemaInput,
+  SchemaIssue,
+  SchemaOutput,
+  SchemaResult,
+  Versioned,
+} from './schema.ts'
 export { parseWith } from './schema.ts'
 export type {
   FieldValue,

@@ -3,7 +3,8 @@
  * arktype and others. Only the part used here is declared, so Holdfast depends on none of them.
  */
 
-import { InvalidArgumentError, SchemaMismatchError } from '../errors.ts'
+import { errorMessage } from '../errors/describe-error.ts'
+import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../errors.ts'
 import { shownValue } from './arguments.ts'
 
 export interface Schema<Output> {
@@ -13,6 +14,31 @@ export interface Schema<Output> {
     validate(value: unknown): SchemaResult<Output> | Promise<SchemaResult<Output>>
   }
 }
+
+/** A schema that declares its input type. The property `types` exists only for the compiler. */
+export interface TypedSchema<Output, Input> {
+  readonly '~standard': Schema<Output>['~standard'] & {
+    readonly types?: { readonly input: Input } | undefined
+  }
+}
+
+/** The type that a schema gives, after defaults and transforms. */
+export type SchemaOutput<Given> = Given extends Schema<infer Output> ? Output : never
+
+/** The type that a schema accepts. For a schema that does not declare one, its output type. */
+export type SchemaInput<Given> = Given extends { readonly '~standard': infer Standard }
+  ? 'types' extends keyof Standard
+    ? NonNullable<Standard['types']> extends { readonly input: infer Input }
+      ? Input
+      : SchemaOutput<Given>
+    : SchemaOutput<Given>
+  : never
+
+/**
+ * The type of an option `schema`. `Input` is inferred from the schema but not required of it, so that an explicit
+ * `queue<Order>(…)` accepts every schema that gives an `Order`.
+ */
+export type SchemaOption<Output, Input> = TypedSchema<Output, Input> | Schema<Output>
 
 export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
@@ -24,9 +50,9 @@ export interface SchemaIssue {
 }
 
 /** Whatever stores or sends values. */
-export interface Versioned<Value> {
-  /** Checks what goes in and what comes out. */
-  readonly schema?: Schema<Value>
+export interface Versioned<Value, Input = unknown> {
+  /** Validates values when they are written and when they are read. Writers give its input type; readers get its output. */
+  readonly schema?: SchemaOption<Value, Input>
   /** Of the value's definition. 1 to 1_000_000. Default 1. */
   readonly version?: number
   /** From an older version to the present one: `{ 1: (old) => … }`. */
@@ -43,7 +69,7 @@ export function requireSchema(subject: string, schema: Schema<unknown> | undefin
 
 /**
  * @param subject what is being read, for the message: `payload of queue "orders"`.
- * @throws {SchemaMismatchError} with at most 20 issues in `details.issues`.
+ * @throws {SchemaMismatchError} with at most 20 issues in `details.issues`, or with what the schema threw as its cause.
  */
 export async function parseWith<Output>(
   schema: Schema<Output> | undefined,
@@ -60,10 +86,24 @@ export function parseSoon<Output>(
   subject: string,
 ): Output | Promise<Output> {
   if (schema === undefined) return value as Output
-  const result = schema['~standard'].validate(value)
-  // Not `instanceof Promise`: a schema may bring promises of its own.
-  if (!('then' in result)) return outputOf(result, subject)
-  return Promise.resolve(result).then((settled) => outputOf(settled, subject))
+  try {
+    const result = schema['~standard'].validate(value)
+    // Not `instanceof Promise`: a schema may bring promises of its own.
+    if (!('then' in result)) return outputOf(result, subject)
+    return Promise.resolve(result)
+      .then((settled) => outputOf(settled, subject))
+      .catch((error: unknown) => {
+        throw schemaFailure(subject, error)
+      })
+  } catch (error) {
+    throw schemaFailure(subject, error)
+  }
+}
+
+function schemaFailure(subject: string, cause: unknown): unknown {
+  if (isHoldfastError(cause)) return cause
+  const message = `${subject} could not be validated, because its schema threw: ${errorMessage(cause)}`
+  return new SchemaMismatchError(message, { cause })
 }
 
 function outputOf<Output>(result: SchemaResult<Output>, subject: string): Output {

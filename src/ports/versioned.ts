@@ -2,6 +2,7 @@
  * Values with a schema and a version: what is stored names the version of its definition, and who reads it brings older
  * ones up to date. So old and new processes run side by side during a rolling deploy.
  */
+import { errorMessage } from '../errors/describe-error.ts'
 import {
   FormatTooNewError,
   InvalidArgumentError,
@@ -9,26 +10,40 @@ import {
   SchemaMismatchError,
 } from '../errors.ts'
 import { requireInteger, shownValue } from './arguments.ts'
+import type { MisuseContext } from './options/misuse.ts'
 import { parseWith, requireSchema, type Versioned } from './schema.ts'
+import { checkedEncoder } from './values/checked-encoder.ts'
+import { type Codec, requireCodec } from './values/codec.ts'
+import { storedValues } from './values/stored-values.ts'
 
 export interface StoredValue {
   readonly version: number
   /** As JSON has it. */
   readonly value: unknown
+  /** The value is in a codec's form, so a process without the codec cannot read it. */
+  readonly codec?: true
 }
 
-export interface VersionedValues<Value> {
-  /** @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or is no JSON. */
-  store(value: Value): Promise<StoredValue>
-  /** @throws {SchemaMismatchError | FormatTooNewError} */
+export interface VersionedOptions<Value, Input = unknown> extends Versioned<Value, Input> {
+  readonly codec?: Codec | undefined
+}
+
+export interface VersionedValues<Value, Input = Value> {
+  /**
+   * Copies the value within the call, and accepts only what `read` will accept.
+   * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
+   */
+  store(value: Input): Promise<StoredValue>
+  /** Gives a new copy each time. @throws {SchemaMismatchError | FormatTooNewError} */
   read(stored: StoredValue): Promise<Value>
 }
 
 const versionMax = 1_000_000
 
 /** @param subject for messages: `the configuration "pricing"`. @throws {InvalidArgumentError} */
-export function requireVersioned<Value>(subject: string, options: Versioned<Value>): void {
-  const { schema, version = 1, upgrade = {} } = options
+export function requireVersioned(subject: string, options: VersionedOptions<unknown>): void {
+  const { schema, codec, version = 1, upgrade = {} } = options
+  requireCodec(`codec of ${subject}`, codec)
   requireSchema(`schema of ${subject}`, schema)
   requireInteger(`version of ${subject}`, version, 1, versionMax)
   const expected = `expected functions by versions below ${version}`
@@ -44,14 +59,33 @@ export function requireVersioned<Value>(subject: string, options: Versioned<Valu
 }
 
 /** The options must have passed `requireVersioned`. */
+export function versionedValues<Value, Input = Value>(
+  context: MisuseContext,
+  subject: string,
+  options: VersionedOptions<Value, Input>,
+): VersionedValues<Value, Input>
+/** @deprecated Pass the node: without it, a value that JSON loses is not reported. */
 export function versionedValues<Value>(
   subject: string,
-  { schema, version: present = 1, upgrade = {} }: Versioned<Value>,
-): VersionedValues<Value> {
-  function upgraded({ version, value }: StoredValue): unknown {
-    if (version === present) return value
+  options: Versioned<Value>,
+): VersionedValues<Value>
+export function versionedValues(
+  ...given: [MisuseContext, string, VersionedOptions<unknown>] | [string, Versioned<unknown>]
+): VersionedValues<unknown> {
+  const [context, subject, options]: [MisuseContext, string, VersionedOptions<unknown>] =
+    given.length === 3 ? given : [{ observer: { event() {} } }, ...given]
+  const { schema, codec, version: present = 1, upgrade = {} } = options
+  const values = storedValues(context, subject, codec)
+  const encode = checkedEncoder(context, subject, options)
+
+  function upgraded(stored: StoredValue): unknown {
+    const { version, value } = stored
+    if (stored.codec && codec === undefined) {
+      throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
+    }
+    if (version === present) return values.decode(value)
     const read = upgrade[version]
-    if (read !== undefined) return read(value)
+    if (read !== undefined) return read(values.decode(value))
     const has = `${subject} is stored in version ${version}`
     if (version > present) throw new FormatTooNewError(`${has}; this process knows ${present}`)
     throw new SchemaMismatchError(`${has}, and \`upgrade\` has no function for it`)
@@ -59,27 +93,18 @@ export function versionedValues<Value>(
 
   return {
     async store(value) {
-      await parseWith(schema, value, subject)
-      return { version: present, value: copied(subject, value) }
+      const { text, needsCodec } = await encode(value)
+      return { version: present, value: JSON.parse(text), ...(needsCodec && { codec: true }) }
     },
     async read(stored) {
       try {
         return await parseWith(schema, upgraded(stored), subject)
-      } catch (error) {
-        if (isHoldfastError(error)) throw error
-        throw new SchemaMismatchError(`${subject} cannot be read: ${error}`, { cause: error })
+      } catch (cause) {
+        if (isHoldfastError(cause)) throw cause
+        throw new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, {
+          cause,
+        })
       }
     },
   }
-}
-
-function copied(subject: string, value: unknown): unknown {
-  let text: string | undefined
-  try {
-    text = JSON.stringify(value)
-  } catch (cause) {
-    throw new InvalidArgumentError(`${subject} is no JSON: ${cause}`, { cause })
-  }
-  if (text !== undefined) return JSON.parse(text)
-  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
 }

@@ -1,0 +1,110 @@
+/**
+ * Encodes a value for writing, and validates it twice if it changes on its way: as given, and as a reader will get it.
+ * So a writer cannot store what every reader would reject, such as a `Date` that JSON turns into a string.
+ */
+import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
+import { shownValue } from '../arguments.ts'
+import type { MisuseContext } from '../options/misuse.ts'
+import { parseSoon, type Schema } from '../schema.ts'
+import type { Codec } from './codec.ts'
+import { storedValues } from './stored-values.ts'
+
+export interface Encoded {
+  /** JSON of the value as given. The schema's defaults and transforms are applied by the reader. */
+  readonly text: string
+  /** The codec has changed the value, so only a reader with the codec can use the text. */
+  readonly needsCodec: boolean
+}
+
+/**
+ * Reads the value within the call, so later mutations do not count. Returns a promise only if the schema does.
+ * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
+ */
+export type CheckedEncoder = (value: unknown) => Encoded | Promise<Encoded>
+
+export interface EncoderOptions {
+  readonly schema?: Schema<unknown> | undefined
+  readonly codec?: Codec | undefined
+}
+
+/** Also ends the walk of a cyclic value. */
+const depthMax = 64
+
+/** @param subject for messages: `payload of queue "orders"`. */
+export function checkedEncoder(
+  context: MisuseContext,
+  subject: string,
+  { schema, codec }: EncoderOptions,
+): CheckedEncoder {
+  let needsCodec = false
+  const watched: Codec | undefined = codec && {
+    encode(value) {
+      const json = codec.encode(value)
+      needsCodec = json !== value
+      return json
+    },
+    decode: (stored) => codec.decode(stored),
+  }
+  const values = storedValues(context, subject, watched)
+
+  function encode(value: unknown): Encoded {
+    const text = values.stringify(value)
+    if (text !== undefined) return { text, needsCodec }
+    throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
+  }
+  if (schema === undefined) return encode
+
+  function changedOnTheWay(cause: unknown): never {
+    if (!isHoldfastError(cause) || cause.code !== 'schema-mismatch') throw cause
+    const advice =
+      codec === undefined
+        ? 'It matches only before it is stored as JSON, where a Date becomes a string. Use a schema that accepts the JSON form, such as z.coerce.date(), or the lossless codec where the feature has the option codec'
+        : 'It matches only before the codec has encoded and decoded it'
+    throw new SchemaMismatchError(`${cause.message}. ${advice}`, { cause, details: cause.details })
+  }
+
+  function checkArrival(encoded: Encoded): Encoded | Promise<Encoded> {
+    try {
+      const parsed = parseSoon(schema, values.parse(encoded.text), subject)
+      return parsed instanceof Promise ? parsed.then(() => encoded, changedOnTheWay) : encoded
+    } catch (error) {
+      return changedOnTheWay(error)
+    }
+  }
+
+  return (value) => {
+    let encoded: Encoded
+    try {
+      encoded = encode(value)
+    } catch (error) {
+      // The schema names the faulty field, so its verdict comes first.
+      return after(parseSoon(schema, value, subject), () => {
+        throw error
+      })
+    }
+    if (!encoded.needsCodec && isPlainJson(value, 0)) {
+      return after(parseSoon(schema, values.parse(encoded.text), subject), () => encoded)
+    }
+    return after(parseSoon(schema, value, subject), () => checkArrival(encoded))
+  }
+}
+
+function after(parsed: unknown, next: () => Encoded | Promise<Encoded>) {
+  return parsed instanceof Promise ? parsed.then(next) : next()
+}
+
+/** Whether `JSON.parse(JSON.stringify(value))` equals the value. */
+function isPlainJson(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
+  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean'
+  if (value === null) return true
+  if (depth >= depthMax) return false
+  const isList = Array.isArray(value)
+  const prototype: unknown = Object.getPrototypeOf(value)
+  // Not `=== Object.prototype`: values also come from other realms, such as Jest's.
+  if (!isList && prototype !== null && Object.getPrototypeOf(prototype) !== null) return false
+  for (const member of isList ? value : Object.values(value)) {
+    if (!isPlainJson(member, depth + 1)) return false
+  }
+  return true
+}
