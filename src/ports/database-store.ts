@@ -10,10 +10,14 @@
  * `ClosedError`.
  */
 import type { Runtime } from '../runtime/runtime.ts'
-import type { PartAnswer, PartStatement, SqlDialect } from './transaction.ts'
+import type { DatabaseSession, PartAnswer, PartStatement, SqlDialect } from './transaction.ts'
 
 export interface DatabaseStore {
   readonly dialect: SqlDialect
+  /** `false`: Holdfast must not create or change its tables in this database. */
+  readonly migrate?: boolean
+  /** One connection, until it is released. Migrations on MySQL use it for their lock and lock timeout. */
+  readonly session?: () => Promise<DatabaseSession<unknown>>
   /** `changed` counts what the statement returns; in MariaDB, where most return nothing, what it changed. */
   run(statement: PartStatement): Promise<PartAnswer>
   /**

@@ -4,6 +4,7 @@
  */
 
 import type { Observer } from '../observability/observer.ts'
+import type { MigrationTarget } from '../runtime/migrations/migrator.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { CacheStore } from './data/cache-store.ts'
 import type { DatabaseStore } from './database-store.ts'
@@ -54,7 +55,11 @@ export interface Driver<Offered extends Port> {
 /** What an opened driver gives: the stores it offers, closed together. */
 export type DriverStores<Offered extends Port = never> = {
   readonly [Name in Offered]: Stores[Name]
-} & { close(): Promise<void> }
+} & {
+  /** For `migrate()`, which opens a driver with no ports. SQL engines are migrated through `database` instead. */
+  readonly migrations?: MigrationTarget
+  close(): Promise<void>
+}
 
 /** Which driver serves which port. */
 export type PortDrivers = { readonly [Name in Port]?: Driver<Name> }

@@ -66,6 +66,8 @@ export const isolations: readonly Isolation[] = [
  */
 export interface Database<Tx> {
   readonly dialect: SqlDialect
+  /** `false`: Holdfast must not create or change its tables in this database. */
+  readonly migrate?: boolean
   /**
    * Commits if the work returns. What it throws rolls back and passes through. On SQLite the work must be synchronous:
    * it would hold up every other writer.

@@ -5,11 +5,13 @@
  * The price: from `next` until your transaction ends, everybody else who wants a number of this sequence waits. So take
  * it last.
  */
+
 import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { Joined, PartTables, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { tool } from './tool.ts'
 
 export interface GaplessSequence {
@@ -22,6 +24,12 @@ export const gaplessSequenceTables: PartTables = {
   postgres: [tableOf('TEXT COLLATE "C"')],
   mysql: [`${tableOf('VARBINARY(900)')} ENGINE=InnoDB`],
   sqlite: [tableOf('TEXT')],
+}
+
+export const gaplessSequenceSchema: SqlSchema = {
+  name: 'gapless-sequence',
+  baseline: gaplessSequenceTables,
+  migrations: [],
 }
 
 function tableOf(text: string): string {
@@ -39,7 +47,7 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
   const path = `${node.namespace}/${name}`
   async function makeTable(): Promise<void> {
     const database = await node.port('database')
-    await ensureTables(database, 'holdfast_sequence', gaplessSequenceTables)
+    await ensureSchema(node, database, gaplessSequenceSchema)
     // In InnoDB, those who wait for a new row deadlock when its insert is rolled back. So the row is there before.
     if (database.dialect !== 'mysql') return
     const values = [path]

@@ -18,11 +18,13 @@
  * Promised: of two transactions with tokens for one name, the smaller is never applied after the larger. Not
  * promised: anything for writes that do not carry the statement.
  */
+
 import { LeaseLostError } from '../../errors.ts'
 import { requireBigint, requireGiven, requireText } from '../../ports/arguments.ts'
 import type { Joined, PartTables, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import type { SqlStatement } from '../../runtime/index.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 
 /** Run it once in the database to be protected; repeating it does no harm. One row stays per name. */
 export const fenceTable: string = `
@@ -47,6 +49,8 @@ CREATE TABLE IF NOT EXISTS holdfast_fence (
 ) ENGINE=InnoDB`,
   ],
 }
+
+export const fenceSchema: SqlSchema = { name: 'fence', baseline: fenceTables, migrations: [] }
 
 export interface Fenced {
   /** Whose tokens these are, 1 to 100 characters: tokens of two stores cannot be compared. */

@@ -6,6 +6,7 @@
  * backup, or, on a node without `secrets`, a chain that was computed anew.
  * The price: from `append` until your transaction ends, other writers of this log wait. So append last.
  */
+
 import { tool } from '../../coordination/ids/tool.ts'
 import { CancelledError, InvalidArgumentError } from '../../errors.ts'
 import {
@@ -20,10 +21,10 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Waiting } from '../../ports/node.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
-  auditLogTables,
+  auditLogSchema,
   type Head,
   insertRow,
   lockHead,
@@ -67,7 +68,7 @@ export function auditLog(node: HoldfastNode, name: string): AuditLog {
   const path = `${node.namespace}/${name}`
   async function start(): Promise<void> {
     const database = await node.port('database')
-    await ensureTables(database, 'holdfast_audit_head', auditLogTables)
+    await ensureSchema(node, database, auditLogSchema)
     // In MariaDB, writers that wait for a first insertion deadlock when it rolls back.
     const { head } = await readEnds(database, path)
     if (head.number === 0) await database.run(upsertHead(database.dialect, path))

@@ -1,6 +1,7 @@
 /**
  * The tables of audit logs, and their statements in each dialect: the entries, and for each log the head of its chain.
  */
+
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type {
   PartStatement,
@@ -8,6 +9,7 @@ import type {
   SqlDialect,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 
 const tablesOf = (name: string, text: string, engine = ''): readonly string[] => [
   `
@@ -32,6 +34,12 @@ export const auditLogTables: PartTables = {
   postgres: tablesOf('TEXT COLLATE "C"', 'TEXT'),
   mysql: tablesOf('VARBINARY(900)', 'MEDIUMTEXT', ' ENGINE=InnoDB CHARACTER SET utf8mb4'),
   sqlite: tablesOf('TEXT', 'TEXT'),
+}
+
+export const auditLogSchema: SqlSchema = {
+  name: 'audit-log',
+  baseline: auditLogTables,
+  migrations: [],
 }
 
 export interface Head {

@@ -2,6 +2,7 @@
  * Transactional invalidation: a key is written to the outbox table in the user's transaction, and dropped after the commit.
  * Drops need no order and may be repeated, so every process relays and none needs a lease.
  */
+
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import { commitWakes } from '../../messaging/outbox/commit-wakes.ts'
 import { identityOf } from '../../messaging/outbox/database-identity.ts'
@@ -9,13 +10,13 @@ import {
   deleteRows,
   insertRow,
   oldestRows,
-  outboxTables,
+  outboxSchema,
   rowOf,
 } from '../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { CacheContext } from './context.ts'
 
@@ -77,7 +78,7 @@ export function invalidations(
       if (opened) return
       try {
         const database = await node.port('database')
-        await ensureTables(database, 'holdfast_database', outboxTables)
+        await ensureSchema(node, database, outboxSchema)
         opened = { database, identity: await identityOf(database, random.id('database')) }
         void relayAlways(database)
       } catch (error) {

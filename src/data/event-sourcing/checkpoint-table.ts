@@ -5,6 +5,7 @@
  * moves by compare-and-set on generation and position, which fences every process that is late. Transactions that need
  * both rows lock `live` first.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import type {
   PartAnswer,
@@ -14,6 +15,7 @@ import type {
   SqlDialect,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import type { Cursor } from './event-store.ts'
 
 /** For each table, the statements that create it under the name given. */
@@ -50,6 +52,12 @@ CREATE TABLE IF NOT EXISTS holdfast_projection (
   PRIMARY KEY (projection, role)
 )`
 export const projectionTables: PartTables = { postgres: [table], sqlite: [table], mysql: [] }
+
+export const projectionSchema: SqlSchema = {
+  name: 'projection',
+  baseline: projectionTables,
+  migrations: [],
+}
 export const selectCopies = 'SELECT * FROM holdfast_projection WHERE projection = ?'
 
 const sql = (text: string, ...values: PartValue[]): PartStatement => ({ text, values })
@@ -95,12 +103,6 @@ function* drop(model: ModelDefinition, role: Copy['role'], names: string[]): Tra
 }
 
 export function* createLive(model: ModelDefinition): TransactionPart<void> {
-  if (model.dialect === 'postgres') {
-    // IF NOT EXISTS needs the right to create, and fails when two processes run it at once.
-    const { rows } = yield sql(`SELECT pg_advisory_xact_lock(hashtext('holdfast_projection'))
-      WHERE to_regclass('holdfast_projection') IS NULL`)
-    if (rows.length > 0) yield sql(table)
-  } else yield sql(table)
   const { rows } = yield sql(selectCopies, model.path)
   if (copyOf(rows, 'live') === undefined) yield* create(model, 'live', 1)
 }

@@ -1,6 +1,7 @@
 /**
  * The event store of one aggregate: appends with an expected revision, and reads all keys in one order that never changes.
  */
+
 import {
   CapabilityMissingError,
   CorruptDataError,
@@ -14,9 +15,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import type { PartAnswer, PartValue, SqlDialect } from '../../ports/transaction.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
-import { ensureTables, openedOnce } from '../../primitives/join/ensure-tables.ts'
+import { openedOnce } from '../../primitives/join/ensure-tables.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { subscribers } from '../../runtime/notifier.ts'
-import { assignPositions, eventTables, pageMax, statements } from './event-tables.ts'
+import { assignPositions, eventSchema, pageMax, statements } from './event-tables.ts'
 
 export interface Command {
   readonly key: string
@@ -84,7 +86,7 @@ export function eventStore<Event>(
   const open = openedOnce(async () => {
     const database = await node.port('database').catch(notApplied)
     const sql = statements[supportedDialect(`the database of ${subject}`, database.dialect)]
-    await ensureTables(database, 'holdfast_event_snapshot', eventTables).catch(notApplied)
+    await ensureSchema(node, database, eventSchema).catch(notApplied)
     return { database, sql }
   })
   async function ask(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']> {

@@ -5,7 +5,9 @@
  * As in the outbox, a command leaves a pending row that is found until it is deleted. The statement that deletes it gives
  * the command the next position. SQLite has one writer at a time, so there `seq` is the position.
  */
+
 import type { PartTables } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 
 const commands = (seq: string, text: string): string => `
 CREATE TABLE IF NOT EXISTS holdfast_event (
@@ -60,6 +62,8 @@ CREATE TABLE IF NOT EXISTS holdfast_event_head (
   ],
   mysql: [],
 }
+
+export const eventSchema: SqlSchema = { name: 'event-store', baseline: eventTables, migrations: [] }
 
 /** Commands in one answer. */
 export const pageMax = 256

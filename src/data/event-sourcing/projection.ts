@@ -104,7 +104,7 @@ function projectionPart<Tx, Event>(
   const { runtime, observer } = node
   const { store, version, ttlMs } = definition
   const [over, drained] = [new AbortController(), new AbortController()]
-  const model = readModel(runtime.timers, { ...definition, aborted: drained.signal })
+  const model = readModel(node, { ...definition, aborted: drained.signal })
   const progress = subscribers<number>()
   const projector = {
     node,

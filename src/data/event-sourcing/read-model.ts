@@ -10,7 +10,8 @@ import {
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
   advance,
   type Copy,
@@ -21,6 +22,7 @@ import {
   lockLive,
   type ModelDefinition,
   pauseLive,
+  projectionSchema,
   selectCopies,
   swap,
   tableNames,
@@ -57,11 +59,17 @@ type Steps<Result> = Generator<unknown, Result, unknown>
 const transactionMaxMs = 60_000
 
 export function readModel<Tx, Event>(
-  timers: Timers,
+  context: MigrationContext,
   model: ReadModelOptions<Tx, Event>,
 ): ReadModel {
   const { store, into, path, aborted } = model
-  const open = openedOnce(() => transact((tx) => joined(tx, createLive(model))))
+  const { timers } = context.runtime
+  const open = openedOnce(async () => {
+    const run = async ({ text }: { readonly text: string }) => ({ rows: await query(text) })
+    const { dialect, migrate } = into
+    await ensureSchema(context, { dialect, migrate, run }, projectionSchema)
+    await transact((tx) => joined(tx, createLive(model)))
+  })
 
   async function transact<Result>(work: (tx: Tx) => Steps<Result>): Promise<Result> {
     aborted.throwIfAborted()
@@ -86,12 +94,11 @@ export function readModel<Tx, Event>(
     }
   }
 
-  async function selected() {
-    if (into.dialect === 'postgres')
-      return transact((tx) => joined(tx, statement(selectCopies, path)))
+  async function query(text: string, ...values: string[]) {
+    if (into.dialect === 'postgres') return transact((tx) => joined(tx, statement(text, ...values)))
     // On SQLite a transaction would take the write lock.
     const { ask, release } = await into.session()
-    return ask(selectCopies, path)
+    return ask(text, ...values)
       .catch(failed)
       .finally(() => release(true))
   }
@@ -99,7 +106,7 @@ export function readModel<Tx, Event>(
   return {
     async copies() {
       await open()
-      const rows = await selected()
+      const rows = await query(selectCopies, path)
       const live = copyOf(rows, 'live')
       if (live !== undefined) return { live, next: copyOf(rows, 'next') }
       throw new CorruptDataError(`table holdfast_projection has lost the checkpoint of "${path}"`)

@@ -28,7 +28,7 @@ export async function preflight(
     await requireReferrers(set, shard)
     await requireAllTables(set, map, shard)
     if (map.owners.includes(shard.name)) continue
-    await ensureShardTables(shard)
+    await ensureShardTables(set.node, shard)
     // What a mover has left there is known, and is cleaned up.
     if ((await findHoldings(shard))?.isMoving) continue
     for (const table of set.tables) {

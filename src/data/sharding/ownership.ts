@@ -7,9 +7,12 @@
  * A move takes effect when the source commits `left`. Any process may take the two steps that end a pause: from
  * `frozen` back to `leaving`, and after `left` from `arriving` to `owned`. So no write waits for a dead mover.
  */
+
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import type { PartTables } from '../../ports/transaction.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
+import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { Row, Statement } from './dialects.ts'
 import type { Shard, Steps } from './shard.ts'
 
@@ -56,8 +59,18 @@ export const shardTables: PartTables = {
   sqlite: tablesWith('INTEGER PRIMARY KEY'),
 }
 
-export function ensureShardTables({ dialect, run }: Shard): Promise<void> {
-  return ensureTables({ dialect: dialect.name, run }, 'holdfast_shard', shardTables)
+export const shardSchema: SqlSchema = { name: 'shards', baseline: shardTables, migrations: [] }
+
+export async function ensureShardTables(
+  context: MigrationContext,
+  { database, run }: Shard,
+): Promise<void> {
+  const { dialect, migrate } = database
+  await ensureSchema(
+    context,
+    { dialect, migrate, run, session: () => database.session() },
+    shardSchema,
+  )
 }
 
 export const isHeld = (bucket: Pick<Bucket, 'state'> | undefined): boolean =>

@@ -123,7 +123,7 @@ async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
   let isEnrolled = false
   for (const shard of set.shards.values()) {
     kinds = await shard.read(readKeyKinds(shard, set.tables, kinds))
-    await ensureShardTables(shard)
+    await ensureShardTables(set.node, shard)
     const holdings = await findHoldings(shard)
     if (holdings === undefined) continue
     isEnrolled = true

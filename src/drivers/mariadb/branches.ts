@@ -14,6 +14,7 @@ const unknownXid = 1397
 export function mariadbBranches(
   pool: Mysql2Pool,
   runtime: Runtime,
+  migrate = true,
 ): BranchStore<Mysql2Transaction> {
   /** `XA RECOVER` lists the whole server, so the format of an xid names the database. `check` sets it. */
   let format = 0
@@ -21,6 +22,7 @@ export function mariadbBranches(
   const inner = (pool as { pool?: { config?: { connectionLimit?: number } } }).pool
   return sqlBranches(runtime, {
     dialect: 'mysql',
+    migrate,
     pool: inner ?? pool,
     // 0 means no limit.
     poolSize: (inner?.config?.connectionLimit ?? 10) || Number.POSITIVE_INFINITY,

@@ -4,6 +4,7 @@
  * What writes is a procedure: it sets READ COMMITTED for its own transaction and ends it, so that the pool's
  * connections keep the settings that the user gave them, and a call is one round trip.
  */
+
 import {
   ClosedError,
   ConfigurationError,
@@ -14,6 +15,7 @@ import {
 } from '../../errors.ts'
 import type { PartValue } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import type { MigratedDatabase } from '../../runtime/migrations/sql-target.ts'
 import { answerWithin } from '../shared/answer-within.ts'
 
 /** The part of a pool of mysql2 that is used here. */
@@ -35,8 +37,10 @@ interface Mysql2Statement {
 
 export interface MariadbConnectionOptions {
   readonly timers: Timers
-  /** Procedures and tables, each made when it is first needed and safe to make again. */
-  readonly tables: readonly string[]
+  /** Brings the schema up to date, before the first query or call. `run` has this connection's timeout. */
+  readonly prepare?: (run: MigratedDatabase['run']) => Promise<unknown>
+  /** Statements to run after `prepare`, for a store that is used without the driver. */
+  readonly tables?: readonly string[]
   /** A statement without an answer for so long has an unknown outcome. Default: 5_000. */
   readonly answerWithinMs?: number
 }
@@ -59,7 +63,7 @@ const deadlockRetriesMax = 20
 
 export function mariadbConnection(
   pool: Mysql2Pool,
-  { timers, tables, answerWithinMs = 5_000 }: MariadbConnectionOptions,
+  { timers, prepare, tables = [], answerWithinMs = 5_000 }: MariadbConnectionOptions,
 ): MariadbConnection {
   let closed = false
   let made: Promise<void> | undefined
@@ -106,9 +110,12 @@ export function mariadbConnection(
   async function make(): Promise<void> {
     const [settings] = (await execute(settingsStatement, [])) as readonly Settings[]
     requireSettings(settings as Settings)
-    for (const sql of tables) {
-      await connected((connection) => connection.query({ sql, rowsAsArray: false }))
+    const run = async ({ text: sql }: { readonly text: string }) => {
+      const [found] = await connected((connection) => connection.query({ sql, rowsAsArray: false }))
+      return { rows: Array.isArray(found) ? found : [] }
     }
+    await prepare?.(run)
+    for (const text of tables) await run({ text })
   }
   /** Not when the driver opens: who only joins transactions needs none of them, nor the right to make them. */
   function ready(): Promise<void> {

@@ -20,6 +20,7 @@ export function mariadbDatabase(pool: Mysql2Pool): DatabaseStore {
       if (Array.isArray(found)) return { rows: found, changed: 0 }
       return { rows: [], changed: Number(Reflect.get(found as object, 'affectedRows')) }
     },
+    session: () => mariadbSession(pool),
     listen: topics.add,
     notify: topics.notify,
   }

@@ -3,23 +3,24 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven } from '../../ports/arguments.ts'
+import { requireGiven, requireOptions } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
 import type { Database } from '../../ports/transaction.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
 import { mariadbBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
 import { type Mysql2Transaction, mariadbDatabase, mariadbTransactions } from './database.ts'
-import { leaseTables } from './lease-tables.ts'
 import { mariadbLeases } from './leases.ts'
-import { logTables, mariadbLogs } from './logs/logs.ts'
-import { queueTables } from './queue/procedures.ts'
+import { mariadbLogs } from './logs/logs.ts'
 import { mariadbQueues } from './queues.ts'
 import { mariadbRates } from './rates/rates.ts'
-import { rateTables } from './rates/tables.ts'
-import { recordTables } from './record-tables.ts'
 import { mariadbRecords } from './records.ts'
+import { mariadbStoreSchema } from './schema.ts'
+
+export interface MariadbOptions extends MigrateOption {}
 
 export interface Mysql2CallbackPool {
   promise(): Mysql2Pool
@@ -33,6 +34,7 @@ export interface Mysql2CallbackPool {
  */
 export function mariadb(
   pool: Mysql2Pool | Mysql2CallbackPool,
+  options?: MariadbOptions,
 ): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
   BranchDatabase<Mysql2Transaction> &
   Database<Mysql2Transaction> {
@@ -41,15 +43,22 @@ export function mariadb(
   if (typeof promised.query !== 'function' || typeof promised.getConnection !== 'function') {
     throw new InvalidArgumentError('pool of mariadb() has no query; expected a pool of mysql2')
   }
+  requireOptions('options of mariadb()', options)
+  const migrate = migrateOption(options)
   return {
     ...mariadbTransactions(promised),
+    migrate,
     name: 'mariadb',
     offers: { leases: true, records: true, queues: true, logs: true, rates: true, database: true },
-    branches: (runtime) => mariadbBranches(promised, runtime),
+    branches: (runtime) => mariadbBranches(promised, runtime, migrate),
     async open({ runtime, namespace, observer }) {
       const { timers } = runtime
-      const tables = [...leaseTables, ...recordTables, ...queueTables, ...logTables, ...rateTables]
-      const connection = mariadbConnection(promised, { timers, tables })
+      const database = { ...mariadbDatabase(promised), migrate }
+      const connection = mariadbConnection(promised, {
+        timers,
+        prepare: (run) =>
+          ensureSchema({ runtime, observer }, { ...database, run }, mariadbStoreSchema),
+      })
       const records = mariadbRecords(connection, { timers, namespace })
       const queues = mariadbQueues(connection, { runtime, namespace })
       const logs = mariadbLogs(connection, { runtime, namespace })
@@ -67,7 +76,7 @@ export function mariadb(
         queues,
         logs,
         rates: mariadbRates(connection, { timers, namespace }),
-        database: mariadbDatabase(promised),
+        database,
         async close() {
           withdraw()
           await Promise.all([queues.close(), logs.close()])

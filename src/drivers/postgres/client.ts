@@ -6,8 +6,10 @@
  * of text and numbers; JSON travels as text (`$1::text::jsonb`), and statements select 64-bit values as
  * `::text` and times as numbers.
  */
+
 import { ClosedError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
 import { postgresError } from './server/errors.ts'
 
 /** The part of pg's `Pool` used here. */
@@ -126,7 +128,7 @@ export function postgresConnection(
     },
     async migrate(script) {
       // One message is one transaction, so a failure leaves none open on a connection of the pool.
-      await run(`select pg_advisory_xact_lock(${migrationLock}); ${script}`)
+      await run(`select pg_advisory_xact_lock(${postgresMigrationLock}); ${script}`)
     },
     async listen(channel, listener) {
       if (closed) throw new ClosedError('the connection to Postgres was closed')
@@ -158,9 +160,6 @@ export function postgresConnection(
     },
   }
 }
-
-/** "hold" in ASCII: processes that start together create the tables one after the other. */
-const migrationLock = 0x68_6f_6c_64
 
 /** An array in Postgres's own text form, which both clients pass on as it is. */
 function argument(value: PostgresArgument): unknown {

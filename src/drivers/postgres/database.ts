@@ -16,7 +16,10 @@ export function postgresDatabase(connection: PostgresConnection): DatabaseStore 
   return {
     dialect: 'postgres',
     async run({ text, values }) {
-      const rows = await connection.query<Record<string, unknown>>(numbered(text, '$'), values)
+      const rows = await connection.query<Record<string, unknown>>(
+        values.length === 0 ? text : numbered(text, '$'),
+        values,
+      )
       return { rows, changed: rows.length }
     },
     listen(topic, wake) {

@@ -7,11 +7,13 @@ import { requireOneOf, requireOptions, shownValue } from '../../ports/arguments.
 import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
+import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
 import type { SearchStore } from '../../ports/search/search-store.ts'
 import type { Database } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
-import { type AdvisoryLeasesOptions, advisoryLeases } from './advisory/leases.ts'
-import { advisoryTables } from './advisory/tables.ts'
+import { advisoryLeases } from './advisory/leases.ts'
 import { postgresBranches } from './branches/branches.ts'
 import {
   type PgPool,
@@ -21,35 +23,17 @@ import {
   postgresConnection,
 } from './client.ts'
 import { type PgTransaction, postgresDatabase, postgresTransactions } from './database.ts'
-import { leaseTables } from './lease-tables.ts'
 import { postgresLeases } from './leases.ts'
-import { logTables, postgresLogs } from './logs/logs.ts'
-import { queueTables } from './queue/functions.ts'
+import { postgresLogs } from './logs/logs.ts'
 import { postgresQueues } from './queues.ts'
 import { postgresRates } from './rates/rates.ts'
-import { rateTables } from './rates/tables.ts'
-import { recordTables } from './record-tables.ts'
 import { postgresRecords } from './records.ts'
 import { postgresRegistry } from './registry.ts'
-import { registryTables } from './registry-tables.ts'
 import { ownConnections } from './server/own-connections.ts'
 import { checkNotifications, checkServer } from './server/preflight.ts'
-import { keepSchema, type Schema } from './server/schema.ts'
-import { sharedLeaseFunctions } from './shared-lease-tables.ts'
+import { advisoryLockSchema, postgresStoreSchema, searchSchema } from './server/schema.ts'
 
-const schema: Schema = {
-  format: 1,
-  script:
-    leaseTables +
-    sharedLeaseFunctions +
-    registryTables +
-    recordTables +
-    queueTables +
-    logTables +
-    rateTables,
-}
-
-export interface PostgresOptions {
+export interface PostgresOptions extends MigrateOption {
   /**
    * `lease`, the default: a lock ends `ttlMs` after the last sign of life. `advisory`: it ends with the connection of its
    * process, which takes one of the pool for good and needs one without a pooler in transaction mode.
@@ -80,8 +64,10 @@ export function postgres(
   requireOptions('options of postgres()', options)
   const { locks = 'lease' } = options
   requireOneOf('locks', locks, ['lease', 'advisory'])
+  const migrate = migrateOption(options)
   return {
     ...postgresTransactions(client),
+    migrate,
     name: 'postgres',
     offers: {
       leases: true,
@@ -95,11 +81,12 @@ export function postgres(
     },
     backupEngine: async (context) =>
       (await import('./backup/engine.ts')).postgresBackup(client, context),
-    branches: (runtime) => postgresBranches(client, runtime),
+    branches: (runtime) => postgresBranches(client, runtime, migrate),
     async open({ runtime, namespace, ports, observer }) {
       const { timers } = runtime
       // What joins the user's transactions has tables of its own, and looks by itself where nothing is notified.
       const isDatabaseOnly = ports?.every((port) => port === 'database') ?? false
+      const hasStores = ports?.some((port) => port !== 'database' && port !== 'search') ?? true
       const own = ownConnections(client)
       const signsOfLife = postgresConnection(own.client, { timers })
       const connection: PostgresConnection = {
@@ -111,19 +98,22 @@ export function postgres(
         signsOfLife.close()
         own.end()
       }
+      const database = { ...postgresDatabase(connection), migrate }
+      const ensure = (schema: SqlSchema) => ensureSchema({ runtime, observer }, database, schema)
       try {
         await checkServer(connection)
-        if (ports?.some((port) => port !== 'database' && port !== 'search') ?? true) {
+        if (hasStores) {
           await checkNotifications(connection, runtime)
-          await keepSchema(connection, schema)
+          await ensure(postgresStoreSchema)
+          if (locks === 'advisory') await ensure(advisoryLockSchema)
         }
       } catch (error) {
         close()
         throw error
       }
       const advisory =
-        locks === 'advisory'
-          ? await openAdvisory(client, connection, { runtime, namespace })
+        locks === 'advisory' && hasStores
+          ? await advisoryLeases(client, connection, { runtime, namespace })
           : undefined
       const queues = postgresQueues(connection, { runtime, namespace })
       const logs = postgresLogs(connection, { runtime, namespace })
@@ -141,10 +131,10 @@ export function postgres(
         registry: postgresRegistry(connection, { runtime, namespace, signsOfLife }),
         records: postgresRecords(connection, { timers, namespace }),
         queues,
-        database: postgresDatabase(connection),
+        database,
         logs,
         rates: postgresRates(connection, { timers, namespace }),
-        search: searchOnDemand(connection, { runtime, namespace }),
+        search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
         async close() {
           withdraw()
           await Promise.all([queues.close(), logs.close(), advisory?.close()])
@@ -155,22 +145,15 @@ export function postgres(
   }
 }
 
-async function openAdvisory(
-  client: PostgresClient,
-  connection: PostgresConnection,
-  options: AdvisoryLeasesOptions,
-): ReturnType<typeof advisoryLeases> {
-  await connection.migrate(advisoryTables)
-  return advisoryLeases(client, connection, options)
-}
-
 function searchOnDemand(
   connection: PostgresConnection,
   context: Pick<DriverContext, 'runtime' | 'namespace'>,
+  ensureTables: () => Promise<unknown>,
 ): SearchStore {
   return {
     capabilities: { distributes: false, copiesMax: 1 },
     async open(definition) {
+      await ensureTables()
       const { postgresSearch } = await import('./search/search.ts')
       return postgresSearch(connection, context).open(definition)
     },

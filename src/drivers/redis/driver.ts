@@ -4,11 +4,13 @@
 
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
-import type { Driver } from '../../ports/driver.ts'
+import type { Driver, DriverContext } from '../../ports/driver.ts'
+import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
+import { type MigrationTarget, runMigrations } from '../../runtime/migrations/migrator.ts'
 import { redisCache } from './cache/cache.ts'
-import { type RedisClient, redisConnection } from './client.ts'
+import { type RedisClient, type RedisConnection, redisConnection } from './client.ts'
 import type { RedisClusterClient } from './cluster/clients.ts'
-import { clusterConnection } from './cluster/connection.ts'
+import { type ClusterConnection, clusterConnection } from './cluster/connection.ts'
 import { redisLeases } from './leases.ts'
 import { redisLogs } from './logs/logs.ts'
 import { redisQueues } from './queues.ts'
@@ -16,9 +18,10 @@ import { redisRates } from './rates/rates.ts'
 import { redisRecords } from './records.ts'
 import { redisRegistry } from './registry.ts'
 import { confirmedLeases } from './server/confirmed-leases.ts'
+import { redisTarget } from './server/migrations.ts'
 import { checkServer } from './server/preflight.ts'
 
-export interface RedisOptions {
+export interface RedisOptions extends MigrateOption {
   /**
    * Replicas that must have a lease, and each renewal of it, before it counts: 0 to 100, default 0. Costs two more round
    * trips, and no lock is granted while fewer answer. Other ports do not wait for replicas.
@@ -36,7 +39,7 @@ type ServerDriver = Driver<
  */
 export function redis(client: RedisClient, options?: RedisOptions): ServerDriver
 /** Leases on a Redis Cluster; the node refuses the other ports by name. */
-export function redis(client: RedisClusterClient): Driver<'leases'>
+export function redis(client: RedisClusterClient, options?: MigrateOption): Driver<'leases'>
 export function redis(
   client: RedisClient | RedisClusterClient,
   options: RedisOptions = {},
@@ -50,30 +53,51 @@ export function redis(
   requireGiven('options of redis()', options)
   const { confirmedBy = 0 } = options
   requireInteger('confirmedBy', confirmedBy, 0, 100)
-  if (!('slots' in client)) return onServer(client, confirmedBy)
-  if (confirmedBy === 0) return onCluster(client)
+  const migrate = migrateOption(options)
+  if (!('slots' in client)) return onServer(client, confirmedBy, migrate)
+  if (confirmedBy === 0) return onCluster(client, migrate)
   throw new CapabilityMissingError(
     `confirmedBy is ${confirmedBy}; expected 0 on a Redis Cluster, where this driver does not wait for replicas`,
   )
 }
 
-function onCluster(client: RedisClusterClient): Driver<'leases'> {
+/** Checks the server and migrates the namespace. Closes the connection if that fails. */
+async function prepare(
+  connection: RedisConnection | ClusterConnection,
+  context: DriverContext,
+  migrate: boolean,
+): Promise<MigrationTarget> {
+  const { namespace, ports } = context
+  const migrations = redisTarget(context, connection)
+  try {
+    await checkServer(
+      connection,
+      namespace,
+      ports?.every((port) => port === 'cache'),
+    )
+    if (ports?.length !== 0) await runMigrations(migrations, context, migrate)
+    return migrations
+  } catch (error) {
+    connection.close()
+    throw error
+  }
+}
+
+function onCluster(client: RedisClusterClient, migrate: boolean): Driver<'leases'> {
   return {
     name: 'redis-cluster',
     offers: { leases: true },
-    async open({ runtime, namespace }) {
+    async open(context) {
+      const { runtime, namespace } = context
       const connection = clusterConnection(client, { timers: runtime.timers })
-      await checkServer(connection, namespace).catch((error: unknown) => {
-        connection.close()
-        throw error
-      })
+      const migrations = await prepare(connection, context, migrate)
       const leases = redisLeases(connection, { runtime, namespace })
-      return { leases, close: async () => connection.close() }
+      return { leases, migrations, close: async () => connection.close() }
     },
   }
 }
 
-function onServer(client: RedisClient, confirmedBy: number): ServerDriver {
+function onServer(client: RedisClient, confirmedBy: number, migrate: boolean): ServerDriver {
   return {
     name: 'redis',
     offers: {
@@ -85,14 +109,11 @@ function onServer(client: RedisClient, confirmedBy: number): ServerDriver {
       cache: true,
       rates: true,
     },
-    async open({ runtime, namespace, ports }) {
+    async open(context) {
+      const { runtime, namespace } = context
       const { timers } = runtime
       const connection = redisConnection(client, { timers })
-      const mayEvict = ports?.every((port) => port === 'cache')
-      await checkServer(connection, namespace, mayEvict).catch((error: unknown) => {
-        connection.close()
-        throw error
-      })
+      const migrations = await prepare(connection, context, migrate)
       const queues = redisQueues(client, { runtime, namespace })
       const logs = redisLogs(connection, { runtime, namespace })
       const leases = redisLeases(connection, { runtime, namespace })
@@ -106,6 +127,7 @@ function onServer(client: RedisClient, confirmedBy: number): ServerDriver {
         logs,
         cache: redisCache(connection, { runtime, namespace }),
         rates: redisRates(connection, { timers, namespace }),
+        migrations,
         async close() {
           await Promise.all([queues.close(), logs.close()])
           waits.close()

@@ -2,10 +2,12 @@
  * SQLite as a driver for `holdfast()`: `otherwise: sqlite('data/shop.db')`.
  */
 
+import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SyncSqlite } from '../../runtime/sqlite.ts'
@@ -33,21 +35,27 @@ export function sqlite(path: string, options?: SqliteOptions): Driver<SqlitePort
  */
 export function sqlite(
   connection: SyncSqlite,
+  options?: MigrateOption,
 ): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> & BackupSource
 export function sqlite(
   file: string | SyncSqlite,
-  options: SqliteOptions = {},
+  options: SqliteOptions & MigrateOption = {},
 ): (Driver<SqlitePort> | Driver<'database'>) & BackupSource {
   const backupEngine: BackupSource['backupEngine'] = async (context) =>
     (await import('./backup/engine.ts')).sqliteBackup(file, context)
   if (typeof (file as SyncSqlite | null)?.prepare === 'function') {
-    return { ...connectionDriver(file as SyncSqlite), backupEngine }
+    return { ...connectionDriver(file as SyncSqlite, migrateOption(options ?? {})), backupEngine }
   }
   const path = file as string
   requireText('path', path, 4_096)
   requireOptions('options of sqlite()', options)
   const { durability = 'full' } = options
   requireOneOf('durability', durability, ['full', 'relaxed'])
+  if (!migrateOption(options)) {
+    throw new InvalidArgumentError(
+      'migrate is false; expected it only with your own connection: Holdfast always migrates a file that it opens by path',
+    )
+  }
   return {
     name: 'sqlite',
     offers: {
@@ -62,22 +70,24 @@ export function sqlite(
       database: true,
     },
     backupEngine,
-    open: ({ runtime, namespace }) => openSqliteStores({ runtime, namespace, path, durability }),
+    open: (context) => openSqliteStores({ ...context, path, durability }),
   }
 }
 
 function connectionDriver(
   connection: SyncSqlite,
+  migrate: boolean,
 ): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
   const topics = topicSubscribers()
   return {
     ...sqliteTransactions(connection),
+    migrate,
     name: 'sqlite',
     offers: { database: true },
-    branches: (runtime) => sqliteLastResource(connection, runtime),
+    branches: (runtime) => sqliteLastResource(connection, runtime, migrate),
     async open({ runtime }) {
       const database = databaseOfConnection(connection, topics, runtime.timers)
-      return { database, close: database.close }
+      return { database: { ...database, migrate }, close: database.close }
     },
   }
 }

@@ -10,13 +10,15 @@ import { databaseOfConnection } from './database.ts'
 
 export function sqliteLastResource(
   connection: SyncSqlite,
-  { clock, timers }: Runtime,
+  runtime: Runtime,
+  migrate = true,
 ): LastResource<SyncSqlite> {
+  const { clock, timers } = runtime
   const database = databaseOfConnection(connection, topicSubscribers(), timers)
   const ask: Ask = async (text, ...values) => (await database.run({ text, values })).rows
   const now = (text: string, ...values: (string | number)[]) =>
     runSync(connection, { text, values })
-  const notes = branchNotes('sqlite', ask, clock)
+  const notes = branchNotes({ dialect: 'sqlite', migrate }, ask, runtime)
   return {
     ...notes,
     prepares: false,

@@ -4,6 +4,7 @@
  */
 
 import type { DriverContext, DriverStores } from '../../ports/driver.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { sqliteCache } from './cache/cache.ts'
 import { databaseOfFile } from './database.ts'
 import { sqliteLeases } from './leases/leases.ts'
@@ -13,9 +14,11 @@ import { sqliteQueues } from './queues/queues.ts'
 import { sqliteRates } from './rates/rates.ts'
 import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
+import { sqliteStoreSchema } from './schema.ts'
 import { sqliteSearch } from './search/search.ts'
 
-export interface SqliteStoresOptions extends Pick<DriverContext, 'runtime' | 'namespace'> {
+export interface SqliteStoresOptions
+  extends Pick<DriverContext, 'runtime' | 'namespace' | 'ports'> {
   readonly path: string
   readonly durability: 'full' | 'relaxed'
 }
@@ -39,6 +42,9 @@ export async function openSqliteStores(options: SqliteStoresOptions): Promise<Sq
     throw namedFormat(path, error)
   })
   try {
+    // `migrate()` opens the file with no ports, to see what is pending.
+    if (options.ports?.length !== 0)
+      await ensureSchema(options, databaseOfFile(file), sqliteStoreSchema)
     const queues = sqliteQueues(file, options)
     const logs = sqliteLogs(file, options)
     return {

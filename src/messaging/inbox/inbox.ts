@@ -6,6 +6,7 @@
  * Not promised: anything about what is not in the transaction, as e-mails and calls are; and nothing for a repeat that
  * comes later than `retainMs`.
  */
+
 import { ClosedError, outcomeOf } from '../../errors.ts'
 import { requireInteger, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
@@ -17,9 +18,10 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
 export interface InboxOptions {
@@ -72,6 +74,8 @@ CREATE TABLE IF NOT EXISTS holdfast_inbox (
     'CREATE INDEX IF NOT EXISTS holdfast_inbox_age ON holdfast_inbox (inbox, at)',
   ],
 }
+
+export const inboxSchema: SqlSchema = { name: 'inbox', baseline: inboxTables, migrations: [] }
 
 const weekMs = 604_800_000
 /** Deleted in one statement: small enough to hold up nobody. */
@@ -132,7 +136,7 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
     signal: over.signal,
     async start() {
       const database = await node.port('database')
-      await ensureTables(database, 'holdfast_inbox', inboxTables)
+      await ensureSchema(node, database, inboxSchema)
       tasks.spawn(`inbox ${name}`, () => forgetForever(database))
     },
     stop,

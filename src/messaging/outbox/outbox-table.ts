@@ -5,7 +5,9 @@
  * from the largest number it has seen passes over those that commit late. Here a row is found until it is deleted, and
  * it is deleted by its own number once it is sent.
  */
+
 import type { PartStatement, PartTables } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 
 /** One row that tells databases apart: see `database-identity.ts`. */
@@ -65,6 +67,8 @@ CREATE TABLE IF NOT EXISTS holdfast_outbox (
     identityTable,
   ],
 }
+
+export const outboxSchema: SqlSchema = { name: 'outbox', baseline: outboxTables, migrations: [] }
 
 export interface OutboxRow {
   readonly seq: SqlValue

@@ -32,9 +32,10 @@ import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { ensureTables, openedOnce } from '../../primitives/join/ensure-tables.ts'
+import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
 import { checkMessage, messageId } from '../queue/message-options.ts'
@@ -43,7 +44,7 @@ import { inBatch, storeOfBatches } from './batch-database.ts'
 import { commitWakes } from './commit-wakes.ts'
 import { identityOf } from './database-identity.ts'
 import { addressOf, type Destination, type SentLater } from './destination.ts'
-import { insertRow, moveRow, oldestRows, outboxTables, rowOf } from './outbox-table.ts'
+import { insertRow, moveRow, oldestRows, outboxSchema, rowOf } from './outbox-table.ts'
 import type { StoredMessage } from './relay.ts'
 import { relayLoop } from './relay-loop.ts'
 
@@ -132,7 +133,7 @@ function outboxPart(
 
   const open = openedOnce(async (): Promise<DatabaseStore> => {
     const database = await store()
-    await ensureTables(database, 'holdfast_database', outboxTables)
+    await ensureSchema(node, database, outboxSchema)
     identity = await identityOf(database, runtime.random.id('database'))
     return database
   })

@@ -2,6 +2,7 @@
  * Evidence of the local transaction: a row beside the user's data that says whether it has committed. The check-back
  * reads it, and where there is none it writes the contrary: then a transaction that is late cannot commit any more.
  */
+
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type {
@@ -11,6 +12,7 @@ import type {
   SqlDialect,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { identityTable } from '../outbox/outbox-table.ts'
 
 export type LocalOutcome = 'committed' | 'rolled-back'
@@ -53,6 +55,12 @@ CREATE TABLE IF NOT EXISTS holdfast_half_message (
   PRIMARY KEY (sender, half)
 ) WITHOUT ROWID`,
   ],
+}
+
+export const halfMessageSchema: SqlSchema = {
+  name: 'transactional-message',
+  baseline: halfMessageTables,
+  migrations: [],
 }
 
 /** Longer than a process can be paused and still go on with its transaction. */

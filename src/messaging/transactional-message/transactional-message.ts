@@ -7,6 +7,7 @@
  * Not promised: only one delivery. Let handlers take effect once by `id`, as with every queue. And no order: that is what
  * an outbox is for, which also needs fewer writes. Take this one if your database should not hold the messages.
  */
+
 import {
   ClosedError,
   ConfigurationError,
@@ -36,8 +37,8 @@ import {
   redriveParked,
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { identityOf } from '../outbox/database-identity.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
@@ -55,7 +56,7 @@ import {
   publish,
   type Site,
 } from './check-back.ts'
-import { committing, halfMessageTables, type LocalOutcome } from './evidence.ts'
+import { committing, halfMessageSchema, type LocalOutcome } from './evidence.ts'
 
 export interface TransactionalMessageOptions<Payload, Options extends EntryOptions = SendOptions> {
   /** A queue or a topic of the same node. */
@@ -138,7 +139,7 @@ function sender(
 
   async function openNow(): Promise<Opened> {
     const database = await node.port('database')
-    await ensureTables(database, 'holdfast_half_message', halfMessageTables)
+    await ensureSchema(node, database, halfMessageSchema)
     const identity = await identityOf(database, runtime.random.id('database'))
     const site = { node, name, sender: `${node.namespace}/${name}`, prefix, to, database }
     const kind = checkBack(site)

@@ -1,7 +1,7 @@
 /**
  * The events of drivers and engines.
  */
-import { error, type Section, warn } from './description.ts'
+import { error, info, type Section, warn } from './description.ts'
 
 export const engines: Section = {
   registrySessionLost: warn(
@@ -20,4 +20,6 @@ export const engines: Section = {
   sqlSharingOff: warn(
     '{path}: no other process may open this file[: {error}]; a newer SQLite could share it',
   ),
+  migrationApplied: info('migration {migration} was applied'),
+  migrationDelayed: warn('migration {migration} has not finished[: {error}][; {next}]'),
 }

@@ -15,6 +15,7 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { keptResponse } from './key-record.ts'
 
 /** Ids are compared exactly, so they are bytes in MariaDB. `forget_at` is a wall clock. */
@@ -52,6 +53,12 @@ CREATE TABLE IF NOT EXISTS holdfast_answer (
 ) WITHOUT ROWID`,
     'CREATE INDEX IF NOT EXISTS holdfast_answer_age ON holdfast_answer (forget_at)',
   ],
+}
+
+export const answerSchema: SqlSchema = {
+  name: 'idempotency',
+  baseline: answerTables,
+  migrations: [],
 }
 
 export interface AnswerPlace {

@@ -2,7 +2,9 @@
  * The TCC fence: one row for each id, in the participant's own transaction, that says how far its effect is. The row is
  * inserted first and stays locked, so a cancel that meets a running try waits for it.
  */
+
 import type { PartTables, SqlDialect, TransactionPart } from '../../ports/transaction.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { type EffectState, effectOnceTables } from '../idempotency/idempotent-effect.ts'
 
 export interface Note {
@@ -35,6 +37,12 @@ CREATE TABLE IF NOT EXISTS holdfast_effects (
   KEY holdfast_effects_age (scope, at_ms)
 ) ENGINE=InnoDB CHARACTER SET utf8mb4`,
   ],
+}
+
+export const participantSchema: SqlSchema = {
+  name: 'participant',
+  baseline: participantTables,
+  migrations: [],
 }
 
 const insert = `INSERT INTO holdfast_effects (scope, id, state, result, at_ms)

@@ -2,6 +2,7 @@
  * Participant of a saga or TCC: it does a thing and undoes it, once each, while requests come late, twice and in the
  * wrong order. A note in the caller's own transaction remembers each id, so effect and note commit together.
  */
+
 import { InvalidArgumentError, isRefusal, type Refusal, refuse } from '../../errors.ts'
 import {
   requireFunction,
@@ -19,11 +20,12 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
-import { ensureTables } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
+import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
-import { changeNote, lockNote, type Note, participantTables, purgeNotes } from './effect-notes.ts'
+import { changeNote, lockNote, type Note, participantSchema, purgeNotes } from './effect-notes.ts'
 import { outOfOrder } from './participant.ts'
 
 /** better-sqlite3 and node:sqlite, inside a transaction that the caller began. */
@@ -146,9 +148,7 @@ function participantPart(
     async start() {
       const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })
       if (opened === undefined) return
-      await ensureTables(opened.database, 'holdfast_effects', participantTables).finally(() =>
-        opened.close(),
-      )
+      await ensureSchema(node, opened.database, participantSchema).finally(() => opened.close())
     },
     async stop() {
       over.abort()
@@ -203,7 +203,7 @@ function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
   } catch (error) {
     if (!String(error).includes('no such table: holdfast_effects')) throw error
     join(tx, function* () {
-      for (const text of participantTables.sqlite) yield { text, values: [] }
+      for (const text of allStatementsOf(participantSchema, 'sqlite')) yield { text, values: [] }
     })
     return work()
   }

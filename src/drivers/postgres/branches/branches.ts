@@ -17,6 +17,7 @@ const gid = ({ key, label }: BranchId): string => `'${key}:${label}'`
 export function postgresBranches(
   client: PostgresClient,
   runtime: Runtime,
+  migrate = true,
 ): BranchStore<PgTransaction> {
   if ('unsafe' in client) {
     throw new CapabilityMissingError(
@@ -25,6 +26,7 @@ export function postgresBranches(
   }
   return sqlBranches(runtime, {
     dialect: 'postgres',
+    migrate,
     pool: client,
     poolSize: (client as { options?: { max?: number } }).options?.max ?? 10,
     connect: () => postgresSession(client),

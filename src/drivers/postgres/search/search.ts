@@ -20,11 +20,7 @@ import {
   tombstoneHorizon,
 } from '../../shared/search/inverted-index.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
-import { searchTables } from './tables.ts'
 
-const HAS_TABLES = "select 1 where to_regclass('holdfast_search_document') is not null"
-/** Who comes second must not lock tables in which the first one already writes. */
-const CREATE = `do $create$ begin if not exists (${HAS_TABLES}) then ${searchTables} end if; end $create$`
 const DEFINE_INDEX = `
   insert into holdfast_search_index values ($1, $2) on conflict (name) do update set name = $1 returning layout`
 const DEFINE_SHARD = `
@@ -55,7 +51,6 @@ export function postgresSearch(
     async open(definition) {
       const { index, layout, shard, copy } = definition
       const name = scopeOf(namespace, index)
-      if ((await connection.plain(HAS_TABLES)).length === 0) await connection.migrate(CREATE)
       const [stored] = await connection.query<{ layout: string }>(DEFINE_INDEX, [name, layout])
       requireLayout(definition, stored?.layout)
       const drawn = runtime.random.id('search-shard').slice(0, 10)

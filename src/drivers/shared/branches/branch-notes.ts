@@ -2,10 +2,13 @@
  * Write-once notes of atomic commits, in the user's database. A branch inserts its note before it prepares, and a
  * rollback inserts the contrary. So the note tells how a branch ended, and refuses a prepare that comes late.
  */
-import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
+
+import { OutcomeUnknownError } from '../../../errors.ts'
 import type { BranchNotes } from '../../../ports/database-store.ts'
-import type { PartAnswer, PartTables, SqlDialect } from '../../../ports/transaction.ts'
-import type { Clock } from '../../../runtime/clock.ts'
+import type { PartAnswer, PartTables } from '../../../ports/transaction.ts'
+import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import { ensureSchema, type MigratedDatabase } from '../../../runtime/migrations/sql-target.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 
 /** One statement, with `?` for each value. */
 export type Ask = (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
@@ -34,31 +37,32 @@ CREATE TABLE IF NOT EXISTS holdfast_branch (
   ],
 }
 
+export const branchSchema: SqlSchema = {
+  name: 'two-phase-commit',
+  baseline: branchTables,
+  migrations: [],
+}
+
 export const insertNote: string = 'INSERT INTO holdfast_branch (id, note, at_ms) VALUES'
 const forgottenMax = 500
 /** What is left waits for the next call. */
 const batchesMax = 100
 
 export function branchNotes(
-  dialect: SqlDialect,
+  database: Omit<MigratedDatabase, 'run'>,
   ask: Ask,
-  clock: Clock,
+  runtime: Runtime,
   checkServer?: () => Promise<void>,
 ): BranchNotes {
+  const { dialect } = database
+  const { clock } = runtime
   const once = dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE id = id' : 'ON CONFLICT DO NOTHING'
-  const probe = () => ask('SELECT 1 FROM holdfast_branch WHERE 1 = 0')
   let checking: Promise<void> | undefined
 
-  /** Looks first: making an index waits for every prepared branch. */
   async function prepareTable(): Promise<void> {
     await checkServer?.()
-    await probe().catch(async (missing: unknown) => {
-      if (outcomeOf(missing) !== 'invalid') throw missing
-      for (const text of branchTables[dialect]) {
-        // Another process may make it at this moment.
-        await ask(text).catch((error: unknown) => probe().catch(() => Promise.reject(error)))
-      }
-    })
+    const run = async ({ text }: { readonly text: string }) => ({ rows: await ask(text) })
+    await ensureSchema({ runtime }, { ...database, run }, branchSchema)
   }
 
   function check(): Promise<void> {

@@ -16,6 +16,8 @@ import { poolPermit } from './pool-share.ts'
 
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect
+  /** `false`: never create the table of notes. */
+  readonly migrate: boolean
   readonly pool: object
   readonly poolSize: number
   connect(): Promise<DatabaseSession<Tx>>
@@ -42,7 +44,9 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
     const connection = await connect(runtime, engine)
     return connection.ask(text, ...values).finally(() => connection.release(true))
   }
-  const notes = branchNotes(engine.dialect, ask, runtime.clock, () => engine.check(ask))
+  const { dialect, migrate } = engine
+  const database = { dialect, migrate, session: () => engine.connect() }
+  const notes = branchNotes(database, ask, runtime, () => engine.check(ask))
   return {
     ...notes,
     prepares: true,

@@ -1,0 +1,9 @@
+/**
+ * Additive migrations of Holdfast's own SQLite file. To change a table, append one: CONTRIBUTING.md has the rules.
+ *
+ * Opening the file creates the baseline (`migrations.ts`) and sets `PRAGMA user_version`. Release 0.2 refuses a higher
+ * version, so later changes go here.
+ */
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+
+export const sqliteStoreSchema: SqlSchema = { name: 'stores', baseline: {}, migrations: [] }

@@ -1,0 +1,129 @@
+/**
+ * SQL schemas: a group of tables and routines as it was first released (the baseline), and its later migrations.
+ *
+ * A baseline is recognised by its objects, because release 0.2 and users' own migration tools create them without any
+ * record. Later migrations are recorded in `holdfast_migration`, which 0.2 does not read.
+ */
+import { baseline } from './migrator.ts'
+
+export type Dialect = 'postgres' | 'mysql' | 'sqlite'
+export type Rows = readonly Readonly<Record<string, unknown>>[]
+export type RunSql = (text: string) => Promise<Rows>
+
+export interface SqlSchema {
+  /** Stored, and shown by `holdfast migrate`. Lower-case letters, digits and `-`. */
+  readonly name: string
+  /** Frozen once released. A dialect without statements does not support the schema. */
+  readonly baseline: Readonly<Partial<Record<Dialect, readonly string[]>>>
+  /** Append only. */
+  readonly migrations: readonly SqlMigration[]
+  /** Runs before anything else is read or changed. Throws if this release must not use the store. */
+  check?(run: RunSql): Promise<void>
+}
+
+/**
+ * An additive change: the previous release must keep working after it. Every statement must be safe to repeat; on
+ * MySQL and SQLite, "this column or index exists" counts as success. A dialect that is left out needs no change.
+ */
+export interface SqlMigration {
+  /** Stored. Lower-case letters, digits and `-`. */
+  readonly name: string
+  /** Statements, which run in one transaction; or an index on an existing table, which is built without blocking writes. */
+  readonly postgres?: readonly string[] | OnlineIndex
+  readonly mysql?: readonly string[]
+  readonly sqlite?: readonly string[]
+}
+
+export interface OnlineIndex {
+  readonly index: string
+  readonly table: string
+  /** What follows the table's name in `CREATE INDEX`: `(queue, priority) where state = 0`. */
+  readonly definition: string
+}
+
+export const ledger = 'holdfast_migration'
+
+export const createLedger = (dialect: Dialect): string => `CREATE TABLE IF NOT EXISTS ${ledger} (
+  schema_name VARCHAR(64) NOT NULL,
+  name VARCHAR(100) NOT NULL,
+  applied_at TIMESTAMP${dialect === 'postgres' ? 'TZ' : ''} NOT NULL DEFAULT CURRENT_TIMESTAMP,
+  PRIMARY KEY (schema_name, name)
+)${dialect === 'mysql' ? ' ENGINE=InnoDB' : ''}`
+
+export const recordMigration = (dialect: Dialect, schema: SqlSchema, name: string): string =>
+  `INSERT INTO ${ledger} (schema_name, name) VALUES ('${schema.name}', '${name}') ${
+    dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE name = name' : 'ON CONFLICT DO NOTHING'
+  }`
+
+/** Tables that were dropped and are created again need their later migrations again. */
+export const forgetMigrations = (schema: SqlSchema): string =>
+  `DELETE FROM ${ledger} WHERE schema_name = '${schema.name}'`
+
+export const laterMigrations = (schema: SqlSchema, dialect: Dialect): readonly SqlMigration[] =>
+  schema.migrations.filter((migration) => migration[dialect] !== undefined)
+
+/** All migrations of the schema in this dialect, in order. */
+export function migrationNames(schema: SqlSchema, dialect: Dialect): readonly string[] {
+  const later = laterMigrations(schema, dialect).map(({ name }) => name)
+  return schema.baseline[dialect]?.length ? [baseline, ...later] : later
+}
+
+export interface SqlObject {
+  readonly kind: 'table' | 'index' | 'function' | 'procedure'
+  readonly name: string
+}
+
+const creation =
+  /^\s*create (?:or replace )?(table|index|function|procedure) (?:if not exists )?(holdfast_\w+)/gim
+
+/** The objects that the statements create. */
+export function objectsOf(statements: readonly string[] = []): readonly SqlObject[] {
+  return [...statements.join('\n').matchAll(creation)].map(([, kind = '', name = '']) => ({
+    kind: kind.toLowerCase() as SqlObject['kind'],
+    name,
+  }))
+}
+
+/**
+ * A condition that is true if all objects exist. It reads the catalog, so it never fails, takes no lock on the tables
+ * and needs no DDL rights. On a server, indexes are not compared: a team's own tool may have named them differently.
+ */
+export function allExist(dialect: Dialect, objects: readonly SqlObject[]): string {
+  const count = (kind: SqlObject['kind'], query: (names: string) => string): string[] => {
+    const names = objects.filter((one) => one.kind === kind).map(({ name }) => `'${name}'`)
+    return names.length === 0 ? [] : [`(${query(names.join(', '))}) = ${new Set(names).size}`]
+  }
+  const conditions = {
+    // Unlike to_regclass(), a query sees what was committed while its transaction waited for a lock.
+    postgres: () => [
+      ...count(
+        'table',
+        (names) =>
+          `SELECT count(*) FROM pg_class WHERE relname IN (${names}) AND pg_table_is_visible(oid)`,
+      ),
+      ...count(
+        'function',
+        (names) =>
+          `SELECT count(DISTINCT proname) FROM pg_proc WHERE proname IN (${names}) AND pg_function_is_visible(oid)`,
+      ),
+    ],
+    mysql: () => [
+      ...count(
+        'table',
+        (names) =>
+          `SELECT count(*) FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name IN (${names})`,
+      ),
+      ...count(
+        'procedure',
+        (names) =>
+          `SELECT count(*) FROM information_schema.routines WHERE routine_schema = DATABASE() AND routine_name IN (${names})`,
+      ),
+    ],
+    sqlite: () =>
+      objects.map(({ kind, name }) => `EXISTS (SELECT 1 FROM pragma_${kind}_info('${name}'))`),
+  }[dialect]()
+  return conditions.join('\n    AND ') || '1 = 1'
+}
+
+export const ledgerExists = (dialect: Dialect): string =>
+  allExist(dialect, [{ kind: 'table', name: ledger }])

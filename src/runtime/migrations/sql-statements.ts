@@ -1,0 +1,100 @@
+/**
+ * The statements of one SQL migration. A driver runs exactly what `holdfast migrate --print` prints.
+ */
+import { baseline } from './migrator.ts'
+import {
+  allExist,
+  createLedger,
+  type Dialect,
+  forgetMigrations,
+  laterMigrations,
+  ledger,
+  ledgerExists,
+  migrationNames,
+  type OnlineIndex,
+  objectsOf,
+  recordMigration,
+  type SqlSchema,
+} from './sql-schema.ts'
+
+/** "hold" in ASCII. Release 0.2 takes the same advisory lock. */
+export const postgresMigrationLock = 0x68_6f_6c_64
+
+/** Queries queue behind DDL that waits for a table lock, so it waits briefly and is retried. */
+const postgresLockTimeout = '500ms'
+/** One second is the shortest timeout that MySQL accepts. */
+export const mysqlLockTimeout = 'SET SESSION lock_wait_timeout = 1'
+
+/** Each statement is safe to repeat, and the last one completes the migration. */
+export function statementsOf(schema: SqlSchema, dialect: Dialect, name: string): readonly string[] {
+  if (dialect === 'postgres') {
+    return name === baseline ? [postgresBaseline(schema)] : postgresMigration(schema, name)
+  }
+  const own =
+    name === baseline
+      ? schema.baseline[dialect]
+      : schema.migrations.find((migration) => migration.name === name)?.[dialect]
+  const statements = (own ?? []).map((statement) => statement.trim())
+  if (name !== baseline) {
+    return [createLedger(dialect), ...statements, recordMigration(dialect, schema, name)]
+  }
+  if (laterMigrations(schema, dialect).length === 0) return statements
+  return [createLedger(dialect), forgetMigrations(schema), ...statements]
+}
+
+/** Creates the schema in a database that lacks it. */
+export const allStatementsOf = (schema: SqlSchema, dialect: Dialect): readonly string[] =>
+  migrationNames(schema, dialect).flatMap((name) => statementsOf(schema, dialect, name))
+
+const script = (statements: readonly string[]): string =>
+  statements.map((statement) => `${statement.trim().replace(/;$/, '')};`).join('\n')
+
+/** One statement, so it is atomic with any client and behind any pooler. Processes run it one at a time. */
+const block = (body: string): string => `DO $holdfast$ BEGIN
+SET LOCAL client_min_messages = warning;
+SET LOCAL lock_timeout = '4s';
+PERFORM pg_advisory_xact_lock(${postgresMigrationLock});
+SET LOCAL lock_timeout = '${postgresLockTimeout}';
+${body}
+END $holdfast$`
+
+function postgresBaseline(schema: SqlSchema): string {
+  const statements = schema.baseline.postgres ?? []
+  const forget =
+    laterMigrations(schema, 'postgres').length === 0
+      ? ''
+      : `IF ${ledgerExists('postgres')} THEN ${forgetMigrations(schema)}; END IF;\n`
+  return block(`IF ${allExist('postgres', objectsOf(statements))} THEN RETURN; END IF;
+${forget}${script(statements)}`)
+}
+
+function postgresMigration(schema: SqlSchema, name: string): readonly string[] {
+  const change = schema.migrations.find((migration) => migration.name === name)?.postgres ?? []
+  const recorded = (body: string): string =>
+    block(`${createLedger('postgres')};
+IF EXISTS (SELECT FROM ${ledger} WHERE schema_name = '${schema.name}' AND name = '${name}') THEN RETURN; END IF;
+${body}
+${recordMigration('postgres', schema, name)};`)
+  if (!('index' in change)) return [recorded(script(change))]
+  return [
+    block(dropIfInvalid(change)),
+    `CREATE INDEX CONCURRENTLY IF NOT EXISTS ${change.index} ON ${change.table} ${change.definition}`,
+    recorded(`IF NOT ${hasIndex(change, 'indisvalid')} THEN
+  RAISE 'index ${change.index} is not built yet' USING errcode = 'lock_not_available';
+END IF;`),
+  ]
+}
+
+const hasIndex = ({ index }: OnlineIndex, condition: string): string =>
+  `EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass('${index}') AND ${condition})`
+
+/**
+ * An interrupted concurrent build leaves an invalid index, which `IF NOT EXISTS` would accept. A build in progress is
+ * invalid too, but holds this table lock, which does not block reads or writes.
+ */
+const dropIfInvalid = (
+  change: OnlineIndex,
+): string => `IF ${hasIndex(change, 'NOT indisvalid')} THEN
+  LOCK TABLE ${change.table} IN SHARE UPDATE EXCLUSIVE MODE;
+  IF ${hasIndex(change, 'NOT indisvalid')} THEN DROP INDEX ${change.index}; END IF;
+END IF;`

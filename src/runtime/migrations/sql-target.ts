@@ -1,0 +1,170 @@
+/**
+ * Migrations on Postgres, MySQL, MariaDB and SQLite: what is pending, and how one is applied.
+ *
+ * Postgres applies a migration in one transaction. DDL on MySQL is not transactional, so there and on SQLite a migration
+ * is recorded after its last statement, and repeated from its first after a crash.
+ */
+import {
+  InvalidArgumentError,
+  isHoldfastError,
+  OutcomeUnknownError,
+  StoreBusyError,
+  UnavailableError,
+} from '../../errors.ts'
+import { settledWithin } from '../sleep.ts'
+import {
+  baseline,
+  defaultWaitMs,
+  type MigrationContext,
+  type MigrationTarget,
+  runMigrations,
+} from './migrator.ts'
+import {
+  allExist,
+  type Dialect,
+  ledger,
+  ledgerExists,
+  migrationNames,
+  objectsOf,
+  type Rows,
+  type RunSql,
+  type SqlSchema,
+} from './sql-schema.ts'
+import { mysqlLockTimeout, statementsOf } from './sql-statements.ts'
+
+/** The part of a `DatabaseStore` that migrations use. */
+export interface MigratedDatabase {
+  readonly dialect: Dialect
+  /** `false`: never run DDL. */
+  readonly migrate?: boolean | undefined
+  run(statement: { readonly text: string; readonly values: [] }): Promise<{ readonly rows: Rows }>
+  /** Used on MySQL, where locks and lock timeouts belong to a connection. Its errors are those of the client. */
+  readonly session?: (() => Promise<Session>) | undefined
+}
+
+interface Session {
+  readonly ask: RunSql
+  release(isClean: boolean): void
+}
+
+/** Creates or updates the schema. If it is up to date, this only reads. @throws as `runMigrations` does. */
+export function ensureSchema(
+  context: MigrationContext,
+  database: MigratedDatabase,
+  schema: SqlSchema,
+): Promise<readonly string[]> {
+  return runMigrations(sqlTarget(context, database, schema), context, database.migrate)
+}
+
+export function sqlTarget(
+  context: MigrationContext,
+  database: MigratedDatabase,
+  schema: SqlSchema,
+): MigrationTarget {
+  const { dialect } = database
+  const run: RunSql = async (text) => (await database.run({ text, values: [] })).rows
+  async function runAll(on: RunSql, name: string): Promise<void> {
+    for (const statement of statementsOf(schema, dialect, name)) {
+      await on(statement).catch((error: unknown) => {
+        if (!isAlreadyThere(error)) throw error
+      })
+    }
+  }
+  return {
+    schema: schema.name,
+    command: `npx holdfast migrate ${dialect === 'sqlite' ? 'sqlite:FILE' : 'URL'}`,
+    pending: () => pendingOf(run, dialect, schema),
+    apply(name) {
+      if (dialect !== 'mysql' || database.session === undefined) return runAll(run, name)
+      return withMysqlLock(context, database.session(), async (locked) => {
+        if ((await pendingOf(locked, dialect, schema)).includes(name)) await runAll(locked, name)
+      })
+    },
+    isContention,
+  }
+}
+
+async function pendingOf(
+  run: RunSql,
+  dialect: Dialect,
+  schema: SqlSchema,
+): Promise<readonly string[]> {
+  await schema.check?.(run)
+  const holds = async (condition: string): Promise<boolean> =>
+    (await run(`SELECT 1 AS yes FROM (SELECT 1 AS one) AS one WHERE ${condition}`)).length > 0
+  const names = migrationNames(schema, dialect)
+  const objects = objectsOf(schema.baseline[dialect])
+  if (objects.length > 0 && !(await holds(allExist(dialect, objects)))) return names
+  const later = names.filter((name) => name !== baseline)
+  if (later.length === 0 || !(await holds(ledgerExists(dialect)))) return later
+  const applied = await run(`SELECT name FROM ${ledger} WHERE schema_name = '${schema.name}'`)
+  return later.filter((name) => !applied.some((row) => row.name === name))
+}
+
+/** The server releases the lock when the connection ends, so a killed process does not keep it. */
+async function withMysqlLock(
+  { runtime, waitMs = defaultWaitMs }: MigrationContext,
+  connecting: Promise<Session>,
+  work: (run: RunSql) => Promise<void>,
+): Promise<void> {
+  let isSettled = false
+  const working = connecting
+    .then(async ({ ask }) => {
+      // Lock names are global to the server.
+      const [row] = await ask(
+        "SELECT GET_LOCK(CONCAT('holdfast_migration_', CRC32(IFNULL(DATABASE(), ''))), 10) AS locked",
+      )
+      if (Number(row?.locked) !== 1) throw new StoreBusyError('another process is migrating')
+      await ask(mysqlLockTimeout)
+      await work(ask)
+    })
+    .finally(() => {
+      isSettled = true
+    })
+  const answerWithinMs = Math.max(waitMs, defaultWaitMs)
+  await settledWithin(runtime.timers, answerWithinMs, working)
+  // Closed, so that the pool does not hand out a connection with our lock or our timeout.
+  const released = connecting.then((session) => session.release(false))
+  released.catch(() => {}) // `working` has the same error
+  if (!isSettled) throw new OutcomeUnknownError(`no answer within ${answerWithinMs} ms`)
+  await working.catch((cause: unknown) => {
+    throw mysqlError(cause)
+  })
+}
+
+interface ClientError {
+  readonly code?: unknown
+  readonly errno?: number
+  readonly message?: string
+}
+
+const clientErrorOf = (error: unknown): ClientError =>
+  Object(isHoldfastError(error) ? error.cause : error)
+
+/** Disk full, too many connections, shutting down, read-only, interrupted, killed. */
+const mysqlOutages = [1021, 1040, 1053, 1203, 1290, 1317, 1792, 1836, 1927, 1969]
+
+function mysqlError(cause: unknown): unknown {
+  if (isHoldfastError(cause)) return cause
+  const { errno = 0, message = 'no answer' } = clientErrorOf(cause)
+  // Error numbers of the server begin at 1000; those of the system are negative.
+  if (errno < 1_000) return new OutcomeUnknownError(message, { cause })
+  if (mysqlOutages.includes(errno)) return new UnavailableError(message, { cause })
+  return new InvalidArgumentError(message, { cause })
+}
+
+/** MySQL and SQLite have no `ADD COLUMN IF NOT EXISTS`, and MySQL has none for an index. */
+function isAlreadyThere(error: unknown): boolean {
+  const { errno } = clientErrorOf(error)
+  if (errno === 1060 || errno === 1061) return true
+  return error instanceof Error && error.message.includes('duplicate column name')
+}
+
+/** Lock timeout, deadlock or serialization failure; on Postgres also a race for one name in the catalog. */
+function isContention(error: unknown): boolean {
+  if (isHoldfastError(error) && error.code === 'busy') return true
+  const { code, errno, message = '' } = clientErrorOf(error)
+  if (code === '23505') return message.includes('"pg_')
+  const isOnPostgres = ['55P03', '40P01', '40001'].some((known) => known === code)
+  return isOnPostgres || errno === 1205 || errno === 1213 || message.includes('database is locked')
+}
