@@ -124,6 +124,7 @@ export const areas = {
     floor: 'door',
     imports: ['errors', 'node', 'ports'],
   },
+  migrations: { about: 'all schemas', floor: 'door', imports: ['*'] },
   adapters: {
     about: 'a place in each framework',
     floor: 'door',
@@ -254,6 +255,7 @@ export const entryPoints = [
   'drivers/sqlite',
   'drivers/zookeeper',
   'messaging',
+  'migrations',
   'observability',
   'ports',
   'primitives',

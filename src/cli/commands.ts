@@ -12,6 +12,7 @@ import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
 import { lab } from './lab/command-line.ts'
 import { logs } from './logs/command-line.ts'
+import { migrate } from './migrate/command-line.ts'
 import { policy } from './policy/command-line.ts'
 import { reencrypt } from './reencrypt/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
@@ -34,6 +35,7 @@ export const commands: readonly Command[] = [
   ...[up, doctor, simulate, check, dns, logs, agent],
   ...clusterCommands,
   ...transactionCommands,
+  migrate,
   tables,
   reencrypt,
   policy,

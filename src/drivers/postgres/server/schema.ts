@@ -18,7 +18,7 @@ import { sharedLeaseFunctions } from '../shared-lease-tables.ts'
 
 const format = 1
 /** Of `script`, as release 0.2 computes it. */
-const scriptDigest = ''
+const scriptDigest = '17bd183088a3788d'
 
 const script =
   leaseTables +

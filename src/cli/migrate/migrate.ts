@@ -1,0 +1,74 @@
+/**
+ * `holdfast migrate`: applies, checks or prints the migrations of one store.
+ */
+import process from 'node:process'
+import { InvalidArgumentError } from '../../errors.ts'
+import {
+  type MigrationEngine,
+  type MigrationSqlOptions,
+  migrate,
+  migrationSql,
+  pendingMigrations,
+} from '../../migrations/index.ts'
+import { standardErrorEvents } from '../../runtime/nodejs/index.ts'
+import { engineOf } from '../engine-choice.ts'
+import { type OpenStore, openStore } from './open-store.ts'
+
+export interface MigrateRequest {
+  readonly store: string | undefined
+  readonly engine: string | undefined
+  readonly print: boolean
+  readonly check: boolean
+}
+
+const engines: readonly MigrationEngine[] = ['postgres', 'mariadb', 'mysql', 'sqlite']
+
+/** @returns the exit code. */
+export async function runMigrate(
+  request: MigrateRequest,
+  options: MigrationSqlOptions,
+): Promise<number> {
+  const { print, check } = request
+  if (print && check)
+    throw new InvalidArgumentError('--print and --check were given; expected one of them')
+  const named = engines.find((name) => name === request.store)
+  if (named !== undefined && print) return written(await migrationSql(named, options), 0)
+  const { driver, close } = await storeOf(request)
+  try {
+    if (print) return written((await migrationSql(driver, options)) || '-- up to date\n', 0)
+    if (check) {
+      const pending = await pendingMigrations(driver, options)
+      return written(lines('pending', pending), pending.length === 0 ? 0 : 1)
+    }
+    const applied = await migrate(driver, { ...options, observe: [standardErrorEvents()] })
+    const granted = options.grant === undefined ? '' : `granted privileges to ${options.grant}\n`
+    return written(lines('applied', applied) + granted, 0)
+  } finally {
+    await close()
+  }
+}
+
+async function storeOf({ store, engine, print, check }: MigrateRequest): Promise<OpenStore> {
+  if (engine === undefined) {
+    const url = store ?? process.env.HOLDFAST_MIGRATE_URL
+    if (url) return openStore(url, { isReadOnly: print || check })
+    throw new InvalidArgumentError(
+      'STORE is missing; expected a URL, HOLDFAST_MIGRATE_URL, --engine, or with --print the name of an engine',
+    )
+  }
+  if (store !== undefined) {
+    throw new InvalidArgumentError('STORE and --engine were given; expected one of them')
+  }
+  const { otherwise } = await engineOf({ file: undefined, engine })
+  // The module's own client would keep the process alive.
+  const exit = () => process.stdout.write('', () => process.exit())
+  return { driver: otherwise as OpenStore['driver'], close: () => void setImmediate(exit) }
+}
+
+const lines = (verb: string, names: readonly string[]): string =>
+  names.map((name) => `${verb} ${name}\n`).join('') || 'up to date\n'
+
+function written(text: string, exitCode: number): number {
+  process.stdout.write(text)
+  return exitCode
+}

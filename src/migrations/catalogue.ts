@@ -1,0 +1,47 @@
+/**
+ * Every SQL schema of Holdfast. A new one must be listed here, or `holdfast migrate` does not create it.
+ */
+import { gaplessSequenceSchema } from '../coordination/ids/gapless-sequence.ts'
+import { fenceSchema } from '../coordination/lock/fence.ts'
+import { auditLogSchema } from '../data/audit-log/audit-table.ts'
+import { projectionSchema } from '../data/event-sourcing/checkpoint-table.ts'
+import { eventSchema } from '../data/event-sourcing/event-tables.ts'
+import { shardSchema } from '../data/sharding/ownership.ts'
+import { mariadbStoreSchema } from '../drivers/mariadb/schema.ts'
+import {
+  advisoryLockSchema,
+  postgresStoreSchema,
+  searchSchema,
+} from '../drivers/postgres/server/schema.ts'
+import { branchSchema } from '../drivers/shared/branches/branch-notes.ts'
+import { sqliteStoreSchema } from '../drivers/sqlite/schema.ts'
+import { inboxSchema } from '../messaging/inbox/inbox.ts'
+import { outboxSchema } from '../messaging/outbox/outbox-table.ts'
+import { halfMessageSchema } from '../messaging/transactional-message/evidence.ts'
+import type { Dialect, SqlSchema } from '../runtime/migrations/sql-schema.ts'
+import { answerSchema } from '../transactions/idempotency/transactional-answer.ts'
+import { participantSchema } from '../transactions/participant/effect-notes.ts'
+import type { JoinedTables } from './joined-names.ts'
+
+/** The tables and routines behind a driver's ports. */
+export const storeSchemas: Readonly<Record<Dialect, readonly SqlSchema[]>> = {
+  postgres: [postgresStoreSchema, advisoryLockSchema, searchSchema],
+  mysql: [mariadbStoreSchema],
+  sqlite: [sqliteStoreSchema],
+}
+
+/** The tables that join a user's transactions. */
+export const joinedSchemas: Readonly<Record<JoinedTables, SqlSchema>> = {
+  fence: fenceSchema,
+  outbox: outboxSchema,
+  inbox: inboxSchema,
+  'transactional-message': halfMessageSchema,
+  'gapless-sequence': gaplessSequenceSchema,
+  idempotency: answerSchema,
+  'audit-log': auditLogSchema,
+  shards: shardSchema,
+  'event-store': eventSchema,
+  projection: projectionSchema,
+  participant: participantSchema,
+  'two-phase-commit': branchSchema,
+}
