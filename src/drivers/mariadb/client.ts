@@ -4,12 +4,13 @@
  * What writes is a procedure: it sets READ COMMITTED for its own transaction and ends it, so that the pool's
  * connections keep the settings that the user gave them, and a call is one round trip.
  */
-
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
   type HoldfastError,
   InvalidArgumentError,
+  isHoldfastError,
   OutcomeUnknownError,
   UnavailableError,
 } from '../../errors.ts'
@@ -17,6 +18,7 @@ import type { PartValue } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import type { MigratedDatabase } from '../../runtime/migrations/sql-target.ts'
 import { answerWithin } from '../shared/answer-within.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
 
 /** The part of a pool of mysql2 that is used here. */
 export interface Mysql2Pool {
@@ -43,6 +45,8 @@ export interface MariadbConnectionOptions {
   readonly tables?: readonly string[]
   /** A statement without an answer for so long has an unknown outcome. Default: 5_000. */
   readonly answerWithinMs?: number
+  /** Default: background failures are not reported. */
+  readonly outages?: Outages
 }
 
 export type MariadbValue = string | number | bigint | null
@@ -55,6 +59,8 @@ export interface MariadbConnection {
   query<Row>(text: string, values?: readonly MariadbValue[]): Promise<readonly Row[]>
   /** Calls a procedure; again, if a deadlock has undone it. @returns a list of rows for each of its selects. */
   call(procedure: string, values: readonly MariadbValue[]): Promise<readonly (readonly unknown[])[]>
+  /** For the background work of the stores. */
+  readonly outages: Outages
   /** The pool stays open: it is the user's. */
   close(): void
 }
@@ -63,7 +69,13 @@ const deadlockRetriesMax = 20
 
 export function mariadbConnection(
   pool: Mysql2Pool,
-  { timers, prepare, tables = [], answerWithinMs = 5_000 }: MariadbConnectionOptions,
+  {
+    timers,
+    prepare,
+    tables = [],
+    answerWithinMs = 5_000,
+    outages = unreported,
+  }: MariadbConnectionOptions,
 ): MariadbConnection {
   let closed = false
   let made: Promise<void> | undefined
@@ -127,6 +139,7 @@ export function mariadbConnection(
   }
 
   return {
+    outages,
     async query<Row>(text: string, values: readonly MariadbValue[] = []) {
       await ready()
       return (await execute(text, values)) as readonly Row[]
@@ -188,7 +201,9 @@ const isDeadlock = (error: unknown): boolean => {
 
 /** @param sent whether the question may have reached the server. */
 export function mariadbError(cause: unknown, sent: 'sent' | 'not sent'): HoldfastError {
-  const { errno = 0, code, message } = cause as { errno?: number; code?: string; message?: string }
+  if (isHoldfastError(cause)) return cause
+  const { errno = 0, code } = Object(cause) as { errno?: number; code?: string }
+  const message = errorMessage(cause)
   if (code === 'ECONNREFUSED' || refusals.has(errno)) {
     return new UnavailableError(`MariaDB refused: ${message}`, { cause })
   }

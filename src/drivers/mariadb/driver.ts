@@ -1,14 +1,16 @@
 /**
- * MariaDB as a driver for `holdfast()`: `otherwise: mariadb(pool)`.
+ * MariaDB as a driver for `holdfast()`: `otherwise: mariadb('mysql://localhost/shop')`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireOptions } from '../../ports/arguments.ts'
+import { requireOptions } from '../../ports/arguments.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { noClientError } from '../shared/connection/url.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
 import { mariadbBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
@@ -19,8 +21,11 @@ import { mariadbQueues } from './queues.ts'
 import { mariadbRates } from './rates/rates.ts'
 import { mariadbRecords } from './records.ts'
 import { mariadbStoreSchema } from './schema.ts'
+import { urlPool } from './server/url-pool.ts'
 
 export interface MariadbOptions extends MigrateOption {}
+
+const names = optionNames<MariadbOptions>({ migrate: true })
 
 export interface Mysql2CallbackPool {
   promise(): Mysql2Pool
@@ -30,19 +35,17 @@ export interface Mysql2CallbackPool {
  * Leases, records, queues, logs and rates in your MariaDB (10.6 or later), and the database itself for what joins your transactions, also in
  * MySQL. Tables and procedures begin with `holdfast_` and are made when first needed. There are no notifications between
  * processes: others find a change when they look.
- * @param pool of mysql2, with promises or with callbacks. It stays open when the node stops.
+ * @param server a `mysql://` or `mariadb://` URL, which needs the package `mysql2`: the driver opens a pool and closes it
+ * when the node stops. Or your pool of mysql2, with promises or with callbacks, which stays open.
  */
 export function mariadb(
-  pool: Mysql2Pool | Mysql2CallbackPool,
+  server: string | Mysql2Pool | Mysql2CallbackPool,
   options?: MariadbOptions,
 ): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'database'> &
   BranchDatabase<Mysql2Transaction> &
   Database<Mysql2Transaction> {
-  requireGiven('pool of mariadb()', pool)
-  const promised = 'promise' in pool ? pool.promise() : pool
-  if (typeof promised.query !== 'function' || typeof promised.getConnection !== 'function') {
-    throw new InvalidArgumentError('pool of mariadb() has no query; expected a pool of mysql2')
-  }
+  const owned = typeof server === 'string' ? urlPool(server) : undefined
+  const promised = owned ?? promisedPool(server)
   requireOptions('options of mariadb()', options)
   const migrate = migrateOption(options)
   return {
@@ -51,11 +54,16 @@ export function mariadb(
     name: 'mariadb',
     offers: { leases: true, records: true, queues: true, logs: true, rates: true, database: true },
     branches: (runtime) => mariadbBranches(promised, runtime, migrate),
-    async open({ runtime, namespace, observer }) {
+    async open(context) {
+      checkOptionNames(context, 'mariadb()', options, names)
+      const { runtime, namespace, observer } = context
       const { timers } = runtime
-      const database = { ...mariadbDatabase(promised), migrate }
-      const connection = mariadbConnection(promised, {
+      const { pool, release } = (await owned?.retain(timers)) ?? { pool: promised }
+      const { outages, close: endReports } = driverOutages(context)
+      const database = { ...mariadbDatabase(pool), migrate }
+      const connection = mariadbConnection(pool, {
         timers,
+        outages,
         prepare: (run) =>
           ensureSchema({ runtime, observer }, { ...database, run }, mariadbStoreSchema),
       })
@@ -63,7 +71,7 @@ export function mariadb(
       const queues = mariadbQueues(connection, { runtime, namespace })
       const logs = mariadbLogs(connection, { runtime, namespace })
       // mysql2 has no public counts.
-      const inner = Object(Object(promised).pool)
+      const inner = Object(Object(pool).pool)
       const withdraw = publishPool(observer, 'mariadb', () => ({
         open: inner._allConnections?.length,
         idle: inner._freeConnections?.length,
@@ -78,12 +86,22 @@ export function mariadb(
         rates: mariadbRates(connection, { timers, namespace }),
         database,
         async close() {
+          endReports()
           withdraw()
           await Promise.all([queues.close(), logs.close()])
           records.close()
           connection.close()
+          await release?.()
         },
       }
     },
   }
+}
+
+/** @throws {InvalidArgumentError} */
+function promisedPool(given: unknown): Mysql2Pool {
+  const pool: Partial<Mysql2Pool> = Object(given).promise?.() ?? Object(given)
+  if (typeof pool.query === 'function' && typeof pool.getConnection === 'function')
+    return pool as Mysql2Pool
+  throw noClientError('pool of mariadb()', given, 'a pool of mysql2, or a mysql:// URL')
 }

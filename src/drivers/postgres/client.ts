@@ -10,7 +10,9 @@
 import { ClosedError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { postgresError } from './server/errors.ts'
+import { type PgNotifications, pgNotifications } from './server/notifications.ts'
 
 /** The part of pg's `Pool` used here. */
 export interface PgPool {
@@ -54,6 +56,8 @@ export interface PostgresConnectionOptions {
   readonly answerWithinMs?: number
   /** `false` behind a pooler that gives each transaction another session. Default: `true`. */
   readonly isPrepared?: boolean
+  /** Default: background failures are not reported. */
+  readonly outages?: Outages
 }
 
 export interface PostgresListener {
@@ -72,8 +76,10 @@ export interface PostgresConnection {
   plain<Row>(text: string): Promise<readonly Row[]>
   /** Statements without arguments, in one transaction: tables and functions. One process at a time. */
   migrate(script: string): Promise<void>
-  /** Holds one connection of the pool for all channels. @returns ends it. */
+  /** Holds one connection of the pool for all channels, and reports its outages. @returns ends it. */
   listen(channel: string, listener: PostgresListener): Promise<() => void>
+  /** For the background work of the stores. */
+  readonly outages: Outages
   close(): void
 }
 
@@ -81,7 +87,8 @@ export function postgresConnection(
   client: PostgresClient,
   options: PostgresConnectionOptions,
 ): PostgresConnection {
-  const { timers, answerWithinMs = 5_000, isPrepared = true } = options
+  const { timers, answerWithinMs = 5_000, isPrepared = true, outages = unreported } = options
+  const listening = outages('the LISTEN connection to Postgres')
   const names = new Map<string, string>()
   const ends = new Set<() => void>()
   let closed = false
@@ -120,6 +127,7 @@ export function postgresConnection(
   }
 
   return {
+    outages,
     async query<Row>(text: string, values: readonly PostgresArgument[] = []) {
       return (await run(text, values.map(argument))) as readonly Row[]
     },
@@ -140,10 +148,12 @@ export function postgresConnection(
           if (times > 1) listener.missed?.()
         }
         const hear = (text: string) => listener.message(text)
-        const { unlisten } = await client.listen(channel, hear, back)
+        const { unlisten } = await listening.track(
+          Promise.resolve(client.listen(channel, hear, back)),
+        )
         end = () => void unlisten().catch(() => {}) // the connection is gone, and the channel with it
       } else {
-        notifications ??= pgNotifications(client, timers)
+        notifications ??= pgNotifications(client, timers, listening)
         end = await notifications.listen(channel, listener)
       }
       ends.add(end)
@@ -178,91 +188,4 @@ export function digest(text: string): string {
     hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n)
   }
   return hash.toString(16)
-}
-
-interface PgNotifications {
-  listen(channel: string, listener: PostgresListener): Promise<() => void>
-  end(): void
-}
-
-/** pg has no listener that comes back after a loss, so this one connects again each second. */
-function pgNotifications(pool: PgPool, timers: Timers): PgNotifications {
-  const listeners = new Map<string, Set<PostgresListener>>()
-  let connected: Promise<PgPoolClient> | undefined
-  let retry: Timer | undefined
-  let ended = false
-
-  async function connect(): Promise<PgPoolClient> {
-    const client = await pool.connect()
-    let lost = false
-    const lose = () => {
-      if (lost || ended) return
-      lost = true
-      client.release(true)
-      connected = undefined
-      again()
-    }
-    client.on('error', lose)
-    client.on('end', lose)
-    client.on('notification', (event) => {
-      const { channel, payload = '' } = event as { channel: string; payload?: string }
-      for (const listener of listeners.get(channel) ?? []) listener.message(payload)
-    })
-    try {
-      for (const channel of listeners.keys()) await client.query({ text: `listen "${channel}"` })
-    } catch (error) {
-      lose()
-      throw error
-    }
-    return client
-  }
-  function again(): void {
-    if (ended || listeners.size === 0) return
-    retry?.cancel()
-    const reconnect = () => {
-      connected ??= connect()
-      connected.then(
-        () => {
-          for (const all of listeners.values()) for (const listener of all) listener.missed?.()
-        },
-        () => {
-          connected = undefined
-          again()
-        },
-      )
-    }
-    retry = timers.schedule(1_000, reconnect, { background: true })
-  }
-
-  return {
-    async listen(channel, listener) {
-      const known = listeners.get(channel)
-      const all = known ?? new Set()
-      all.add(listener)
-      listeners.set(channel, all)
-      try {
-        const wasConnected = connected !== undefined
-        connected ??= connect()
-        const client = await connected
-        if (wasConnected && !known) await client.query({ text: `listen "${channel}"` })
-      } catch (error) {
-        connected = undefined
-        all.delete(listener)
-        if (all.size === 0) listeners.delete(channel)
-        throw postgresError(error)
-      }
-      return () => {
-        all.delete(listener)
-        if (all.size > 0 || listeners.get(channel) !== all) return
-        listeners.delete(channel)
-        const stop = { text: `unlisten "${channel}"` }
-        connected?.then((client) => client.query(stop)).catch(() => {}) // gone with its connection
-      }
-    },
-    end() {
-      ended = true
-      retry?.cancel()
-      connected?.then((client) => client.release(true)).catch(() => {}) // there was none
-    },
-  }
 }

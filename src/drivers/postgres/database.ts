@@ -5,14 +5,16 @@
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Database, DatabaseSession } from '../../ports/transaction.ts'
+import type { Timers } from '../../runtime/clock.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
+import { keptSubscription } from '../shared/kept-subscription.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import type { PostgresClient, PostgresConnection } from './client.ts'
 import { postgresError } from './server/errors.ts'
 
 const channel = 'holdfast_database'
 
-export function postgresDatabase(connection: PostgresConnection): DatabaseStore {
+export function postgresDatabase(connection: PostgresConnection, timers: Timers): DatabaseStore {
   return {
     dialect: 'postgres',
     async run({ text, values }) {
@@ -22,16 +24,13 @@ export function postgresDatabase(connection: PostgresConnection): DatabaseStore 
       )
       return { rows, changed: rows.length }
     },
-    listen(topic, wake) {
-      const message = (told: string) => (told === topic ? wake() : undefined)
-      // Behind a pooler there are no notifications: who listens looks by itself, too.
-      const listening = connection.listen(channel, { message, missed: wake }).catch(() => () => {})
-      return () => {
-        listening.then((end) => end())
-      }
-    },
+    // Behind a pooler there are no notifications, so every listener polls, too.
+    listen: (topic, wake) =>
+      keptSubscription(timers, wake, (missed) =>
+        connection.listen(channel, { message: (told) => told === topic && missed(), missed }),
+      ),
     notify(topic) {
-      connection.query('select pg_notify($1, $2)', [channel, topic]).catch(() => {})
+      connection.query('select pg_notify($1, $2)', [channel, topic]).catch(() => {}) // listeners poll, too
     },
   }
 }

@@ -1,27 +1,22 @@
 /**
- * Postgres as a driver for `holdfast()`: `otherwise: postgres(pool)`.
+ * Postgres as a driver for `holdfast()`: `otherwise: postgres('postgres://localhost/shop')`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
+import { requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
-import type { Driver, DriverContext } from '../../ports/driver.ts'
+import type { Driver, DriverContext, DriverStores } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SearchStore } from '../../ports/search/search-store.ts'
 import type { Database } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { driverOutages, type Outages } from '../shared/connection/outages.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
 import { advisoryLeases } from './advisory/leases.ts'
 import { postgresBranches } from './branches/branches.ts'
-import {
-  type PgPool,
-  type PostgresClient,
-  type PostgresConnection,
-  type PostgresJs,
-  postgresConnection,
-} from './client.ts'
+import { type PostgresClient, type PostgresConnection, postgresConnection } from './client.ts'
 import { type PgTransaction, postgresDatabase, postgresTransactions } from './database.ts'
 import { postgresLeases } from './leases.ts'
 import { postgresLogs } from './logs/logs.ts'
@@ -29,6 +24,7 @@ import { postgresQueues } from './queues.ts'
 import { postgresRates } from './rates/rates.ts'
 import { postgresRecords } from './records.ts'
 import { postgresRegistry } from './registry.ts'
+import { clientSource } from './server/client-source.ts'
 import { ownConnections } from './server/own-connections.ts'
 import { checkNotifications, checkServer } from './server/preflight.ts'
 import { advisoryLockSchema, postgresStoreSchema, searchSchema } from './server/schema.ts'
@@ -41,26 +37,31 @@ export interface PostgresOptions extends MigrateOption {
   readonly locks?: 'lease' | 'advisory'
 }
 
+type PostgresPort =
+  | 'leases'
+  | 'registry'
+  | 'records'
+  | 'queues'
+  | 'logs'
+  | 'rates'
+  | 'search'
+  | 'database'
+
+const names = optionNames<PostgresOptions>({ locks: true, migrate: true })
+
 /**
  * Leases, registry, records, queues, logs, rates and search in your Postgres, and the database itself for what joins your
  * transactions. The tables begin with `holdfast_` and are made when it opens.
- * @param client your pool of `pg`, or your `postgres` client. It stays open when the node stops. Signs of life do not wait
- * behind your queries: they have two connections made from the pool's options, or one reserved of `postgres`.
+ * @param server a `postgres://` URL, which needs the package `pg`: the driver opens a pool and closes it when the node
+ * stops. Or your pool of `pg` or your `postgres` client, which stays open. Heartbeats do not wait behind your queries:
+ * they have two connections made from the pool's options, or one reserved of `postgres`.
  */
 export function postgres(
-  client: PostgresClient,
+  server: string | PostgresClient,
   options: PostgresOptions = {},
-): Driver<'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'search' | 'database'> &
-  BackupSource &
-  BranchDatabase<PgTransaction> &
-  Database<PgTransaction> {
-  // postgres.js is a function.
-  const known = client as Partial<PgPool & PostgresJs> | null | undefined
-  if (typeof (known?.unsafe ?? known?.connect) !== 'function') {
-    throw new InvalidArgumentError(
-      `client of postgres() is ${shownValue(client)}; expected a pool of pg, or what postgres() of postgres.js gives`,
-    )
-  }
+): Driver<PostgresPort> & BackupSource & BranchDatabase<PgTransaction> & Database<PgTransaction> {
+  const source = clientSource(server)
+  const { client } = source
   requireOptions('options of postgres()', options)
   const { locks = 'lease' } = options
   requireOneOf('locks', locks, ['lease', 'advisory'])
@@ -82,65 +83,88 @@ export function postgres(
     backupEngine: async (context) =>
       (await import('./backup/engine.ts')).postgresBackup(client, context),
     branches: (runtime) => postgresBranches(client, runtime, migrate),
-    async open({ runtime, namespace, ports, observer }) {
-      const { timers } = runtime
-      // What joins the user's transactions has tables of its own, and looks by itself where nothing is notified.
-      const isDatabaseOnly = ports?.every((port) => port === 'database') ?? false
-      const hasStores = ports?.some((port) => port !== 'database' && port !== 'search') ?? true
-      const own = ownConnections(client)
-      const signsOfLife = postgresConnection(own.client, { timers })
-      const connection: PostgresConnection = {
-        ...postgresConnection(client, { timers, isPrepared: !isDatabaseOnly }),
-        listen: signsOfLife.listen,
-      }
-      const close = (): void => {
-        connection.close()
-        signsOfLife.close()
-        own.end()
-      }
-      const database = { ...postgresDatabase(connection), migrate }
-      const ensure = (schema: SqlSchema) => ensureSchema({ runtime, observer }, database, schema)
-      try {
-        await checkServer(connection)
-        if (hasStores) {
-          await checkNotifications(connection, runtime)
-          await ensure(postgresStoreSchema)
-          if (locks === 'advisory') await ensure(advisoryLockSchema)
-        }
-      } catch (error) {
-        close()
-        throw error
-      }
-      const advisory =
-        locks === 'advisory' && hasStores
-          ? await advisoryLeases(client, connection, { runtime, namespace })
-          : undefined
-      const queues = postgresQueues(connection, { runtime, namespace })
-      const logs = postgresLogs(connection, { runtime, namespace })
-      const withdraw = publishPool(observer, 'postgres', () => {
-        const { totalCount, idleCount, waitingCount, options } = Object(client)
-        return {
-          open: totalCount,
-          idle: idleCount,
-          waiting: waitingCount,
-          connectionsMax: options?.max,
-        }
-      })
+    async open(context) {
+      checkOptionNames(context, 'postgres()', options, names)
+      const { outages, close: endReports } = driverOutages(context)
+      const { client: opened, release } = await source.open(context.runtime.timers, outages)
+      const stores = await openStores(opened, { ...context, outages }, { locks, migrate }).catch(
+        async (error: unknown) => {
+          endReports()
+          await release()
+          throw error
+        },
+      )
       return {
-        leases: advisory ?? postgresLeases(connection, { runtime, namespace, signsOfLife }),
-        registry: postgresRegistry(connection, { runtime, namespace, signsOfLife }),
-        records: postgresRecords(connection, { timers, namespace }),
-        queues,
-        database,
-        logs,
-        rates: postgresRates(connection, { timers, namespace }),
-        search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
+        ...stores,
         async close() {
-          withdraw()
-          await Promise.all([queues.close(), logs.close(), advisory?.close()])
-          close()
+          endReports()
+          await stores.close().finally(release)
         },
       }
+    },
+  }
+}
+
+async function openStores(
+  client: PostgresClient,
+  { runtime, namespace, ports, observer, outages }: DriverContext & { readonly outages: Outages },
+  { locks, migrate = true }: PostgresOptions,
+): Promise<DriverStores<PostgresPort>> {
+  const { timers } = runtime
+  // What joins the user's transactions has tables of its own, and looks by itself where nothing is notified.
+  const isDatabaseOnly = ports?.every((port) => port === 'database') ?? false
+  const own = ownConnections(client)
+  const signsOfLife = postgresConnection(own.client, { timers, outages })
+  const connection: PostgresConnection = {
+    ...postgresConnection(client, { timers, outages, isPrepared: !isDatabaseOnly }),
+    listen: signsOfLife.listen,
+  }
+  const close = (): void => {
+    connection.close()
+    signsOfLife.close()
+    own.end()
+  }
+  const database = { ...postgresDatabase(connection, timers), migrate }
+  const ensure = (schema: SqlSchema) => ensureSchema({ runtime, observer }, database, schema)
+  let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
+  try {
+    await checkServer(connection)
+    if (ports?.some((port) => port !== 'database' && port !== 'search') ?? true) {
+      await checkNotifications(connection, runtime)
+      await ensure(postgresStoreSchema)
+      if (locks === 'advisory') {
+        await ensure(advisoryLockSchema)
+        advisory = await advisoryLeases(client, connection, { runtime, namespace })
+      }
+    }
+  } catch (error) {
+    close()
+    throw error
+  }
+  const queues = postgresQueues(connection, { runtime, namespace })
+  const logs = postgresLogs(connection, { runtime, namespace })
+  const withdraw = publishPool(observer, 'postgres', () => {
+    const { totalCount, idleCount, waitingCount, options } = Object(client)
+    return {
+      open: totalCount,
+      idle: idleCount,
+      waiting: waitingCount,
+      connectionsMax: options?.max,
+    }
+  })
+  return {
+    leases: advisory ?? postgresLeases(connection, { runtime, namespace, signsOfLife }),
+    registry: postgresRegistry(connection, { runtime, namespace, signsOfLife }),
+    records: postgresRecords(connection, { timers, namespace }),
+    queues,
+    database,
+    logs,
+    rates: postgresRates(connection, { timers, namespace }),
+    search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
+    async close() {
+      withdraw()
+      await Promise.all([queues.close(), logs.close(), advisory?.close()])
+      close()
     },
   }
 }

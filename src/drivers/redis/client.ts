@@ -6,11 +6,15 @@
  * one `INCR` counts twice and a release that worked is answered with "was not yours". Here a command
  * leaves at most once, and an answer that does not come is an `OutcomeUnknownError`.
  */
+
 import { createHash } from 'node:crypto'
 import { ClosedError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
+import { processHold } from '../shared/connection/process-hold.ts'
 import { isMissingScript, redisError } from './server/errors.ts'
 import { type Link, openLink } from './server/link.ts'
+import { type Messages, openMessages } from './server/messages.ts'
 
 /** The part of ioredis used here. */
 export interface IoredisClient {
@@ -53,6 +57,8 @@ export interface RedisConnectionOptions {
    * than any command blocks: give blocking commands a connection of their own.
    */
   readonly silentMsMax?: number
+  /** Default: background failures are not reported. */
+  readonly outages?: Outages
 }
 
 export interface RedisListener {
@@ -70,7 +76,7 @@ export interface RedisConnection {
     keys: readonly string[],
     values: readonly (string | number)[],
   ): Promise<unknown>
-  /** Uses a second connection, opened by the first call. @returns ends it. */
+  /** Uses a second connection, opened by the first call, which reports its own outages. @returns ends it. */
   subscribe(channel: string, listener: RedisListener): Promise<() => void>
   close(): void
 }
@@ -79,7 +85,8 @@ export function redisConnection(
   client: RedisClient,
   options: RedisConnectionOptions,
 ): RedisConnection {
-  const { timers, silentMsMax = 5_000 } = options
+  const { timers, silentMsMax = 5_000, outages = unreported } = options
+  const hold = processHold(timers)
   const digests = new Map<string, string>()
   let commands: Link | undefined
   let messages: Messages | undefined
@@ -105,6 +112,7 @@ export function redisConnection(
   function currentLink(): Link {
     if (closed) throw new ClosedError('the connection to Redis was closed')
     if (commands === undefined || commands.isOver()) {
+      commands?.end()
       commands = openLink(client, options)
       digests.clear() // it may reach a server that has restarted
     }
@@ -115,6 +123,7 @@ export function redisConnection(
     const link = currentLink()
     if (!link.isReady()) await link.ready()
     inFlight += 1
+    hold.begin()
     watchSilence()
     try {
       return await link.send(words.map(String))
@@ -122,6 +131,7 @@ export function redisConnection(
       throw redisError(error)
     } finally {
       inFlight -= 1
+      hold.end()
       answers += 1
     }
   }
@@ -144,7 +154,7 @@ export function redisConnection(
     },
     async subscribe(channel, listener) {
       if (closed) throw new ClosedError('the connection to Redis was closed')
-      messages ??= openMessages(client, options)
+      messages ??= openMessages(client, options, outages('the pub/sub connection to Redis'))
       return messages.subscribe(channel, listener)
     },
     close() {
@@ -153,67 +163,5 @@ export function redisConnection(
       commands?.end()
       messages?.end()
     },
-  }
-}
-
-interface Messages {
-  subscribe(channel: string, listener: RedisListener): Promise<() => void>
-  end(): void
-}
-
-function openMessages(client: RedisClient, options: RedisConnectionOptions): Messages {
-  const listeners = new Map<string, Set<RedisListener>>()
-  const each = (channel: string, tell: (listener: RedisListener) => void): void => {
-    for (const listener of listeners.get(channel) ?? []) tell(listener)
-  }
-  const hear = new Map<string, (message: string) => void>()
-  let connections = 0
-  const link = openLink(client, options, () => {
-    connections += 1
-    if (connections === 1) return
-    for (const channel of listeners.keys()) {
-      ask(channel).then(
-        () => each(channel, (listener) => listener.missed?.()),
-        () => {}, // lost again: the next connection asks again
-      )
-    }
-  })
-  if ('io' in link) {
-    link.io.on('message', (channel, text) =>
-      each(String(channel), (listener) => listener.message(String(text))),
-    )
-  }
-  function ask(channel: string): Promise<unknown> {
-    if ('io' in link) return link.io.subscribe(channel)
-    let listener = hear.get(channel)
-    if (!listener) {
-      listener = (text) => each(channel, (one) => one.message(text))
-      hear.set(channel, listener)
-    }
-    return link.node.subscribe(channel, listener)
-  }
-  return {
-    async subscribe(channel, listener) {
-      if (!link.isReady()) await link.ready()
-      const known = listeners.get(channel)
-      const all = known ?? new Set()
-      all.add(listener)
-      listeners.set(channel, all)
-      if (!known) {
-        await ask(channel).catch((error: unknown) => {
-          listeners.delete(channel)
-          throw redisError(error)
-        })
-      }
-      return () => {
-        all.delete(listener)
-        if (all.size > 0 || listeners.get(channel) !== all) return
-        listeners.delete(channel)
-        hear.delete(channel)
-        const own = 'io' in link ? link.io : link.node
-        own.unsubscribe(channel).catch(() => {}) // the connection is gone, and the subscription with it
-      }
-    },
-    end: () => link.end(),
   }
 }

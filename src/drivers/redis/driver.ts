@@ -1,12 +1,16 @@
 /**
- * Redis as a driver for `holdfast()`: `leases: redis(client)`.
+ * Redis as a driver for `holdfast()`: `leases: redis('redis://localhost')`.
  */
 
-import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
+import { CapabilityMissingError } from '../../errors.ts'
+import { requireGiven, requireInteger } from '../../ports/arguments.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type MigrationTarget, runMigrations } from '../../runtime/migrations/migrator.ts'
+import { guardClient } from '../shared/connection/client-errors.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { noClientError } from '../shared/connection/url.ts'
 import { redisCache } from './cache/cache.ts'
 import { type RedisClient, type RedisConnection, redisConnection } from './client.ts'
 import type { RedisClusterClient } from './cluster/clients.ts'
@@ -17,6 +21,7 @@ import { redisQueues } from './queues.ts'
 import { redisRates } from './rates/rates.ts'
 import { redisRecords } from './records.ts'
 import { redisRegistry } from './registry.ts'
+import { type ClientSource, clientSource } from './server/client-source.ts'
 import { confirmedLeases } from './server/confirmed-leases.ts'
 import { redisTarget } from './server/migrations.ts'
 import { checkServer } from './server/preflight.ts'
@@ -29,33 +34,43 @@ export interface RedisOptions extends MigrateOption {
   readonly confirmedBy?: number
 }
 
+const names = optionNames<RedisOptions>(
+  { confirmedBy: true, migrate: true },
+  { replicas: 'confirmedBy' },
+)
+
 type ServerDriver = Driver<
   'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'cache' | 'rates'
 >
 
 /**
  * Leases, registry, records, queues, logs, cache and rates on one Redis server, or on the master of a Sentinel group.
- * @param client yours, of ioredis or node-redis. Connections of our own are made from its options; it stays as it is.
+ * @param client a `redis://` or `rediss://` URL, which needs the package `ioredis` or `redis`; or your client of either.
+ * The driver makes its own connections from it, and closes them when the node stops. Your client stays open.
  */
-export function redis(client: RedisClient, options?: RedisOptions): ServerDriver
+export function redis(client: string | RedisClient, options?: RedisOptions): ServerDriver
 /** Leases on a Redis Cluster; the node refuses the other ports by name. */
 export function redis(client: RedisClusterClient, options?: MigrateOption): Driver<'leases'>
 export function redis(
-  client: RedisClient | RedisClusterClient,
+  client: string | RedisClient | RedisClusterClient,
   options: RedisOptions = {},
 ): Driver<'leases'> {
   const known: Partial<RedisClient> = Object(client)
-  if (!known.duplicate || !known.subscribe) {
-    throw new InvalidArgumentError(
-      `client of redis() is ${shownValue(client)}; expected a client of ioredis or node-redis`,
+  if (typeof client !== 'string' && (!known.duplicate || !known.subscribe)) {
+    throw noClientError(
+      'client of redis()',
+      client,
+      'a client of ioredis or node-redis, or a redis:// URL',
     )
   }
   requireGiven('options of redis()', options)
   const { confirmedBy = 0 } = options
   requireInteger('confirmedBy', confirmedBy, 0, 100)
-  const migrate = migrateOption(options)
-  if (!('slots' in client)) return onServer(client, confirmedBy, migrate)
-  if (confirmedBy === 0) return onCluster(client, migrate)
+  migrateOption(options)
+  if (typeof client === 'string' || !('slots' in client)) {
+    return onServer(clientSource('redis()', client), options)
+  }
+  if (confirmedBy === 0) return onCluster(client, options)
   throw new CapabilityMissingError(
     `confirmedBy is ${confirmedBy}; expected 0 on a Redis Cluster, where this driver does not wait for replicas`,
   )
@@ -83,21 +98,34 @@ async function prepare(
   }
 }
 
-function onCluster(client: RedisClusterClient, migrate: boolean): Driver<'leases'> {
+function onCluster(client: RedisClusterClient, options: RedisOptions): Driver<'leases'> {
+  const reportErrors = guardClient(client, 'ready')
   return {
     name: 'redis-cluster',
     offers: { leases: true },
     async open(context) {
+      checkOptionNames(context, 'redis()', options, names)
       const { runtime, namespace } = context
-      const connection = clusterConnection(client, { timers: runtime.timers })
-      const migrations = await prepare(connection, context, migrate)
+      const { outages, close: endReports } = driverOutages(context)
+      const connection = clusterConnection(client, { timers: runtime.timers, outages })
+      const migrations = await prepare(connection, context, migrateOption(options))
       const leases = redisLeases(connection, { runtime, namespace })
-      return { leases, migrations, close: async () => connection.close() }
+      const unguard = reportErrors(outages('your Redis client'))
+      return {
+        leases,
+        migrations,
+        async close() {
+          endReports()
+          unguard()
+          connection.close()
+        },
+      }
     },
   }
 }
 
-function onServer(client: RedisClient, confirmedBy: number, migrate: boolean): ServerDriver {
+function onServer(source: ClientSource, options: RedisOptions): ServerDriver {
+  const { confirmedBy = 0 } = options
   return {
     name: 'redis',
     offers: {
@@ -110,14 +138,18 @@ function onServer(client: RedisClient, confirmedBy: number, migrate: boolean): S
       rates: true,
     },
     async open(context) {
+      checkOptionNames(context, 'redis()', options, names)
       const { runtime, namespace } = context
       const { timers } = runtime
-      const connection = redisConnection(client, { timers })
-      const migrations = await prepare(connection, context, migrate)
+      const client = await source.load()
+      const { outages, close: endReports } = driverOutages(context)
+      const connection = redisConnection(client, { timers, outages })
+      const migrations = await prepare(connection, context, migrateOption(options))
       const queues = redisQueues(client, { runtime, namespace })
       const logs = redisLogs(connection, { runtime, namespace })
       const leases = redisLeases(connection, { runtime, namespace })
       const waits = redisConnection(client, { timers }) // connects when it is first used
+      const unguard = source.reportErrors(outages('your Redis client'))
       return {
         leases:
           confirmedBy > 0 ? confirmedLeases(leases, waits, { namespace, confirmedBy }) : leases,
@@ -129,6 +161,8 @@ function onServer(client: RedisClient, confirmedBy: number, migrate: boolean): S
         rates: redisRates(connection, { timers, namespace }),
         migrations,
         async close() {
+          endReports()
+          unguard()
           await Promise.all([queues.close(), logs.close()])
           waits.close()
           connection.close()

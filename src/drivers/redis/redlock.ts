@@ -7,6 +7,7 @@
  * reply is that the holder's own deadline covers all but the pause between the check and the act. Where two holders at
  * once do harm, take an engine with tokens.
  */
+
 import {
   InvalidArgumentError,
   LeaseLostError,
@@ -22,7 +23,11 @@ import {
   type LeaseStore,
   leaseDriftMargin,
 } from '../../ports/lease-store.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { noClientError } from '../shared/connection/url.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -35,6 +40,7 @@ import { leasePolls } from '../shared/polling/lease-polls.ts'
 import { type RedisClient, type RedisConnection, redisConnection } from './client.ts'
 import { extendScript, freeScript, readScript, voteScript } from './redlock-scripts.ts'
 import { isElected, quorumOf, type Tally, vote } from './redlock-votes.ts'
+import { clientSource } from './server/client-source.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'none',
@@ -60,20 +66,26 @@ export interface RedlockOptions {
 }
 
 const mastersMax = 15
+const names = optionNames<RedlockOptions>({ restartDelayMs: true })
 
 /**
  * Locks for `fence: false`, on masters that know nothing of each other.
- * @param clients of 3 to 15 masters without replicas, usually 5; of ioredis or node-redis. They stay as they are.
+ * @param clients of 3 to 15 masters without replicas, usually 5: URLs, or clients of ioredis or node-redis.
  */
 export function redlock(
-  clients: readonly RedisClient[],
+  clients: readonly (string | RedisClient)[],
   options: RedlockOptions = {},
 ): Driver<'leases'> {
   requireList('clients of redlock()', clients, mastersMax)
   for (const client of clients) {
-    if (typeof client?.duplicate === 'function') continue
-    throw new InvalidArgumentError('a client of redlock() is no client of ioredis or node-redis')
+    if (typeof client === 'string' || typeof client?.duplicate === 'function') continue
+    throw noClientError(
+      'a client of redlock()',
+      client,
+      'a client of ioredis or node-redis, or a redis:// URL',
+    )
   }
+  const sources = clients.map((client) => clientSource('redlock()', client))
   if (clients.length < 3) {
     const message = `redlock() has ${clients.length} clients; expected 3 or more, as 2 cannot lose one`
     throw new InvalidArgumentError(message)
@@ -84,17 +96,31 @@ export function redlock(
   return {
     name: 'redlock',
     offers: { leases: true },
-    async open({ runtime, namespace }) {
-      const { timers } = runtime
-      const masters = clients.map((client) => redisConnection(client, { timers }))
+    async open(context) {
+      checkOptionNames(context, 'redlock()', options, names)
+      const { runtime, namespace } = context
+      const loaded = await Promise.all(sources.map(({ load }) => load()))
+      const { outages, close: endReports } = driverOutages(context)
+      const masters = loaded.map((client, index) =>
+        reported(
+          redisConnection(client, { timers: runtime.timers }),
+          outages(`master ${index + 1} of redlock()`),
+        ),
+      )
       return {
         leases: redlockLeases(masters, { ...options, runtime, namespace }),
         async close() {
+          endReports()
           for (const master of masters) master.close()
         },
       }
     },
   }
+}
+
+/** A majority hides the loss of a master from every caller. */
+function reported(master: RedisConnection, outage: Outage): RedisConnection {
+  return { ...master, script: (...call) => outage.track(master.script(...call)) }
 }
 
 export interface RedlockLeasesOptions extends RedlockOptions {

@@ -28,6 +28,7 @@ export function keptSubscription(
       end = unsubscribe
       notify()
     } catch {
+      // The connection has reported it, and reports the recovery.
       if (stopped) return
       retry = timers.schedule(retryMs, () => void attempt(), { background: true })
     }

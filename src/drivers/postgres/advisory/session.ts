@@ -2,9 +2,11 @@
  * The session that holds advisory locks: one connection of the user's pool, kept for as long as it lives. Every answer
  * says which backend gave it, so that a connection that came back as another session is noticed.
  */
+
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { answerWithin } from '../../shared/answer-within.ts'
+import { processHold, unref } from '../../shared/connection/process-hold.ts'
 import type { PgPoolClient, PostgresClient } from '../client.ts'
 import { postgresError } from '../server/errors.ts'
 
@@ -54,7 +56,7 @@ export async function advisorySession(
     isLost = true
     connection.destroy()
   }
-  const opening = reserve(client, probe, lose)
+  const opening = reserve(client, timers, probe, lose)
   const late = (): void => void opening.then((one) => one.release()).catch(() => {})
   const connection = await answerWithin(timers, answerWithinMs, opening, late).catch((cause) => {
     throw new UnavailableError('the pool has no connection for advisory locks', { cause })
@@ -139,6 +141,7 @@ const endStatement = (probe: string): string => `select pg_terminate_backend(pid
 
 async function reserve(
   client: PostgresClient,
+  timers: Timers,
   probe: string,
   lost: () => void,
 ): Promise<Connection> {
@@ -159,10 +162,16 @@ async function reserve(
   const connection: PgPoolClient = await client.connect()
   connection.on('error', lost)
   connection.on('end', lost)
+  // It keeps the process alive only during a statement.
+  const hold = processHold(timers)
+  unref(connection)
   return {
     query: (text, values) =>
-      connection.query({ text, values: [...values] }).then(({ rows }) => rows),
-    release: () => connection.release(),
+      hold.during(connection.query({ text, values: [...values] })).then(({ rows }) => rows),
+    release() {
+      ;(connection as { ref?(): void }).ref?.()
+      connection.release()
+    },
     destroy: () => connection.release(true),
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Branches of two-phase commits on Postgres: `PREPARE TRANSACTION`, and recovery by `pg_prepared_xacts`.
  */
+
 import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
 import type { BranchId, BranchStore } from '../../../ports/database-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -11,6 +12,7 @@ import { type PgTransaction, postgresSession } from '../database.ts'
 import { postgresError } from '../server/errors.ts'
 import { ownConnections } from '../server/own-connections.ts'
 import { checkNotifications } from '../server/preflight.ts'
+import { realPool } from '../server/url-pool.ts'
 
 const gid = ({ key, label }: BranchId): string => `'${key}:${label}'`
 
@@ -65,7 +67,7 @@ async function check(ask: Ask, pool: PgPool, runtime: Runtime): Promise<void> {
     )
   }
   // Behind a pooler, branches that wait for a lock can take every session, and its holder gets none to commit.
-  const own = ownConnections(pool)
+  const own = ownConnections(await realPool(pool))
   const connection = postgresConnection(own.client, { timers: runtime.timers })
   await checkNotifications(connection, runtime).finally(() => {
     connection.close()

@@ -1,11 +1,15 @@
 /**
  * Logical decoding for an outbox: its options, and the checks of the server at the start.
  */
-import { ConfigurationError, InvalidArgumentError, outcomeOf } from '../../../errors.ts'
-import { requireInteger, requireOptions, shownValue } from '../../../ports/arguments.ts'
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { ConfigurationError, outcomeOf } from '../../../errors.ts'
+import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
 import type { CommitStream } from '../../../ports/data/commit-stream.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { guardClient } from '../../shared/connection/client-errors.ts'
+import { noClientError } from '../../shared/connection/url.ts'
 import { type PgPool, type PostgresConnection, postgresConnection } from '../client.ts'
+import { realPool, urlPool } from '../server/url-pool.ts'
 
 export interface LogicalDecodingOptions {
   /**
@@ -17,15 +21,18 @@ export interface LogicalDecodingOptions {
 
 /**
  * For `outbox(node, 'mail', { from: logicalDecoding(pool) })`. Needs the package pg-logical-replication.
- * @param pool of pg, without a pooler between, for a role that may replicate. One more connection is made from its options.
+ * @param server a URL or a pool of pg, without a pooler between, for a role that may replicate. One more connection is
+ * made from its options.
  */
-export function logicalDecoding(pool: PgPool, options: LogicalDecodingOptions = {}): CommitStream {
-  const made = (pool as { readonly options?: { readonly password?: unknown } } | null)?.options
-  if (typeof pool?.connect !== 'function' || !made) {
-    throw new InvalidArgumentError(
-      `pool of logicalDecoding() is ${shownValue(pool)}; expected a pool of pg`,
-    )
+export function logicalDecoding(
+  server: string | PgPool,
+  options: LogicalDecodingOptions = {},
+): CommitStream {
+  const pool = typeof server === 'string' ? urlPool('logicalDecoding()', server) : server
+  if (typeof pool?.connect !== 'function' || !('options' in pool)) {
+    throw noClientError('pool of logicalDecoding()', server, 'a pool of pg, or a postgres:// URL')
   }
+  guardClient(pool, 'acquire')
   requireOptions('options of logicalDecoding()', options)
   const { walBytesMax = 2 ** 30 } = options
   requireInteger('walBytesMax', walBytesMax, 2 ** 20, Number.MAX_SAFE_INTEGER)
@@ -44,7 +51,7 @@ export function logicalDecoding(pool: PgPool, options: LogicalDecodingOptions = 
         .query('select from holdfast_database where id = $1', [identity])
         .catch(invalidOnly)
       if (!Array.isArray(same) || same.length === 0) {
-        const reason = same instanceof Error ? `: ${same.message}` : ''
+        const reason = same instanceof Error ? `: ${errorMessage(same)}` : ''
         throw new ConfigurationError(
           `the pool of logicalDecoding() does not read the database of the outbox${reason}`,
         )
@@ -55,6 +62,7 @@ export function logicalDecoding(pool: PgPool, options: LogicalDecodingOptions = 
       const { follow } = await import('./follow.ts')
       const opened = await open(runtime)
       await publish(opened.connection, opened.publication)
+      const made = Object(Reflect.get(await realPool(pool), 'options'))
       // The pool hides its password from those who copy its options.
       const client = { ...made, password: made.password }
       await follow({ ...opened, client, walBytesMax }, listener)
@@ -96,9 +104,12 @@ async function publish(connection: PostgresConnection, name: string): Promise<vo
   const cause = await connection.migrate(statement).catch(invalidOnly)
   // 42710: another process was faster.
   if (!cause || (cause.cause as { code?: string } | undefined)?.code === '42710') return
-  throw new ConfigurationError(`${cause.message}; the owner of the table can run: ${statement}`, {
-    cause,
-  })
+  throw new ConfigurationError(
+    `${errorMessage(cause)}; the owner of the table can run: ${statement}`,
+    {
+      cause,
+    },
+  )
 }
 
 function invalidOnly(error: Error): Error {

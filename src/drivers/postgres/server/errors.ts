@@ -2,6 +2,7 @@
  * Errors of Postgres and its clients, told as "did it happen?": a refusal, a mistake in how it is set up, a mistake of
  * ours, or no answer.
  */
+import { describeError, errorMessage } from '../../../errors/describe-error.ts'
 import {
   ConfigurationError,
   HoldfastError,
@@ -13,7 +14,8 @@ import {
 // The server said no, so nothing happened: deadlock or serialization, no resources, a replica, shutting down.
 const refusals =
   /^(40...|53...|55...|57014|57P03|25006|CONNECT_TIMEOUT|ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH)$/
-const neverSent = /timeout exceeded when trying to connect|Cannot use a pool after calling end/
+const neverSent =
+  /timeout exceeded when trying to connect|due to connection timeout|Cannot use a pool after calling end/
 // Any other error of a statement: it was rolled back, and comes again unless something changes.
 const mistakes = /^(0A|22|23|2F|42|44|P0|XX)...$/
 
@@ -27,13 +29,19 @@ const settings: Readonly<Record<string, string>> = {
 
 export function postgresError(cause: unknown): HoldfastError {
   if (cause instanceof HoldfastError) return cause
-  const { code = '' } = (cause ?? {}) as { code?: string }
-  const message = cause instanceof Error ? cause.message : String(cause)
+  const { code = '' } = describeError(cause)
+  const message = errorMessage(cause)
   if (refusals.test(code) || neverSent.test(message)) {
-    return new UnavailableError(`Postgres refused: ${message || code}`, { cause })
+    return new UnavailableError(`Postgres refused: ${message}`, { cause })
   }
   if (code.startsWith('ERR_INVALID_')) {
     return new ConfigurationError(`the pool of postgres() cannot connect: ${message}`, { cause })
+  }
+  if (
+    /^SASL: |does not support SSL|self.signed cert|unable to verify the first cert/.test(message)
+  ) {
+    const remedy = 'check the password and the TLS settings (`sslmode`, `sslrootcert`)'
+    return new ConfigurationError(`postgres() cannot log in: ${message}; ${remedy}`, { cause })
   }
   const remedy = settings[code] ?? (code.length === 5 ? settings[code.slice(0, 2)] : undefined)
   if (remedy) return new ConfigurationError(`Postgres refused: ${message}; ${remedy}`, { cause })

@@ -1,8 +1,12 @@
 /**
- * Connection to Redis, made from the user's client: it comes back by itself after a loss, sends each command at most
- * once, and queues none.
+ * Connection to Redis, made from the user's client. It sends each command at most once, queues none, and does not keep the
+ * process alive. It reconnects only while a caller waits, because the clients' reconnect timers would.
  */
-import { UnavailableError } from '../../../errors.ts'
+
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { type HoldfastError, UnavailableError } from '../../../errors.ts'
+import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
+import { unref } from '../../shared/connection/process-hold.ts'
 import type {
   IoredisClient,
   NodeRedisClient,
@@ -12,7 +16,6 @@ import type {
 } from '../client.ts'
 import { redisError } from './errors.ts'
 
-/** One connection, which comes back by itself after a loss. */
 export interface Link {
   isReady(): boolean
   /** It will not try again. */
@@ -20,10 +23,18 @@ export interface Link {
   /** @throws {UnavailableError} not within `connectWithinMs`. @throws {ConfigurationError} the server wants nobody so. */
   ready(): Promise<void>
   send(words: readonly string[]): Promise<unknown>
+  subscribe(channel: string): Promise<unknown>
+  unsubscribe(channel: string): Promise<unknown>
   end(): void
 }
 
-/** The same for both clients, and never for good: who waits for a connection is to get it when the server is back. */
+export interface LinkListener {
+  ready(): void
+  /** It has failed, and will not try again. */
+  over(error: unknown): void
+  message(channel: string, text: string): void
+}
+
 const retryDelayMs = (attempt: number): number => Math.min(50 + attempt * 50, 500)
 
 type Own =
@@ -34,7 +45,7 @@ type Own =
  * RESP 2, because replies have the same shape with both clients there. Nothing is queued while the
  * connection is away, so that "not sent" is known.
  */
-function duplicate(client: RedisClient): Own {
+function duplicate(client: RedisClient, retryMs: (attempt: number) => number | false): Own {
   if ('call' in client) {
     const io = client.duplicate({
       lazyConnect: true,
@@ -47,13 +58,14 @@ function duplicate(client: RedisClient): Own {
       stringNumbers: false,
       protocol: 2,
       maintNotifications: 'disabled',
-      retryStrategy: retryDelayMs,
+      retryStrategy: retryMs,
     })
+    io.on('connect', () => unref(Reflect.get(io, 'stream')))
     return { io }
   }
   if ('getSentinelNode' in client) return { node: duplicateSentinel(client) }
   const node = client.duplicate({
-    socket: { ...client.options?.socket, reconnectStrategy: retryDelayMs },
+    socket: { ...client.options?.socket, reconnectStrategy: retryMs },
     disableOfflineQueue: true,
     keyPrefix: undefined,
     commandOptions: undefined,
@@ -61,6 +73,7 @@ function duplicate(client: RedisClient): Own {
     RESP: 2,
     maintNotifications: 'disabled',
   })
+  unref(node)
   return { node }
 }
 
@@ -90,24 +103,45 @@ function duplicateSentinel(
   }
 }
 
+interface Waiter {
+  go(): void
+  fail(error: unknown): void
+}
+
 export function openLink(
   client: RedisClient,
   options: RedisConnectionOptions,
-  back?: () => void,
-): Link & Own {
+  listener?: LinkListener,
+): Link {
   const { timers, connectWithinMs = 2_000 } = options
-  const own = duplicate(client)
-  const events = 'io' in own ? own.io : own.node
-  const waiting = new Set<{ go(): void; fail(error: unknown): void }>()
+  const waiting = new Set<Waiter>()
   let isReady = false
   let isOver = false
   let failure: unknown
+  function giveUp(error: HoldfastError): void {
+    isReady = false
+    if (isOver) return
+    isOver = true
+    for (const { fail } of waiting) fail(error)
+    // Later: the client is in the middle of handling the loss, and may still tell its cause.
+    timers.schedule(
+      0,
+      () => listener?.over(error.outcome === 'invalid' ? error : unreachable(failure)),
+      { background: true },
+    )
+  }
+  const own = duplicate(client, (attempt) => {
+    if (waiting.size > 0) return retryDelayMs(attempt)
+    giveUp(unreachable(failure))
+    return false
+  })
+  const events = 'io' in own ? own.io : own.node
   events.on('error', (error) => {
+    const known = redisError(error)
     failure = error
     isReady = false
-    const known = redisError(error)
     // A wrong password stays wrong however long we wait.
-    if (known.outcome === 'invalid') for (const { fail } of waiting) fail(known)
+    if (known.outcome === 'invalid' && waiting.size > 0) giveUp(known)
   })
   for (const lost of ['close', 'end', 'reconnecting']) {
     events.on(lost, () => {
@@ -115,52 +149,74 @@ export function openLink(
     })
   }
   events.on('ready', () => {
+    if (isOver) return
     isReady = true
+    failure = undefined
     for (const { go } of waiting) go()
-    back?.()
+    listener?.ready()
   })
   events.connect().catch((error: unknown) => {
-    failure = error
-    // ioredis goes on by itself; the others have given up.
+    // ioredis goes on by itself, and has told the cause in an event. The others have given up.
     if ('io' in own) return
-    isOver = true
-    for (const { fail } of waiting) fail(unreachable(error))
+    failure = error
+    giveUp(unreachable(error))
   })
   return {
-    ...own,
+    ...commandsOf(own, listener),
     isReady: () => isReady,
     isOver: () => isOver,
     ready: () =>
       new Promise((resolve, reject) => {
-        const end = (): void => {
+        if (isOver) throw unreachable(failure)
+        const settled = (settle: (error: unknown) => void) => (error?: unknown) => {
           waiting.delete(one)
           timer.cancel()
+          settle(error)
         }
-        const one = {
-          go() {
-            end()
-            resolve()
-          },
-          fail(error: unknown) {
-            end()
-            reject(error)
-          },
-        }
-        const timer = timers.schedule(connectWithinMs, () => {
-          one.fail(unreachable(failure))
-        })
+        const one = { go: settled(() => resolve()), fail: settled(reject) }
+        const timer = timers.schedule(connectWithinMs, () => one.fail(unreachable(failure)))
         waiting.add(one)
       }),
-    send(words) {
-      if ('node' in own) return own.node.sendCommand(words)
-      const [name = '', ...values] = words
-      return own.io.call(name, ...values)
+    end() {
+      giveUp(unreachable(failure))
+      disconnect(own)
     },
-    end: () => ('io' in own ? own.io.disconnect() : own.node.destroy()),
   }
 }
 
+function commandsOf(
+  own: Own,
+  listener: LinkListener | undefined,
+): Pick<Link, 'send' | 'subscribe' | 'unsubscribe'> {
+  if ('node' in own) {
+    const hear = (text: string, channel?: string): void => listener?.message(String(channel), text)
+    return {
+      send: (words) => own.node.sendCommand(words),
+      subscribe: (channel) => own.node.subscribe(channel, hear),
+      unsubscribe: (channel) => own.node.unsubscribe(channel),
+    }
+  }
+  own.io.on('message', (channel, text) => listener?.message(String(channel), String(text)))
+  return {
+    send: ([name = '', ...values]) => own.io.call(name, ...values),
+    subscribe: (channel) => own.io.subscribe(channel),
+    unsubscribe: (channel) => own.io.unsubscribe(channel),
+  }
+}
+
+function disconnect(own: Own): void {
+  if ('io' in own) {
+    own.io.disconnect()
+    return
+  }
+  // node-redis 5 throws if it has given up already, and its Sentinel client returns a promise.
+  guardedCall(
+    () => own.node.destroy(),
+    () => {},
+  )
+}
+
 function unreachable(cause: unknown): UnavailableError {
-  const why = cause instanceof Error ? `: ${cause.message || cause.name}` : ''
+  const why = cause === undefined ? '' : `: ${errorMessage(cause)}`
   return new UnavailableError(`Redis could not be reached${why}`, { cause })
 }

@@ -1,0 +1,56 @@
+/**
+ * The pool behind `mariadb(url)`. It stands in for a pool of mysql2, and loads that package at its first use. Idle
+ * connections do not keep the process alive.
+ */
+import { exportsOf, missingPackage } from '../../shared/connection/client-package.ts'
+import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
+import { unref } from '../../shared/connection/process-hold.ts'
+import { connectionUrl } from '../../shared/connection/url.ts'
+import type { Mysql2Pool } from '../client.ts'
+
+interface CoreConnection {
+  readonly stream?: { ref?(): void }
+  on(event: 'error', listener: () => void): void
+}
+interface EndingPool extends Mysql2Pool {
+  on(event: string, listener: (connection: CoreConnection) => void): void
+  end(): Promise<void>
+}
+interface Mysql2 {
+  createPool(options: object): EndingPool
+}
+
+export interface UrlPool extends Mysql2Pool {
+  readonly retain: OwnedPool<Mysql2Pool>['retain']
+}
+
+/** @throws {InvalidArgumentError} */
+export function urlPool(url: string): UrlPool {
+  const { href } = connectionUrl(url, {
+    driver: 'mariadb()',
+    schemes: ['mysql', 'mariadb'],
+    example: 'mysql://user@host:3306/database',
+    path: /^\/[^/]+$/,
+  })
+  const { pool, retain } = ownedPool(async () => {
+    const made = (await loadMysql2()).createPool({ uri: href })
+    // The pool drops a broken connection, and the statement on it fails.
+    made.on('connection', (connection) => connection.on('error', () => {}))
+    made.on('acquire', ({ stream }) => stream?.ref?.())
+    made.on('release', ({ stream }) => unref(stream))
+    return made
+  })
+  return {
+    query: async (text, values) => (await pool()).query(text, values),
+    getConnection: async () => (await pool()).getConnection(),
+    retain,
+  }
+}
+
+async function loadMysql2(): Promise<Mysql2> {
+  try {
+    return exportsOf<Mysql2>(await import('mysql2/promise' as string), 'createPool')
+  } catch (cause) {
+    throw missingPackage('mariadb()', 'mysql2', cause)
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * What `postgres()` was given: a URL, whose pool the driver owns, or the user's client, which it only guards.
+ */
+import type { Timers } from '../../../runtime/clock.ts'
+import { guardClient } from '../../shared/connection/client-errors.ts'
+import type { Outages } from '../../shared/connection/outages.ts'
+import { noClientError } from '../../shared/connection/url.ts'
+import type { PgPool, PostgresClient, PostgresJs } from '../client.ts'
+import { urlPool } from './url-pool.ts'
+
+export interface ClientSource {
+  /** For what needs no node: transactions, branches and backups. */
+  readonly client: PostgresClient
+  /** For one node, until `release`. */
+  open(
+    timers: Timers,
+    outages: Outages,
+  ): Promise<{ readonly client: PostgresClient; release(): Promise<void> }>
+}
+
+const task = 'the Postgres pool'
+
+/** @throws {InvalidArgumentError} */
+export function clientSource(server: string | PostgresClient): ClientSource {
+  if (typeof server === 'string') return ownedSource(server)
+  // postgres.js is a function.
+  const known = server as Partial<PgPool & PostgresJs> | null | undefined
+  if (typeof (known?.unsafe ?? known?.connect) !== 'function') {
+    const expected = 'a pool of pg, what postgres() of postgres.js gives, or a postgres:// URL'
+    throw noClientError('client of postgres()', server, expected)
+  }
+  const reportErrors = guardClient(server, 'acquire')
+  return {
+    client: server,
+    async open(_, outages) {
+      const unguard = reportErrors(outages(task))
+      return { client: server, release: async () => unguard() }
+    },
+  }
+}
+
+function ownedSource(url: string): ClientSource {
+  const owned = urlPool('postgres()', url)
+  return {
+    client: owned,
+    async open(timers, outages) {
+      const { pool, release } = await owned.retain(timers)
+      const unguard = guardClient(pool, 'acquire')(outages(task))
+      return {
+        client: pool,
+        release() {
+          unguard()
+          return release()
+        },
+      }
+    },
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * The pool behind `postgres(url)`. It stands in for a pool of pg, and loads that package at its first use. The URL stays
+ * in a closure, so that printing the driver shows no password.
+ */
+
+import { guardClient } from '../../shared/connection/client-errors.ts'
+import { exportsOf, missingPackage } from '../../shared/connection/client-package.ts'
+import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
+import { connectionUrl } from '../../shared/connection/url.ts'
+import type { PgPool } from '../client.ts'
+
+interface EndingPool extends PgPool {
+  end(): Promise<void>
+}
+interface Pg {
+  readonly Pool: new (options: object) => EndingPool
+}
+
+export interface UrlPool extends PgPool, OwnedPool<EndingPool> {
+  readonly options: { readonly max: number }
+}
+
+const connectionsMax = 10
+/** pg would wait for ever, for a server and for a free connection alike. */
+const connectWithinMs = 10_000
+
+/** @throws {InvalidArgumentError} */
+export function urlPool(driver: string, url: string): UrlPool {
+  const { href } = connectionUrl(url, {
+    driver,
+    schemes: ['postgres', 'postgresql'],
+    example: 'postgres://user@host:5432/database',
+    isHostOptional: true,
+  })
+  const { pool, retain } = ownedPool<EndingPool>(async () => {
+    const { Pool } = await loadPg(driver)
+    const made = new Pool({
+      connectionString: href,
+      max: connectionsMax,
+      connectionTimeoutMillis: connectWithinMs,
+      allowExitOnIdle: true,
+    })
+    guardClient(made, 'acquire')
+    return made
+  })
+  return {
+    options: { max: connectionsMax },
+    query: async (statement) => (await pool()).query(statement),
+    connect: async () => (await pool()).connect(),
+    pool,
+    retain,
+  }
+}
+
+/** The pool that a URL stands for; any other pool itself. */
+export async function realPool(pool: PgPool): Promise<PgPool> {
+  return 'retain' in pool ? (pool as UrlPool).pool() : pool
+}
+
+async function loadPg(driver: string): Promise<Pg> {
+  try {
+    return exportsOf<Pg>(await import('pg' as string), 'Pool')
+  } catch (cause) {
+    throw missingPackage(driver, 'pg', cause)
+  }
+}

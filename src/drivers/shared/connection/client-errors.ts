@@ -1,0 +1,39 @@
+/**
+ * The `error` events of a client. Node ends the process for one that has no listener, and pools and Redis clients emit
+ * them whenever their server restarts. The listener stays for the life of the client, because connections that Holdfast
+ * has used stay in a pool after the node has stopped.
+ */
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+
+interface Emitter {
+  on?(event: string, listener: (error: unknown) => void): unknown
+  listenerCount?(event: string): number
+}
+
+/** Reports to this outage until the returned function is called. */
+export type ReportErrors = (outage: Outage) => () => void
+
+const guarded = new WeakMap<object, Set<Outage>>()
+
+/**
+ * Errors are reported only if the user has no listener of their own.
+ * @param recoveredBy the event that shows a working connection.
+ */
+export function guardClient(client: object, recoveredBy: string): ReportErrors {
+  const outages = guarded.get(client) ?? new Set<Outage>()
+  if (!guarded.has(client)) {
+    guarded.set(client, outages)
+    const emitter: Emitter = client
+    emitter.on?.('error', (error) => {
+      if ((emitter.listenerCount?.('error') ?? 1) > 1) return
+      for (const outage of outages) outage.failed(error)
+    })
+    emitter.on?.(recoveredBy, () => {
+      for (const outage of outages) outage.recovered()
+    })
+  }
+  return (outage) => {
+    outages.add(outage)
+    return () => void outages.delete(outage)
+  }
+}

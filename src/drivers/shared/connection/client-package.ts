@@ -1,0 +1,21 @@
+/**
+ * The error for a client package that a URL needs. Each driver has its own `import()` directly inside a `try`, because
+ * only there do bundlers treat a package as optional.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { ConfigurationError } from '../../../errors.ts'
+
+/** @param driver `postgres()` */
+export function missingPackage(driver: string, name: string, cause: unknown): ConfigurationError {
+  const [reason] = errorMessage(cause).split('\n')
+  return new ConfigurationError(
+    `${driver} needs the package "${name}" to connect to a URL: run "npm install ${name}", or pass your own client (${reason})`,
+    { cause },
+  )
+}
+
+/** A CommonJS package has its exports under `default`, unless a bundler has unwrapped them. */
+export function exportsOf<Exports>(loaded: unknown, name: keyof Exports & string): Exports {
+  const namespace = loaded as Record<string, unknown>
+  return (name in namespace ? namespace : namespace.default) as Exports
+}

@@ -1,0 +1,126 @@
+/**
+ * Connection URLs. They hold passwords, so no error quotes one, and a URL that could be split in two ways is refused: the
+ * wrong split would put a part of the password into a host name, and from there into logs.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+
+export interface UrlRules {
+  /** `postgres()` */
+  readonly driver: string
+  readonly schemes: readonly string[]
+  /** For errors: `postgres://user:password@host:5432/database`. */
+  readonly example: string
+  /** Hosts may be separated by commas. Default 1. */
+  readonly hostsMax?: number
+  /** A query parameter may name a Unix socket instead. Default `false`. */
+  readonly isHostOptional?: boolean
+  /** Default: any path. */
+  readonly path?: RegExp
+  /** Default: any, because the client library reads them. */
+  readonly parameters?: readonly string[]
+}
+
+export interface UrlHost {
+  /** An IPv6 address is in brackets. */
+  readonly host: string
+  readonly port: number | undefined
+}
+
+export interface ConnectionUrl {
+  /** In lower case, without the colon. */
+  readonly scheme: string
+  /** Decoded. */
+  readonly user: string | undefined
+  /** Decoded. */
+  readonly password: string | undefined
+  readonly hosts: readonly UrlHost[]
+  /** Empty, or with its leading slash. Not decoded. */
+  readonly path: string
+  readonly query: URLSearchParams
+  /** For client libraries: trimmed, with the user and the password fully percent-encoded. */
+  readonly href: string
+}
+
+const lengthMax = 8_192
+const encodingAdvice =
+  'in a user name or password, write "/", "?", "#" and "%" as %2F, %3F, %23 and %25 (encodeURIComponent does)'
+
+/** @throws {InvalidArgumentError} names what is wrong, and never shows the URL. */
+export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
+  const text = given.trim()
+  const refuse = (problem: string, advice = `expected ${rules.example}`): never => {
+    throw new InvalidArgumentError(`the URL of ${rules.driver} ${problem}; ${advice}`)
+  }
+  if (text === '') refuse('is empty', `check its environment variable; expected ${rules.example}`)
+  if (text.length > lengthMax) refuse(`is longer than ${lengthMax} characters`)
+  if (/^["']/.test(text)) refuse('begins with a quotation mark', 'remove the quotes around it')
+  if (/\p{Cc}/u.test(text) || !text.isWellFormed()) refuse('has a line break or control character')
+  const parts = /^([a-z][a-z\d+.-]{0,30}):\/\/([^/?#]*)([^?#]*)(?:\?([^#]*))?(#.*)?$/is.exec(text)
+  if (parts === null) return refuse('has no scheme')
+  const [, name = '', authority = '', path = '', search, fragment] = parts
+  const scheme = name.toLowerCase()
+  if (!rules.schemes.includes(scheme)) refuse(`has the scheme "${scheme}"`)
+  // An "@" is at home in the value of a parameter. Elsewhere behind the host, it ends a password.
+  if (fragment !== undefined || path.includes('@') || /(^|&)[^=&]*@/.test(search ?? '')) {
+    refuse('has a "#", or an "@" after its host', encodingAdvice)
+  }
+  const at = authority.lastIndexOf('@')
+  const [, rawUser, rawPassword] =
+    /^([^:]*)(?::(.*))?$/s.exec(authority.slice(0, Math.max(0, at))) ?? []
+  const [user, password] = [rawUser, rawPassword].map((raw) => {
+    try {
+      return raw ? decodeURIComponent(raw) : undefined
+    } catch {
+      return refuse('has a "%" that starts no escape sequence', encodingAdvice)
+    }
+  })
+  const hostList = authority.slice(at + 1)
+  const hosts = hostsOf(hostList, rules, refuse)
+  if (rules.path?.test(path) === false) refuse('has an unexpected path')
+  const query = new URLSearchParams(search)
+  const { parameters } = rules
+  if (parameters && [...query.keys()].some((key) => !parameters.includes(key))) {
+    refuse('has an unknown query parameter', `expected ${parameters.join(', ') || 'none'}`)
+  }
+  const secret = password === undefined ? '' : `:${encodeURIComponent(password)}`
+  const login = `${encodeURIComponent(user ?? '')}${secret}`
+  const href = `${scheme}://${login && `${login}@`}${hostList}${path}${search ? `?${search}` : ''}`
+  return { scheme, user, password, hosts, path, query, href }
+}
+
+function hostsOf(
+  list: string,
+  { hostsMax = 1, isHostOptional = false }: UrlRules,
+  refuse: (problem: string) => never,
+): readonly UrlHost[] {
+  if (list === '') return isHostOptional ? [] : refuse('has no host')
+  const entries = list.split(',')
+  if (entries.length > hostsMax) refuse(`has ${entries.length} hosts, and takes ${hostsMax}`)
+  return entries.map((entry) => {
+    const [, host, digits] = /^(\[[\da-f:.]+\]|[\p{L}\d_.%-]+)(?::(\d{1,5}))?$/iu.exec(entry) ?? []
+    const port = digits === undefined ? undefined : Number(digits)
+    if (host === undefined || port === 0 || (port ?? 0) > 65_535) {
+      return refuse('has an invalid host or port')
+    }
+    return { host, port }
+  })
+}
+
+/** `host:port` of each server. */
+export function addressesOf({ hosts }: ConnectionUrl, portDefault: number): readonly string[] {
+  return hosts.map(({ host, port = portDefault }) => `${host}:${port}`)
+}
+
+/** For an argument that is neither a URL nor a client. It shows no value: an object of options holds a password, too. */
+export function noClientError(subject: string, given: unknown, expected: string): Error {
+  const isAbsent = given === undefined || given === null
+  const kind = Array.isArray(given)
+    ? 'a list'
+    : typeof given === 'object'
+      ? 'an object'
+      : `a ${typeof given}`
+  const hint = isAbsent ? ' (is an environment variable not set?)' : ''
+  return new InvalidArgumentError(
+    `${subject} is ${isAbsent ? given : kind}; expected ${expected}${hint}`,
+  )
+}
