@@ -1,15 +1,27 @@
 /**
- * Builds `dist`. With `--if-stale` only when a source is newer than the last build.
+ * Builds the complete package in `dist`, and the shop in `build`.
+ *
+ *   --if-stale             only what tests need, and only if a source is newer than the last build
+ *   --if-stale --complete  also what only the packed package needs: CommonJS, embedded files, the demo
  */
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { writeLabPage } from './lab-page.mjs'
 import { transpile } from './transpile.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const stamp = join(root, 'dist', '.built')
+const dist = join(root, 'dist')
+const stamp = join(dist, '.built')
 
 function newest(folder) {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
@@ -45,9 +57,15 @@ if (always || stale()) {
   const startedAtMs = Date.now() - 1_000
   transpile(root, { changedOnly: !always })
   const tsdown = join(root, 'node_modules', 'tsdown', 'dist', 'run.mjs')
-  execFileSync(process.execPath, [tsdown, '--no-clean'], { cwd: root, stdio: 'inherit' })
+  execFileSync(process.execPath, [tsdown, '--no-clean'], { cwd: root, stdio: ['ignore', 2, 2] })
   writeLabPage()
   mkdirSync(dirname(stamp), { recursive: true })
   writeFileSync(stamp, '')
   if (always) for (const name of ['dist', 'build']) prune(join(root, name), startedAtMs)
+}
+
+if ((always || process.argv.includes('--complete')) && readFileSync(stamp, 'utf8') !== 'complete') {
+  await (await import('./embed-files.mjs')).embedFiles(dist)
+  await (await import('./build-commonjs.mjs')).buildCommonJs(dist)
+  writeFileSync(stamp, 'complete')
 }

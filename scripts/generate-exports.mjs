@@ -1,15 +1,23 @@
 /**
- * Writes `exports` into package.json from the entry points of the house; with `--check` only says whether
+ * Writes `exports` and `typesVersions` into package.json from the entry points of the house; with `--check` only says whether
  * they are up to date and built.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, posix } from 'node:path'
 import { entryPoints } from './house.mjs'
 import { root } from './sources.mjs'
 
+/**
+ * Whatever can load an ES module through `require` gets one, so that a process has a single copy: Node since 20.19 and
+ * 22.12 (`module-sync`), bundlers (`module`), Bun and Deno. The CommonJS build is for the rest, above all Jest.
+ */
 const target = (folder) => {
-  const file = `./dist/${join(folder, 'index')}`
-  return { types: `${file}.d.ts`, default: `${file}.js` }
+  const [esm, cjs] = ['dist', 'dist/cjs'].map((build) => `./${posix.join(build, folder, 'index')}`)
+  const canRequireEsm = ['module-sync', 'module', 'bun', 'deno'].map((name) => [name, `${esm}.js`])
+  return {
+    require: { types: `${cjs}.d.ts`, ...Object.fromEntries(canRequireEsm), default: `${cjs}.js` },
+    default: { types: `${esm}.d.ts`, default: `${esm}.js` },
+  }
 }
 const exports = Object.fromEntries([
   ...entryPoints.map((folder) => [
@@ -19,13 +27,25 @@ const exports = Object.fromEntries([
   ['./package.json', './package.json'],
 ])
 
+/** TypeScript's `moduleResolution: node` does not read `exports`. */
+const typesVersions = {
+  '*': Object.fromEntries(
+    Object.entries(exports)
+      .filter(([name, entry]) => name !== '.' && entry.require !== undefined)
+      .map(([name, entry]) => [name.slice(2), [entry.require.types]]),
+  ),
+}
+
+const filesOf = (entry) =>
+  typeof entry === 'string' ? [entry] : Object.values(entry).flatMap(filesOf)
+
 const path = join(root, 'package.json')
 const text = readFileSync(path, 'utf8')
-const updated = `${JSON.stringify({ ...JSON.parse(text), exports }, null, 2)}\n`
+const updated = `${JSON.stringify({ ...JSON.parse(text), exports, typesVersions }, null, 2)}\n`
 if (process.argv.includes('--check')) {
-  const missing = Object.values(exports)
-    .flatMap((entry) => (typeof entry === 'string' ? [entry] : Object.values(entry)))
-    .filter((file) => !existsSync(join(dirname(path), file)))
+  const missing = [...new Set(filesOf(exports))].filter(
+    (file) => !existsSync(join(dirname(path), file)),
+  )
   for (const file of missing) console.error(`${file} is exported but not built`)
   if (updated !== text)
     console.error('package.json: exports are not up to date; run npm run exports')

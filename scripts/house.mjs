@@ -74,6 +74,7 @@ export const areas = {
       'resilience',
       'protocol-hosts',
       'runtime/nodejs/tls',
+      'runtime/nodejs/package-files',
       'runtime/nodejs/sqlite-library',
       'runtime/nodejs/sqlite-open',
     ],
@@ -139,6 +140,7 @@ export const areas = {
       'node',
       'observability/profiling',
       'observability/logs:types',
+      'runtime/nodejs/package-files',
     ],
   },
   'testing/simulator': {

@@ -2,7 +2,7 @@
  * Compiles `src` to `dist` file by file: JavaScript, and type declarations as `isolatedDeclarations` allows. Each
  * output depends on its own source alone, so a rebuild compiles only what changed.
  */
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { transformSync } from 'rolldown/utils'
 
@@ -19,19 +19,36 @@ const options = {
 /** Everything but tests and the pages, which are bundled for the browser. */
 function sources(root) {
   return readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
+    .filter((entry) => entry.isFile() && /\.(tsx?|cjs)$/.test(entry.name))
     .map((entry) => relative(root, join(entry.parentPath, entry.name)).replaceAll('\\', '/'))
     .filter((path) => !/\.(test|bench|d)\.tsx?$/.test(path) && !/\/page\/|^src\/lab\//.test(path))
 }
 
 const modifiedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
+/** A program that lacks an optional peer must compile without `skipLibCheck`; the peer's types are then `any`. */
+function ignoringMissing(peers, declaration) {
+  return declaration.replace(
+    /^.*(?:from |import\()['"]((?:@[^/'"]+\/)?[^/'"]+).*$/gm,
+    (line, name) =>
+      Object.hasOwn(peers, name) && !/^\s*\/?\*/.test(line) ? `// @ts-ignore\n${line}` : line,
+  )
+}
+
 export function transpile(root, { changedOnly }) {
+  const { version, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   for (const path of sources(root)) {
     const source = join(root, path)
     const stem = join(root, path.replace(/^src/, 'dist').replace(/\.tsx?$/, ''))
+    if (path.endsWith('.cjs')) {
+      if (!changedOnly || modifiedMs(stem) < modifiedMs(source)) cpSync(source, stem)
+      continue
+    }
     if (changedOnly && modifiedMs(`${stem}.d.ts`) > modifiedMs(source)) continue
-    const text = readFileSync(source, 'utf8')
+    const text = readFileSync(source, 'utf8').replace(
+      'holdfast.state@source',
+      `holdfast.state@${version}`,
+    )
     const { code, declaration, errors, helpersUsed } = transformSync(path, text, options)
     if (errors.length > 0) throw new Error(`${path}: ${errors[0].message}`)
     // The package does not depend on the compiler's helpers. Scenarios are not shipped.
@@ -43,7 +60,10 @@ export function transpile(root, { changedOnly }) {
     writeFileSync(`${stem}.js`, code)
     writeFileSync(
       `${stem}.d.ts`,
-      declaration.replace(/((?:from|import|module)\s*\(?\s*['"]\.[^'"]*)\.tsx?(?=['"])/g, '$1.js'),
+      ignoringMissing(peerDependencies, declaration).replace(
+        /((?:from|import|module)\s*\(?\s*['"]\.[^'"]*)\.tsx?(?=['"])/g,
+        '$1.js',
+      ),
     )
   }
 }

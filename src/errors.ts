@@ -43,6 +43,23 @@ export class HoldfastError extends Error {
   }
 }
 
+// `instanceof` also accepts an error of another copy of the package (the CommonJS build beside the ES module build)
+// whose class has the same name. It is defined outside the class, so that TypeScript narrows as usual.
+Object.defineProperty(HoldfastError, Symbol.hasInstance, {
+  value(this: typeof HoldfastError, value: unknown): boolean {
+    if (inherits(value, this)) return true
+    if (!isHoldfastError(value) || inherits(value, HoldfastError)) return false
+    for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) {
+      if (at.constructor?.name === this.name) return true
+    }
+    return false
+  },
+})
+
+function inherits(value: unknown, base: typeof HoldfastError): boolean {
+  return Function.prototype[Symbol.hasInstance].call(base, value)
+}
+
 /** Is this an error of Holdfast, even of another copy of the package? */
 export function isHoldfastError(error: unknown): error is HoldfastError {
   try {

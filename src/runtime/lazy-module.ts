@@ -2,7 +2,9 @@
  * Lazy loading that the simulator can follow. An `import()` takes real time, which does not pass in a world, so the
  * simulator loads these modules before its first event.
  */
-const declared = new Set<() => Promise<unknown>>()
+import { processWide } from './modules/process-wide.ts'
+
+const declared = processWide('lazy-module.declared', () => new Set<() => Promise<unknown>>())
 
 /** At the top of a file: `const hostCode = lazyModule(() => import('./host.ts'))`. */
 export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<Module> {

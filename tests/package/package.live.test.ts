@@ -3,7 +3,7 @@
  * first program.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
@@ -13,6 +13,7 @@ import {
   npm,
   root,
 } from './installed-package.ts'
+import { tools } from './toolchains.ts'
 
 let installed: InstalledPackage
 let folder = ''
@@ -51,6 +52,7 @@ it('installs itself and the packages that it stands on, no more', () => {
     '@noble/hashes',
     '@photostructure/sqlite',
     'croner',
+    'devalue',
     'dns-packet',
     'jose',
     'lru-cache',
@@ -75,30 +77,16 @@ it('every export resolves and loads', () => {
 })
 
 it('types resolve for every export (attw) and the manifest is sound (publint)', () => {
-  const tools = join(root, 'node_modules/.bin')
-  const attw = spawnSync(
-    join(tools, 'attw'),
-    [installed.tarball, '--profile', 'esm-only', '--format', 'ascii'],
-    {
-      encoding: 'utf8',
-    },
-  )
+  const bin = join(root, 'node_modules/.bin')
+  const attw = spawnSync(join(bin, 'attw'), [installed.tarball, '--format', 'ascii'], {
+    encoding: 'utf8',
+  })
   expect(attw.status, `${attw.stdout}${attw.stderr}`).toBe(0)
-  const publint = spawnSync(join(tools, 'publint'), [installed.tarball, '--strict'], {
+  const publint = spawnSync(join(bin, 'publint'), [installed.tarball, '--strict'], {
     encoding: 'utf8',
   })
   expect(publint.status, `${publint.stdout}${publint.stderr}`).toBe(0)
 })
-
-/** Another Node, as a package of the registry. */
-function installNode(version: string): string {
-  const into = join(folder, `node-${version}`)
-  mkdirSync(into)
-  writeFileSync(join(into, 'package.json'), '{ "private": true }')
-  const name = `node-${process.platform}-${process.arch}`
-  npm(into, 'install', '--no-audit', '--no-fund', '--ignore-scripts', `${name}@${version}`)
-  return join(into, 'node_modules', name, 'bin/node')
-}
 
 describe('SQLite', () => {
   it('the first program runs on this Node with nothing else', () => {
@@ -112,7 +100,7 @@ describe('SQLite', () => {
   ])(
     'on Node %s it is that of %s',
     (version, library) => {
-      const node = installNode(version)
+      const node = tools.node(version)
       expectFirstProgram(node)
       const program = `import { loadSqlite } from 'holdfast/runtime/nodejs'; console.log(loadSqlite().name)`
       const chosen = spawnSync(node, ['--input-type=module', '-e', program], { cwd: folder })
@@ -123,8 +111,7 @@ describe('SQLite', () => {
 
   it('a Node that has only an affected one keeps the file to one process', () => {
     writeFileSync(join(folder, 'alone.mjs'), aloneProgram)
-    const node = join(folder, `node-22.22.2/node_modules/node-${process.platform}-${process.arch}`)
-    const { stdout, stderr } = spawnSync(join(node, 'bin/node'), ['alone.mjs'], {
+    const { stdout, stderr } = spawnSync(tools.node('22.22.2'), ['alone.mjs'], {
       cwd: folder,
       encoding: 'utf8',
     })

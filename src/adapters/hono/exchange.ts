@@ -4,6 +4,7 @@
 
 import type { Context, MiddlewareHandler, Next } from 'hono'
 import type { ServedRequest } from '../../observability/tracing/conventions.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import {
   bodyBytesMax,
   type Exchange,
@@ -14,7 +15,7 @@ import {
 } from '../core/exchange.ts'
 import { errorReply } from '../core/problems.ts'
 
-const states = new WeakMap<Context, ExchangeState>()
+const states = processWide('exchange.states', () => new WeakMap<Context, ExchangeState>())
 
 export function middleware(step: Step<Context>): MiddlewareHandler {
   return async (context, next) => {

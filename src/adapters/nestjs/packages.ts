@@ -1,8 +1,9 @@
 /**
  * Lazy loading of the application's NestJS. It is synchronous, because decorators are.
  */
-import { createRequire } from 'node:module'
+
 import { ConfigurationError } from '../../errors.ts'
+import { requirePackage } from './require-package.cjs'
 
 interface Packages {
   readonly '@nestjs/common': typeof import('@nestjs/common')
@@ -11,11 +12,9 @@ interface Packages {
 }
 
 export function load<Name extends keyof Packages>(name: Name): Packages[Name] {
-  try {
-    return createRequire(import.meta.url)(name)
-  } catch (cause) {
-    throw new ConfigurationError(`holdfast/nestjs cannot load "${name}"; npm install ${name}`, {
-      cause,
-    })
-  }
+  const { loaded, cause } = requirePackage(name)
+  if (loaded !== undefined) return loaded as Packages[Name]
+  throw new ConfigurationError(`holdfast/nestjs cannot load "${name}"; npm install ${name}`, {
+    cause,
+  })
 }

@@ -28,10 +28,20 @@ export async function* csvRecords(disk: Disk, read: ReadAt, split: Split): Async
   }
 }
 
+/** Inside `try`, so that bundlers treat the package as optional. */
+async function loadCsvParse(): Promise<typeof import('csv-parse/sync')> {
+  try {
+    return await import('csv-parse/sync')
+  } catch (cause) {
+    throw new ConfigurationError(
+      'csv() needs csv-parse: npm install csv-parse (version 5 or later)',
+      { cause },
+    )
+  }
+}
+
 async function rowParser(delimiter: string): Promise<(lines: readonly Line[]) => Row[]> {
-  const { parse } = await import('csv-parse/sync').catch((cause: unknown) => {
-    throw new ConfigurationError('csv() needs csv-parse: npm install csv-parse', { cause })
-  })
+  const { parse } = await loadCsvParse()
   const options = { delimiter, record_delimiter: ['\r\n', '\n'] }
 
   /** A parser costs more than a line, so lines are parsed together, and halved until a bad one is alone. */

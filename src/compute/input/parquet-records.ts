@@ -8,10 +8,17 @@ import type { ReadAt, Split } from './splits.ts'
 
 const batchRows = 512
 
-export async function* parquetRecords(read: ReadAt, split: Split): AsyncGenerator<Batch> {
-  const library = await import('hyparquet').catch((cause: unknown) => {
+/** Inside `try`, so that bundlers treat the package as optional. */
+async function loadHyparquet(): Promise<typeof import('hyparquet')> {
+  try {
+    return await import('hyparquet')
+  } catch (cause) {
     throw new ConfigurationError('parquet() needs hyparquet: npm install hyparquet', { cause })
-  })
+  }
+}
+
+export async function* parquetRecords(read: ReadAt, split: Split): AsyncGenerator<Batch> {
+  const library = await loadHyparquet()
   const { path, sizeBytes } = split.file
   const file = {
     byteLength: sizeBytes,

@@ -2,8 +2,10 @@
  * A summary (aggregate function) folds the values of a window into a state of bounded size. States can be merged,
  * as when two sessions become one, and stored as JSON.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireLength, requireNumber, shownValue } from '../../ports/arguments.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 
 export interface Summary<Value, Result> {
   /** The result of a window with these values. */
@@ -25,7 +27,7 @@ export interface Accumulator<Input = unknown, State = unknown, Result = unknown>
   load?(saved: unknown): State
 }
 
-const accumulators = new WeakMap<object, Accumulator>()
+const accumulators = processWide('summary.accumulators', () => new WeakMap<object, Accumulator>())
 
 export function summaryOf<Input, State, Result>(
   accumulator: Accumulator<Input, State, Result>,

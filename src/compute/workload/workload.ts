@@ -5,6 +5,7 @@
  * a copy is dead before its replacement starts. Not promised: that a copy keeps to its `needs`, or finishes what it has in
  * hand when its machine dies. Give it its work through a queue.
  */
+
 import { changeRecord } from '../../coordination/barrier/meeting-record.ts'
 import { ClosedError, InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import {
@@ -16,6 +17,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { kubernetesYaml, type Scaling } from './kubernetes.ts'
 import { type Definition, workloadRecords } from './records.ts'
 import {
@@ -53,7 +55,10 @@ export interface WorkloadInternals {
   scaling?: (Scaling & { readonly name: string }) | undefined
 }
 
-const internals = new WeakMap<Workload, WorkloadInternals>()
+const internals = processWide(
+  'workload.internals',
+  () => new WeakMap<Workload, WorkloadInternals>(),
+)
 
 /** @throws {InvalidArgumentError} */
 export function requireWorkload(subject: string, given: Workload): WorkloadInternals {

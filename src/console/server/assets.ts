@@ -2,11 +2,9 @@
  * Static files of the console's page, under a strict Content-Security-Policy: it runs only its own code, talks
  * only to its own server, and stands in nobody's frame.
  */
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 
-const folder = fileURLToPath(new URL('../page/', import.meta.url))
+import { readFile } from 'node:fs/promises'
+import { packageFile } from '../../runtime/nodejs/package-files/location.ts'
 
 const types: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
@@ -41,9 +39,15 @@ export function assetOf(path: string): string | undefined {
   return /^\/console\/([a-z]+\.(?:js|css|svg))$/.exec(path)?.[1]
 }
 
+async function textOf(file: string): Promise<string | undefined> {
+  const path = packageFile(`console/page/${file}`)
+  if (path !== undefined) return readFile(path, 'utf8').catch(() => undefined)
+  return (await import('./embedded-page.ts')).embeddedPage[file]
+}
+
 /** @param base what the page puts before the names of its other files. */
 export async function assetResponse(file = '', base = '/console/'): Promise<Response> {
-  const text = await readFile(join(folder, file), 'utf8').catch(() => undefined)
+  const text = await textOf(file)
   if (text === undefined) {
     return new Response('the console has no such file; was it built?\n', {
       status: 404,

@@ -4,8 +4,10 @@
  *
  * Not promised: anything if a replica forgets its counter and keeps its name. After a loss of data it needs a new name.
  */
+
 import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 
 export type Order = 'before' | 'after' | 'equal' | 'concurrent'
 
@@ -30,7 +32,7 @@ type Counters = ReadonlyMap<string, bigint>
 
 const replicasMax = 1_000
 const textLengthMax = 232_000
-const known = new WeakMap<VectorClock, Counters>()
+const known = processWide('vector-clock.known', () => new WeakMap<VectorClock, Counters>())
 
 /** @param text as `String(clock)` gives it: `till-7:3,till-9:1`. */
 export function vectorClock(text = ''): VectorClock {

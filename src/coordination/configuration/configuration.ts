@@ -2,6 +2,7 @@
  * Shared configuration: one value that all processes read from memory, change by compare-and-set, and watch. It is a
  * record, so it stays when all of them have stopped.
  */
+
 import { ClosedError, InvalidArgumentError, isHoldfastError, StoreBusyError } from '../../errors.ts'
 import {
   requireFunction,
@@ -15,6 +16,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import {
   type ConfigurationRecord,
@@ -57,7 +59,10 @@ export interface SeenValue {
 }
 
 const seenValuesMax = 10
-const seenValues = new WeakMap<object, readonly SeenValue[]>()
+const seenValues = processWide(
+  'configuration.seenValues',
+  () => new WeakMap<object, readonly SeenValue[]>(),
+)
 
 /** For the console: the last stored values that this process has seen, the newest first. */
 export function seenValuesOf(part: object): readonly SeenValue[] {

@@ -5,6 +5,7 @@
  * Promised: the events of a command are stored together, right after those that it saw, and once for each key and `id`.
  * Not promised: anything across keys; one call of `decide`; that a refusal is remembered.
  */
+
 import {
   CancelledError,
   ClosedError,
@@ -24,6 +25,7 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { writeQueue } from '../sessions/write-queue.ts'
 import { type EventStore, eventStore } from './event-store.ts'
 import { fold, replayer, type StateDefinition } from './replay.ts'
@@ -55,7 +57,7 @@ export interface Aggregate<State, Event> {
 }
 
 const eventsMax = 1_000
-const stores = new WeakMap<object, unknown>()
+const stores = processWide('aggregate.stores', () => new WeakMap<object, unknown>())
 
 /** Defines an aggregate, whose events lie in the node's `database`. Opens nothing. */
 export function aggregate<State, Event>(

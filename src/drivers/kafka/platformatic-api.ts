@@ -66,9 +66,9 @@ export interface Platformatic {
 }
 
 export async function loadPlatformatic(): Promise<Platformatic> {
-  const name = '@platformatic/kafka' // in a variable, so that bundlers leave it to those who have it
+  const name = '@platformatic/kafka' // in a variable: it has WebAssembly and native files, so bundlers must leave it external
   try {
-    return (await import(name)) as Platformatic
+    return (await import(/* webpackIgnore: true */ name)) as Platformatic
   } catch (cause) {
     throw new ConfigurationError(
       `${name} cannot be loaded: run "npm install ${name}", or give kafka() your client of KafkaJS`,

@@ -51,9 +51,9 @@ interface Amqplib {
 }
 
 async function loadAmqplib(): Promise<Amqplib> {
-  const name = 'amqplib' // in a variable, so that bundlers leave it to those who have it
   try {
-    const loaded = (await import(name)) as { readonly default: Amqplib }
+    // Inside `try`, so that bundlers treat the package as optional.
+    const loaded = (await import('amqplib')) as unknown as { readonly default: Amqplib }
     return loaded.default
   } catch (cause) {
     throw new ConfigurationError(

@@ -1,14 +1,16 @@
 /**
  * Opening of the queues of a node: the engine as it is, or with what it lacks added over the node's records.
  */
+
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { QueueStore } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { composedOver, composedQueues } from './queue-store.ts'
 
 /** All queues of a node share one, so that it is told once what is added. */
-const opened = new WeakMap<QueueStore, QueueStore>()
+const opened = processWide('open.opened', () => new WeakMap<QueueStore, QueueStore>())
 
 export async function openComposedQueues(node: HoldfastNode): Promise<QueueStore> {
   const inner = await node.port('queues')

@@ -8,6 +8,7 @@
  * Not promised: exactly one call. A process can die between its effect and the checkpoint, so make the effect
  * idempotent by the delivery's `id`.
  */
+
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireInteger,
@@ -18,6 +19,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { Versioned } from '../../ports/schema.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { checkVersioned, type Payloads, payloadsOf } from '../queue/payloads.ts'
 import { checkGroup, type Group, type GroupOptions, groupPart } from './group.ts'
 import { type OpenedLog, openedLog } from './opened-log.ts'
@@ -60,7 +62,10 @@ export interface TopicInternals<Payload> {
 }
 
 /** By the function `send`, which an object that extends a topic has too. */
-const internals = new WeakMap<object, TopicInternals<unknown>>()
+const internals = processWide(
+  'topic.internals',
+  () => new WeakMap<object, TopicInternals<unknown>>(),
+)
 
 /** @throws {InvalidArgumentError} */
 export function internalsOf<Payload>(subject: string, of: Topic<Payload>): TopicInternals<Payload> {

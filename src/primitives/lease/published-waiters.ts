@@ -2,14 +2,19 @@
  * The snapshot section `waiters`: the names that calls of this process wait for. Taking a lease reads no clock for it, so a
  * wait counts from when a snapshot first saw it.
  */
+
 import { type Observer, silentObserver } from '../../observability/observer.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { LeaseLine, LeaseTerms } from './lease-line.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
 
 type Lines = ReadonlyMap<string, LeaseLine>
 
 const shownMax = 1_000
-const sections = new WeakMap<Observer, { readonly holders: Set<Lines>; withdraw(): void }>()
+const sections = processWide(
+  'published-waiters.sections',
+  () => new WeakMap<Observer, { readonly holders: Set<Lines>; withdraw(): void }>(),
+)
 const seenAtMs = new WeakMap<LeaseWaiter, number>()
 
 /** @returns withdraws these lines. */

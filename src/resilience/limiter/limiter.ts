@@ -4,6 +4,7 @@
  * Promised: several limits are taken from in one step, or none is. Not promised: an exact count while the store is out of
  * reach; `outage` says what happens then.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
@@ -17,6 +18,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { type Fallback, fallbackOf, type Outage } from './outage.ts'
 import { capacityOf, type Rate, requireRate } from './rate.ts'
 import { turnsByKey } from './turns.ts'
@@ -83,7 +85,7 @@ interface Inside {
   ask(key: string, cost: number): RateAsk
   fallback(isOverloaded: boolean): Fallback
 }
-const insides = new WeakMap<object, Inside>()
+const insides = processWide('limiter.insides', () => new WeakMap<object, Inside>())
 
 function limiterPart(
   node: HoldfastNode,

@@ -1,7 +1,8 @@
 /**
  * DNS messages (RFC 1035, RFC 6891) in and out, reduced to the records that Holdfast asks for or answers with.
  */
-import dnsPacket from 'dns-packet'
+import type * as wire from 'dns-packet'
+import { dnsPacket } from './packet-codec.ts'
 
 export interface DnsMessage {
   readonly id: number
@@ -67,11 +68,11 @@ export type DnsCode = number
 
 const flagBits = { authoritative: 1 << 10, truncated: 1 << 9, recursion: 1 << 8 }
 const known: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'SOA'])
-type PacketRecord = NonNullable<dnsPacket.Packet['answers']>[number]
+type PacketRecord = NonNullable<wire.Packet['answers']>[number]
 
 /** @returns `undefined` if it is damaged. Records of other types are left out. */
 export function readMessage(bytes: Uint8Array): DnsMessage | undefined {
-  let packet: dnsPacket.DecodedPacket
+  let packet: wire.DecodedPacket
   try {
     packet = dnsPacket.decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength))
   } catch {
@@ -118,7 +119,7 @@ export function writeMessage(message: DnsMessage): Uint8Array {
   return dnsPacket.encode({
     type: message.isResponse ? 'response' : 'query',
     ...{ id, flags: flags | (message.opcode << 11) | message.code },
-    questions: question === undefined ? [] : [question as dnsPacket.Question],
+    questions: question === undefined ? [] : [question as wire.Question],
     answers: message.answers.map(packetRecord),
     authorities: message.authorities.map(packetRecord),
     additionals,

@@ -5,5 +5,6 @@ import process from 'node:process'
 
 /** `NODE_ENV=production`: then nothing is put where nobody asked for it. */
 export function isProduction(): boolean {
-  return process.env.NODE_ENV === 'production'
+  // Not `process.env.NODE_ENV`, which webpack replaces with the mode of the build.
+  return Reflect.get(process.env, 'NODE_ENV') === 'production'
 }

@@ -2,9 +2,11 @@
  * SqlEngine on Node. A file has one owner in the whole process, however many runtimes and handles use
  * it: two owners would wait for each other's lock. The last handle that closes ends the thread.
  */
+
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+import { processWide } from '../modules/process-wide.ts'
 import type { SqlEngine, SqlFile, SqlOpenOptions } from '../sql.ts'
 import { bootId } from './clock.ts'
 import { type SqliteLibraryName, sqliteLibraries } from './sqlite-library.ts'
@@ -29,7 +31,7 @@ interface Shared {
   closing?: Promise<void>
 }
 
-const owners = new Map<string, Shared>()
+const owners = processWide('sql-engine.owners', () => new Map<string, Shared>())
 
 const busyMsDefault = 5_000
 const busyMsMax = 600_000

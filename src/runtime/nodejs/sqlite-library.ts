@@ -2,9 +2,10 @@
  * The choice of an SQLite library: Node's own where its version keeps every write, elsewhere the
  * package that brings a newer one behind the same interface.
  */
-import { createRequire } from 'node:module'
+
 import { ConfigurationError } from '../../errors.ts'
 import { SqliteFailure, type SyncDatabase } from '../sqlite.ts'
+import { isBundled, requireAtRunTime } from './package-files/location.ts'
 import { type DatabaseLibrary, syncDatabase } from './sqlite-database.ts'
 
 export type SqliteLibraryName = 'node:sqlite' | '@photostructure/sqlite'
@@ -33,12 +34,11 @@ export const sqliteRemedy: string =
 export function loadSqlite(
   candidates: readonly SqliteLibraryName[] = sqliteLibraries,
 ): SqliteLibrary {
-  const require = createRequire(import.meta.url)
   const reasons: string[] = []
   let affected: SqliteLibrary | undefined
   for (const name of candidates) {
     try {
-      const library = load(name, require)
+      const library = load(name)
       if (!hasWalResetBug(library.version)) return library
       affected ??= library
     } catch (error) {
@@ -46,9 +46,13 @@ export function loadSqlite(
     }
   }
   if (affected) return affected
-  throw new ConfigurationError(`no SQLite for Node ${process.versions.node}: ${sqliteRemedy}`, {
-    details: { node: process.versions.node, reasons },
-  })
+  const where = isBundled() ? ' next to the bundle, because a native package stays external' : ''
+  throw new ConfigurationError(
+    `no SQLite for Node ${process.versions.node}: ${sqliteRemedy}${where}`,
+    {
+      details: { node: process.versions.node, reasons },
+    },
+  )
 }
 
 /** The last patch releases of SQLite 3 without the fix, by minor version, are one below these. */
@@ -64,8 +68,8 @@ export function hasWalResetBug(version: string): boolean {
   return !fixed
 }
 
-function load(name: SqliteLibraryName, require: NodeJS.Require): SqliteLibrary {
-  const library: DatabaseLibrary = withoutExperimentalWarning(() => require(name))
+function load(name: SqliteLibraryName): SqliteLibrary {
+  const library = withoutExperimentalWarning(() => requireAtRunTime(name)) as DatabaseLibrary
   // A native package may be found and yet not load, and early versions of Node cannot bind `?1`.
   const probe = syncDatabase(library, ':memory:')
   const [row] = probe.prepare('SELECT sqlite_version() v WHERE ?1').run([1n]).rows

@@ -1,11 +1,11 @@
 /**
- * Starts and ends the file's own thread. Node 20 loads only JavaScript in a thread, so when this runs
- * from the TypeScript sources (the tests do), the built worker is taken.
+ * Starts and ends the worker thread that owns an SQLite file.
  */
-import { Worker } from 'node:worker_threads'
+
+import type { Worker } from 'node:worker_threads'
+import { startWorker } from './package-files/start-worker.ts'
 import type { WorkerSettings } from './sqlite-wire/messages.ts'
 import { type GateCells, gateCells, shutGate } from './thread-shutdown.ts'
-import { workerUrl } from './threads/worker-url.ts'
 
 export type StartThread = (settings: Omit<WorkerSettings, 'gate'>) => Worker
 
@@ -13,7 +13,7 @@ const gates = new Map<Worker, GateCells>()
 
 export function sqliteThread(settings: Omit<WorkerSettings, 'gate'>): Worker {
   const gate = gateCells()
-  const worker = new Worker(workerUrl('sqlite-worker', import.meta.url), {
+  const worker = startWorker('runtime/nodejs/sqlite-worker.js', {
     workerData: { ...settings, gate } satisfies WorkerSettings,
     execArgv: [],
   })

@@ -15,7 +15,8 @@ if (port) {
     (replies) => {
       for (const wire of encodeReplies(replies)) port.postMessage(wire)
     },
-    () => port.close(),
+    // Deno's port has no `close`; its threads end like web workers.
+    () => (typeof port.close === 'function' ? port.close() : Reflect.get(globalThis, 'close')()),
   )
   port.on('message', (wire: Wire<Request>) => service.receive(decode(wire)))
 }

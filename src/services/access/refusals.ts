@@ -2,7 +2,9 @@
  * Intrusion detection by a threshold: each refusal is an event, and ten of one caller within a minute are an alert.
  * Each node counts by itself, over all its services and doors. It blocks nobody.
  */
+
 import type { Events, HoldfastNode } from '../../ports/node.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 
 export type ReportRefusal = (refusal: Events['callerRefused'], reason?: string) => void
 
@@ -19,7 +21,10 @@ interface History {
   alertedMs: number
 }
 
-const reporters = new WeakMap<HoldfastNode, ReportRefusal>()
+const reporters = processWide(
+  'refusals.reporters',
+  () => new WeakMap<HoldfastNode, ReportRefusal>(),
+)
 
 export function refusalsOf(node: HoldfastNode): ReportRefusal {
   const report = reporters.get(node) ?? refusalReporter(node)

@@ -2,24 +2,11 @@
  * The doors for gRPC and Connect. The protocols are those of `@connectrpc/connect`, which the user installs; this file is
  * loaded only if a route asks for one of them.
  */
-import {
-  createFileRegistry,
-  type DescMethod,
-  fromJsonString,
-  type Message,
-  toJson,
-} from '@bufbuild/protobuf'
-import { FileDescriptorProtoSchema, file_google_protobuf_struct } from '@bufbuild/protobuf/wkt'
-import {
-  Code,
-  ConnectError,
-  createConnectRouter,
-  createContextKey,
-  createContextValues,
-  type HandlerContext,
-} from '@connectrpc/connect'
+import type { DescMethod, Message } from '@bufbuild/protobuf'
+import type { Code, ContextKey, HandlerContext } from '@connectrpc/connect'
 import type { UniversalHandler } from '@connectrpc/connect/protocol'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
+import type { ConnectPackages } from './connect-packages.ts'
 import { doorProblem, type ExposedProcedure } from './exposed-procedure.ts'
 import { jsonText } from './json-schema.ts'
 import { type ProtoFile, type ProtoMethod, protoDescriptor } from './proto-file.ts'
@@ -32,23 +19,34 @@ export interface ConnectMethod {
 }
 
 /** Clients repeat `Unavailable` by themselves, so only what was not applied may have it. */
-const codes: Readonly<Record<number, Code>> = {
-  400: Code.InvalidArgument,
-  401: Code.Unauthenticated,
-  403: Code.PermissionDenied,
-  409: Code.FailedPrecondition,
-  422: Code.AlreadyExists,
-  429: Code.ResourceExhausted,
-  500: Code.Internal,
-  503: Code.Unavailable,
+const codes: Readonly<Record<number, keyof typeof Code>> = {
+  400: 'InvalidArgument',
+  401: 'Unauthenticated',
+  403: 'PermissionDenied',
+  409: 'FailedPrecondition',
+  422: 'AlreadyExists',
+  429: 'ResourceExhausted',
+  500: 'Internal',
+  503: 'Unavailable',
 }
 const protocolHeaders = [
   ...['content-type', 'content-length', 'content-encoding', 'grpc-encoding', 'grpc-timeout'],
   ...['connect-content-encoding', 'connect-protocol-version', 'connect-timeout-ms'],
 ]
-const exchangeKey = createContextKey<HttpExchange | undefined>(undefined)
 
-export function connectMethods(file: ProtoFile, readMaxBytes: number): readonly ConnectMethod[] {
+interface Tools extends ConnectPackages {
+  readonly exchangeKey: ContextKey<HttpExchange | undefined>
+}
+
+export function connectMethods(
+  packages: ConnectPackages,
+  file: ProtoFile,
+  readMaxBytes: number,
+): readonly ConnectMethod[] {
+  const { createFileRegistry, fromJsonString } = packages.protobuf
+  const { FileDescriptorProtoSchema, file_google_protobuf_struct } = packages.wellKnown
+  const { createConnectRouter, createContextKey } = packages.connect
+  const tools = { ...packages, exchangeKey: createContextKey<HttpExchange | undefined>(undefined) }
   const descriptor = fromJsonString(FileDescriptorProtoSchema, protoDescriptor(file))
   const registry = createFileRegistry(descriptor, () => file_google_protobuf_struct)
   const service = registry.getService(`${file.package}.${file.service}`)
@@ -59,18 +57,19 @@ export function connectMethods(file: ProtoFile, readMaxBytes: number): readonly 
     const connect = procedure.doors.includes('connect')
     const router = createConnectRouter({ grpc, connect, grpcWeb: false, readMaxBytes })
     // The kind of the method is known only now, which the compiler cannot follow.
-    router.rpc(described, implementation(method, described) as never)
+    router.rpc(described, implementation(tools, method, described) as never)
     return router.handlers.map(
       (handler): ConnectMethod => ({
         path: handler.requestPath,
         procedure,
-        answer: (exchange, signal) => answer(handler, exchange, signal),
+        answer: (exchange, signal) => answer(tools, handler, exchange, signal),
       }),
     )
   })
 }
 
 function implementation(
+  { protobuf: { fromJsonString, toJson }, connect, exchangeKey }: Tools,
   { procedure, request, response }: ProtoMethod,
   { input, output }: DescMethod,
 ) {
@@ -87,27 +86,32 @@ function implementation(
     return (message: Message, context: HandlerContext) =>
       call(message, context)
         .then(encoded)
-        .catch((error: unknown) => fail(error, context))
+        .catch((error: unknown) => fail(connect, error, context))
   }
   return async function* (message: Message, context: HandlerContext) {
     try {
       const items = (await call(message, context)) as AsyncIterable<unknown>
       for await (const item of items) yield encoded(item)
     } catch (error) {
-      fail(error, context)
+      fail(connect, error, context)
     }
   }
 }
 
-function fail(error: unknown, { signal }: HandlerContext): never {
+function fail(
+  { Code, ConnectError }: Tools['connect'],
+  error: unknown,
+  { signal }: HandlerContext,
+): never {
   const { status, detail, code, outcome } = doorProblem(error).body
   const isLate = code === 'deadline-exceeded' || signal.reason?.code === Code.DeadlineExceeded
   const metadata = { 'holdfast-code': code, 'holdfast-outcome': outcome }
-  const known = isLate ? Code.DeadlineExceeded : codes[status]
-  throw new ConnectError(detail.toWellFormed(), known ?? Code.Unknown, metadata)
+  const known = isLate ? Code.DeadlineExceeded : Code[codes[status] ?? 'Unknown']
+  throw new ConnectError(detail.toWellFormed(), known, metadata)
 }
 
 async function answer(
+  { connect, exchangeKey }: Tools,
   handler: UniversalHandler,
   exchange: HttpExchange,
   signal: AbortSignal,
@@ -124,7 +128,7 @@ async function answer(
     header,
     body: exchange.body(),
     signal,
-    contextValues: createContextValues().set(exchangeKey, exchange),
+    contextValues: connect.createContextValues().set(exchangeKey, exchange),
   })
   const { status, body = [] } = response
   await exchange.respondStream(status, plain(response.header), body, () => plain(response.trailer))

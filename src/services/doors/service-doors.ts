@@ -1,11 +1,12 @@
 /**
  * The doors of a gateway: one exact path for each exposed procedure and protocol, and the files that describe them.
  */
-import { ConfigurationError } from '../../errors.ts'
+
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { type Problem, problem } from '../http/problem.ts'
 import { registeredName } from '../rpc/service.ts'
+import { loadConnectPackages } from './connect-packages.ts'
 import {
   admission,
   doorProblem,
@@ -94,13 +95,15 @@ export async function serviceDoors(
     overProto.map(({ route: { service } }) => [registeredName(service), service]),
   )
   for (const [key, service] of services) {
-    const { connectMethods } = await import('./connect-door.ts').catch(missingPackages)
+    const { connectMethods } = await import('./connect-door.ts')
+    const packages = await loadConnectPackages()
     const file = protoFile(
       service,
       overProto.filter(({ route }) => registeredName(route.service) === key),
     )
     addFile(`/${file.package}.proto`, 'text/plain', protoText(file))
-    for (const one of connectMethods(file, bytesMax)) addDoor(one.path, one.procedure, one.answer)
+    for (const one of connectMethods(packages, file, bytesMax))
+      addDoor(one.path, one.procedure, one.answer)
   }
   return handlers
 }
@@ -108,11 +111,4 @@ export async function serviceDoors(
 function wrongMethod(allow: string): Problem {
   const refused = problem(405, 'method-not-allowed', 'invalid', `Use ${allow}.`)
   return { ...refused, headers: { ...refused.headers, allow } }
-}
-
-function missingPackages(cause: unknown): never {
-  throw new ConfigurationError(
-    'the doors for gRPC and Connect need two packages: npm install @connectrpc/connect @bufbuild/protobuf',
-    { cause },
-  )
 }

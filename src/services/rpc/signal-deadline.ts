@@ -4,7 +4,12 @@
  *
  * Not kept: the time left through `AbortSignal.any`. Such a signal still ends the call when the time is over.
  */
-const deadlines = new WeakMap<AbortSignal, () => number>()
+import { processWide } from '../../runtime/modules/process-wide.ts'
+
+const deadlines = processWide(
+  'signal-deadline.deadlines',
+  () => new WeakMap<AbortSignal, () => number>(),
+)
 
 export function carryDeadline(signal: AbortSignal, remainingMs: () => number): void {
   deadlines.set(signal, remainingMs)

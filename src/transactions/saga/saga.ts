@@ -22,6 +22,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { OperatorAnswer, SagaOutcome } from './contract.ts'
 import {
   type NestedOptions,
@@ -167,7 +168,7 @@ export function saga<Input = unknown>(
 }
 
 /** By saga: completes it, and gives its definition. */
-const nestings = new WeakMap<object, () => Definition>()
+const nestings = processWide('saga.nestings', () => new WeakMap<object, () => Definition>())
 
 type Verbs = Omit<Saga<unknown, Record<never, never>>, 'step' | 'parallel'>
 

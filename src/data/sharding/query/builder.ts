@@ -14,11 +14,18 @@ export interface Builder {
 
 let loading: Promise<typeof K> | undefined
 
-export async function loadBuilder(dialect: SqlDialect): Promise<Builder> {
-  loading ??= import('kysely')
-  const kysely = await loading.catch((cause: unknown) => {
+/** Inside `try`, so that bundlers treat the package as optional. */
+async function loadKysely(): Promise<typeof K> {
+  try {
+    return await import('kysely')
+  } catch (cause) {
     throw new ConfigurationError('query() of shards needs Kysely: npm install kysely', { cause })
-  })
+  }
+}
+
+export async function loadBuilder(dialect: SqlDialect): Promise<Builder> {
+  loading ??= loadKysely()
+  const kysely = await loading
   const family = ({ postgres: 'Postgres', mysql: 'Mysql', sqlite: 'Sqlite' } as const)[dialect]
   const compiler = new kysely[`${family}QueryCompiler`]()
   const refused = (what: string): Error =>

@@ -48,9 +48,10 @@ export const publication = 'holdfast_outbox'
 export const silenceMaxMs = 10_000
 
 export async function loadLibrary(): Promise<ReplicationLibrary> {
-  const name = 'pg-logical-replication' // in a variable, so that bundlers leave it to those who have it
+  const name = 'pg-logical-replication'
   try {
-    return (await import(name)) as ReplicationLibrary
+    // Inside `try`, so that bundlers treat the package as optional.
+    return (await import('pg-logical-replication')) as unknown as ReplicationLibrary
   } catch (cause) {
     throw new ConfigurationError(`${name} cannot be loaded: run "npm install ${name}"`, { cause })
   }

@@ -2,11 +2,16 @@
  * A semaphore for the branches on one pool. A branch keeps its connection until the decision is written. If branches
  * took all connections, neither that write nor a recovery could use the pool, and all would wait for ever.
  */
+
 import { LimitExceededError } from '../../../errors.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 
 const spareConnections = 2
 const waitersMax = 10_000
-const shares = new WeakMap<object, { free: number; readonly waiters: (() => void)[] }>()
+const shares = processWide(
+  'pool-share.shares',
+  () => new WeakMap<object, { free: number; readonly waiters: (() => void)[] }>(),
+)
 
 /** First come, first served. @returns gives the permit back; call it once. */
 export async function poolPermit(pool: object, size: number): Promise<() => void> {

@@ -1,9 +1,10 @@
 /**
  * Starts the child process of `reader-main.ts`, and calls it. It answers in order, and its first failure is final.
  */
+
 import { fork } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { HoldfastError, UnavailableError } from '../../../errors.ts'
+import { requirePackageFile } from '../../../runtime/nodejs/package-files/location.ts'
 import type { ReaderCalls } from './reader-main.ts'
 
 export interface ReaderProcess {
@@ -14,16 +15,9 @@ export interface ReaderProcess {
   close(): Promise<void>
 }
 
-/** Node 20 runs only JavaScript, so the sources start the built program. */
-const program = new URL(
-  import.meta.url.endsWith('.ts')
-    ? '../../../../dist/drivers/sqlite/backup/reader-main.js'
-    : './reader-main.js',
-  import.meta.url,
-)
-
 export function readerProcess(path: string): ReaderProcess {
-  const child = fork(fileURLToPath(program), [path], {
+  const program = requirePackageFile('drivers/sqlite/backup/reader-main.js', 'a backup of SQLite')
+  const child = fork(program, [path], {
     execArgv: [],
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],

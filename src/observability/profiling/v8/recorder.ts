@@ -1,10 +1,12 @@
 /**
  * Records a profile of this process with V8's sampling profilers. It opens no port, and is loaded at the first request.
  */
+
 import type { Profiler, Runtime } from 'node:inspector'
 import { Session } from 'node:inspector/promises'
 import { LimitExceededError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { type CallTree, type Frame, type ProfileKind, pruned } from '../call-tree.ts'
 import { durationOf } from '../profile.ts'
@@ -12,7 +14,7 @@ import { durationOf } from '../profile.ts'
 const sampleEvery = { microseconds: 5_000, bytes: 65_536 }
 const framesMax = 10_000
 /** For the whole process: V8 has one heap sampler, and whoever stops it stops it for all. */
-const recording = new Set<ProfileKind>()
+const recording = processWide('recorder.recording', () => new Set<ProfileKind>())
 
 export async function record(
   node: HoldfastNode,

@@ -2,23 +2,20 @@
  * Child processes on Node, started through a watchdog process. If either the parent or the watchdog dies, the other one
  * kills the children.
  */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism, totalmem } from 'node:os'
-import { fileURLToPath } from 'node:url'
 import type { ChildProcesses, Program } from '../../processes/child-processes.ts'
+import { requirePackageFile } from '../package-files/location.ts'
 import { signalGroup } from './signals.ts'
 import { usageOf } from './usage.ts'
 import type { FromWatchdog, ToWatchdog } from './watchdog-main.ts'
 
-/** Node 20 runs only JavaScript, so the sources start the built program. */
-const main = new URL(
-  import.meta.url.endsWith('.ts')
-    ? '../../../../dist/runtime/nodejs/processes/watchdog-main.js'
-    : './watchdog-main.js',
-  import.meta.url,
-)
-
 export function nodeChildProcesses(): ChildProcesses {
+  const main = requirePackageFile(
+    'runtime/nodejs/processes/watchdog-main.js',
+    'running child processes',
+  )
   const children = new Map<number, { pid?: number | undefined; exited(how: string): void }>()
   let watchdog: ChildProcess | undefined
   let lastId = 0
@@ -44,7 +41,7 @@ export function nodeChildProcesses(): ChildProcesses {
   }
 
   function startWatchdog(): void {
-    const started = fork(fileURLToPath(main), {
+    const started = fork(main, {
       // A group of its own: a signal to the group of the parent must not reach it.
       detached: true,
       execArgv: [],

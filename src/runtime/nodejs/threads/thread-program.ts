@@ -5,10 +5,11 @@ import { parentPort, workerData } from 'node:worker_threads'
 import type { ThreadResult } from '../../tasks.ts'
 
 const { moduleUrl, name } = workerData
-const { [name]: work } = await import(moduleUrl)
-if (typeof work !== 'function') throw new TypeError(`it exports no function "${name}"`)
 
-function call(input: unknown): ThreadResult {
+function call(
+  work: (input: unknown) => Partial<Iterator<unknown>> & Iterable<unknown>,
+  input: unknown,
+): ThreadResult {
   try {
     const value = work(input)
     if (value instanceof Promise) return { error: `${name} returned a promise; expected its value` }
@@ -18,5 +19,18 @@ function call(input: unknown): ThreadResult {
   }
 }
 
-parentPort?.on('message', (inputs: unknown[]) => parentPort?.postMessage(inputs.map(call)))
-parentPort?.postMessage('ready')
+async function serve(): Promise<void> {
+  const { [name]: work } = await import(moduleUrl)
+  if (typeof work !== 'function') throw new TypeError(`it exports no function "${name}"`)
+  parentPort?.on('message', (inputs: unknown[]) =>
+    parentPort?.postMessage(inputs.map((input) => call(work, input))),
+  )
+  parentPort?.postMessage('ready')
+}
+
+// No top-level `await`: the embedded copy is a script. A failure ends the thread with its error.
+serve().catch((error: unknown) =>
+  queueMicrotask(() => {
+    throw error
+  }),
+)

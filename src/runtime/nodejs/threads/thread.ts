@@ -1,15 +1,15 @@
 /**
  * A worker thread for one function of the user's, as the main thread sees it.
  */
+
 import { once } from 'node:events'
-import { Worker } from 'node:worker_threads'
 import { ConfigurationError, OutcomeUnknownError } from '../../../errors.ts'
 import type { Thread } from '../../tasks.ts'
-import { workerUrl } from './worker-url.ts'
+import { startWorker } from '../package-files/start-worker.ts'
 
 export async function startThread(moduleUrl: string, name: string): Promise<Thread> {
-  const program = workerUrl('thread-program', import.meta.url)
-  const worker = new Worker(program, { workerData: { moduleUrl, name } })
+  const program = 'runtime/nodejs/threads/thread-program.js'
+  const worker = startWorker(program, { workerData: { moduleUrl, name } })
   const ended = new AbortController()
   const { signal } = ended
   worker.on('error', (error) => ended.abort(error))

@@ -1,0 +1,120 @@
+/**
+ * Programs bundled from the packed package, with no optional peer installed. Each bundle runs after the project that it
+ * was built in has moved, as on another machine.
+ */
+import { cpSync, renameSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { emptyProject, type InstalledPackage, installedPackage } from './installed-package.ts'
+import { expectTour, importPaths, programText, tools, tourFiles } from './toolchains.ts'
+
+const require = createRequire(import.meta.url)
+type Format = 'cjs' | 'esm'
+const endings = { cjs: 'cjs', esm: 'mjs' }
+
+let app: InstalledPackage
+
+beforeAll(() => {
+  app = installedPackage()
+  app.write({
+    ...tourFiles,
+    'files.mjs': programText('files.mjs'),
+    'everything.mjs': importPaths.map((path, at) => `export * as e${at} from '${path}'`).join('\n'),
+  })
+}, 240_000)
+
+afterAll(() => app?.remove())
+
+const bundlers = {
+  async esbuild(entry: string, format: Format, folder: string): Promise<void> {
+    const { warnings } = await require(tools.esbuild()).build({
+      entryPoints: [join(app.folder, entry)],
+      outfile: join(folder, `main.${endings[format]}`),
+      bundle: true,
+      minify: true,
+      platform: 'node',
+      format,
+      logLevel: 'silent',
+    })
+    expect(warnings).toEqual([])
+  },
+  async webpack(entry: string, format: Format, folder: string): Promise<void> {
+    const module = format === 'esm'
+    const options = {
+      mode: 'production',
+      target: 'node20',
+      context: app.folder,
+      entry: `./${entry}`,
+      output: { path: folder, filename: `[name].${endings[format]}`, module },
+      experiments: { outputModule: module },
+      optimization: { minimize: false },
+    }
+    const { errors, warnings } = await new Promise((resolve, reject) =>
+      require(tools.webpack())(options, (error, stats) =>
+        error ? reject(error) : resolve(stats.toJson('errors-warnings')),
+      ),
+    )
+    expect(errors.map(({ message }) => message)).toEqual([])
+    const others = warnings.filter(({ message }) => !/^Module not found/.test(message))
+    expect(others.map(({ message }) => message)).toEqual([])
+  },
+}
+
+async function deployed(bundler: keyof typeof bundlers, entry: string, format: Format) {
+  const server = emptyProject()
+  await bundlers[bundler](entry, format, server.folder)
+  return {
+    ...server,
+    addSqlite() {
+      for (const name of ['@photostructure/sqlite', 'node-gyp-build']) {
+        const path = join('node_modules', name)
+        cpSync(join(app.folder, path), join(server.folder, path), { recursive: true })
+      }
+    },
+    start(node = process.execPath) {
+      renameSync(app.folder, `${app.folder}-moved`)
+      try {
+        return server.run(`main.${endings[format]}`, { node })
+      } finally {
+        renameSync(`${app.folder}-moved`, app.folder)
+      }
+    },
+    [Symbol.dispose]: server.remove,
+  }
+}
+
+describe.each(['esbuild', 'webpack'] as const)('%s', (bundler) => {
+  it('bundles every entry point', async () => {
+    using _server = await deployed(bundler, 'everything.mjs', 'cjs')
+  })
+
+  describe.each(['cjs', 'esm'] as const)('with %s output', (format) => {
+    it('runs alone on Node 24, and on Node 20 next to the SQLite package', async () => {
+      using server = await deployed(bundler, `tour.${endings[format]}`, format)
+      expectTour(server.start(tools.node('24.21.0')))
+      if (process.versions.node.startsWith('20.')) {
+        expect(server.start().stderr).toMatch(
+          /npm install @photostructure\/sqlite.* next to the bundle/,
+        )
+      }
+      server.addSqlite()
+      expectTour(server.start())
+    })
+
+    it('runs worker threads and DNS, and says what must stay external', async () => {
+      using server = await deployed(bundler, 'files.mjs', format)
+      server.write({ 'work.mjs': 'export const double = (n) => 2 * n' })
+      server.addSqlite()
+      const { stdout, stderr } = server.start()
+      expect(stdout.split('\n'), stderr).toEqual([
+        'thread 42',
+        'dns 10.0.0.5',
+        expect.stringMatching(
+          /^configuration .*child processes.*keep the package "holdfast" external/,
+        ),
+        '',
+      ])
+    })
+  })
+})

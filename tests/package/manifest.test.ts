@@ -1,0 +1,40 @@
+/**
+ * What `package.json` and the lock file must say, so that every package manager installs a working package.
+ */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { root } from './installed-package.ts'
+import { manifest } from './toolchains.ts'
+
+const { dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } = manifest
+
+it('declares every package that the library imports, also for types', () => {
+  const declared = { ...dependencies, ...optionalDependencies, ...peerDependencies }
+  const imports =
+    /^(?:import|export|\}) .*from "(.+)";$|^[^*\n]*(?:import|require)\(["']([^"']+)["']\)/gm
+  const undeclared = readdirSync(join(root, 'dist'), { recursive: true, encoding: 'utf8' })
+    .filter((path) => /\.(c?js|d\.ts)$/.test(path))
+    .filter((path) => !/^(cjs|examples|testing\/scenarios|console\/page)\/|embedded-/.test(path))
+    .flatMap((path) =>
+      [...readFileSync(join(root, 'dist', path), 'utf8').matchAll(imports)]
+        .map(([, statement, call]) => /^(@[^/]+\/)?[^/]+/.exec(statement ?? call)[0])
+        .filter((name) => !/^(\.|node:|holdfast$)/.test(name) && !Object.hasOwn(declared, name))
+        .map((name) => `${path}: ${name}`),
+    )
+  expect(undeclared).toEqual([])
+})
+
+it('makes every peer optional, without an upper limit on its version', () => {
+  for (const [name, range] of Object.entries(peerDependencies)) {
+    expect(peerDependenciesMeta[name], name).toEqual({ optional: true })
+    expect(range, name).toMatch(/^(\*|>=[\d.]+)$/)
+  }
+})
+
+it('keeps npm from compiling better-sqlite3', () => {
+  // A lock file does not record `gypfile: false`, so npm would run node-gyp. With `hasInstallScript` it first reads
+  // the package's own manifest. npm drops the line when the package is upgraded: put it back.
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
+  expect(packages['node_modules/better-sqlite3'].hasInstallScript).toBe(true)
+})
