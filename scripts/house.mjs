@@ -73,6 +73,7 @@ export const areas = {
       ...foundation,
       'resilience',
       'protocol-hosts',
+      'compat/data',
       'runtime/nodejs/tls',
       'runtime/nodejs/package-files',
       'runtime/nodejs/sqlite-library',
@@ -153,6 +154,11 @@ export const areas = {
     floor: 'engines',
     imports: ['errors', 'runtime', 'runtime/nodejs', 'testing/simulator'],
   },
+  'compat/data': {
+    about: 'the data of 0.1',
+    floor: 'engines',
+    imports: [...foundation, 'protocol-hosts', 'drivers'],
+  },
   compat: { about: 'the API of 0.1', floor: 'trials', imports: ['*'] },
   testing: { about: 'trials, contract cases', floor: 'trials', imports: ['*'] },
   lab: { about: 'protocols in a browser', floor: 'trials', imports: ['*'] },
@@ -193,6 +199,7 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 
 /** Packages that a folder depends on. Scenarios do not ship, so they may use what only development needs. */
 export const packagesOf = {
+  'src/compat/data/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/runtime/dns/': /^dns-packet$/,
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md

@@ -73,6 +73,7 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
   async function barrier(here: boolean): Promise<void> {
     if (!here && clock.stamp() === undefined) throw moved(parts)
     await host.readBarrier(parts.readBy, { timeoutMs: waitMs })
+    requireState(parts)
   }
 
   async function read(namespace: string, { call, with: values, here }: ReadRequest) {
@@ -120,6 +121,11 @@ const stale = new TextEncoder().encode(encodeAnswer({ refused: 'stale-stamp' }))
 
 function isStale(answer: Uint8Array): boolean {
   return answer.length === stale.length && answer.every((byte, at) => byte === stale[at])
+}
+
+/** The data of release 0.1 is not in the machine until a leader of this release has announced itself. */
+export function requireState(parts: MemberParts): void {
+  if (parts.machine.state.clusterId === '') throw moved(parts)
 }
 
 /** Nothing happened here: ask the leader. */

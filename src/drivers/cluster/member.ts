@@ -3,13 +3,13 @@
  * others, and serves clients at one port.
  */
 
-import { ConfigurationError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { requireGiven, requireRuntime, requireText } from '../../ports/arguments.ts'
 import type { RaftHost, RaftHostStatus, StopReason } from '../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../protocol-hosts/raft/options.ts'
 import { type RaftHostParts, raftHostOf } from '../../protocol-hosts/raft/raft-host.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type LinkServerOptions, serveLink } from './connection/server-connection.ts'
@@ -100,13 +100,19 @@ export async function startMember(
   requireGiven('options of the member', options)
   requireText('listen', options.listen, 300)
   requireText('folder', options.folder, 4_096)
-  await requireFormat(runtime, options.folder)
+  const folder = await raftFolder(runtime, options.folder)
+  const { upgradingMachine } = await upgradeCode()
   const requireRole = roleCheck(options)
   const machine = trial.machine ?? clusterMachine()
   let visit = (stream: ByteStream): void => stream.destroy()
   const network = sharedPort(runtime, (stream) => visit(stream))
   const host = await raftHostOf(
-    { ...raftOptions(options), runtime: { ...runtime, network }, machine },
+    {
+      ...raftOptions(options),
+      folder,
+      runtime: { ...runtime, network },
+      machine: upgradingMachine(machine),
+    },
     { ...trial.host, trustsNetwork: trial.trustsNetwork ?? false },
   )
   const real = leaderClock(runtime, host, machine, { door: host.address })
@@ -130,26 +136,21 @@ export async function startMember(
   }
 }
 
-/** A folder for each format of what is agreed on. */
-const formatFolder = 'format-2'
+const upgradeCode = lazyModule(() => import('../../compat/data/cluster/upgrading-machine.ts'))
 
-/** Version 0.1 kept its files in the folder itself. @throws {ConfigurationError} */
-async function requireFormat({ disk }: Runtime, folder: string): Promise<void> {
-  if (!(await disk.list(folder)).includes('identity')) return
-  throw new ConfigurationError(
-    `"${folder}" was written by Holdfast 0.1, whose format this version does not read. It was not changed: name a new ` +
-      'folder on each member, and let what is in the old cluster come to its end on 0.1',
-    { details: { folder } },
-  )
+/** Release 0.1 kept its files in the folder itself, and they stay there. */
+async function raftFolder({ disk }: Runtime, folder: string): Promise<string> {
+  return (await disk.list(folder)).includes('identity') ? folder : `${folder}/format-2`
 }
 
-function raftOptions(options: ClusterMemberOptions): Omit<RaftHostOptions, 'runtime' | 'machine'> {
-  const { id, listen, advertise, peers, folder, clusterId = defaultClusterId } = options
+function raftOptions(
+  options: ClusterMemberOptions,
+): Omit<RaftHostOptions, 'runtime' | 'machine' | 'folder'> {
+  const { id, listen, advertise, peers, clusterId = defaultClusterId } = options
   const { electionMs = 1_000, heartbeatMs = Math.ceil(electionMs / 10) } = options
   return {
     id,
     clusterId,
-    folder: `${folder}/${formatFolder}`,
     listen,
     bootstrap: bootstrapOf(id, advertise ?? listen, peers),
     commandBytesMax,

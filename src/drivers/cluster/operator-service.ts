@@ -8,7 +8,7 @@ import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { LinkService } from './connection/server-connection.ts'
-import { type MemberParts, moved, propose } from './member-service.ts'
+import { type MemberParts, moved, propose, requireState } from './member-service.ts'
 import type { CommandAnswer } from './state-machine/command.ts'
 import { restoreCalls } from './state-machine/restore.ts'
 
@@ -75,6 +75,7 @@ export function operatorService(parts: MemberParts): LinkService {
         throw new LimitExceededError(`${backupsMax} backups are being read`)
       }
       await host.readBarrier('quorum', { timeoutMs: changeMs })
+      requireState(parts)
       const id = runtime.random.id('cluster-backup')
       const texts = machine.texts()[Symbol.iterator]()
       backups.set(id, { texts, timer: letGoLater(id) })

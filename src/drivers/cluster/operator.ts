@@ -9,6 +9,7 @@ import { crc32c } from '../../protocol-hosts/wal/checksum.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import type { Disk } from '../../runtime/disk.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
@@ -61,6 +62,7 @@ const connectTimeoutMs = 2_000
 const answerTimeoutMs = 40_000
 const patienceMs = 30_000
 const againMs = 200
+const upgradeCode = lazyModule(() => import('../../compat/data/cluster/convert.ts'))
 
 /** @param runtime the process's own; see `nodeRuntime`. */
 export function clusterOperator(runtime: Runtime, options: OperatorOptions): ClusterOperator {
@@ -119,7 +121,7 @@ export function operatorOver(runtime: Runtime, options: OperatorOptions): Cluste
   }
 
   async function restore(path: string): Promise<number> {
-    const text = await readBackup(disk, path)
+    const text = (await upgradeCode()).convertedBackup(await readBackup(disk, path))
     const id = runtime.random.id('cluster-restore')
     const ask = async (call: string, ...values: unknown[]): Promise<unknown> =>
       answeredValue(await lead<CommandAnswer>('operator.restore', call, id, ...values))

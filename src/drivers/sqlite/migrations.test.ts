@@ -4,19 +4,19 @@ import { openSqliteStores } from './stores.ts'
 
 const options = { namespace: 'test', path: '/shop.db', durability: 'full' } as const
 
-it('G-10: a file of version 0.1 is refused by name and stays as it was', () =>
+it("G-10: another application's file is refused by name and stays as it was", () =>
   inVirtualTime(async (_, runtime) => {
-    const tables = 'CREATE TABLE holdfast_lease (namespace TEXT, name TEXT, token INTEGER)'
+    const tables = 'CREATE TABLE orders (id INTEGER)'
     const old = await runtime.sql.open({ path: options.path, migrations: [tables] })
     await old.close()
     await expect(openSqliteStores({ runtime, ...options })).rejects.toMatchObject({
       code: 'configuration',
-      message: expect.stringContaining('"/shop.db" was written by Holdfast 0.1'),
+      message: expect.stringContaining('"/shop.db" is another application'),
     })
     const again = await runtime.sql.open({ path: options.path, migrations: [tables] })
     const names = { sql: "SELECT name FROM sqlite_master WHERE name LIKE 'holdfast_%' ORDER BY 1" }
     const { results } = await again.run({ statements: [names], mode: 'read' })
-    expect(results[0]?.rows.map(({ name }) => name)).not.toContain('holdfast_format')
+    expect(results[0]?.rows.map(({ name }) => name)).toEqual([])
     await again.close()
   }))
 

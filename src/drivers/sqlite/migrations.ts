@@ -3,7 +3,12 @@
  * is the format version of everything stored in the file; a process with fewer scripts refuses to open it. Never edit a
  * released script: append.
  */
-import { ConfigurationError } from '../../errors.ts'
+
+import { errorText } from '../../errors/describe-error.ts'
+import { isHoldfastError } from '../../errors.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { SqlFile } from '../../runtime/sql.ts'
 import { counterTable } from './counter.ts'
 import { leaseTables } from './leases/lease-tables.ts'
 import { logTables } from './logs/tables.ts'
@@ -36,12 +41,32 @@ export const migrations: readonly string[] = [
     rateTables,
 ]
 
-/** Says of a file of version 0.1 what it is; every other failure stays as it is. */
-export function namedFormat(path: string, error: unknown): unknown {
-  if (!String(error).includes('no such table: holdfast_format')) return error
-  return new ConfigurationError(
-    `"${path}" was written by Holdfast 0.1, whose format this version does not read. It was not changed: name a new ` +
-      'file, and let what is in the old one come to its end on 0.1',
-    { cause: error, details: { path } },
+const upgradeCode = lazyModule(() => import('../../compat/data/sqlite/upgrade.ts'))
+
+/** Opens the file, and first upgrades it if release 0.1 wrote it. @throws as `SqlEngine.open` does. */
+export async function openFile(runtime: Runtime, path: string): Promise<SqlFile> {
+  const open = (): Promise<SqlFile> => runtime.sql.open({ path, migrations })
+  const isOld = (error: unknown): boolean =>
+    errorText(error).includes('no such table: holdfast_format')
+  try {
+    return await open()
+  } catch (error) {
+    const isBusy = isHoldfastError(error) && error.code === 'busy'
+    if (!(isBusy ? await isBeingUpgraded(runtime, path) : isOld(error))) throw error
+  }
+  try {
+    await (await upgradeCode()).upgradeFile(runtime, path)
+  } catch (failure) {
+    // Another process may have upgraded it meanwhile.
+    return open().catch((error: unknown) => Promise.reject(isOld(error) ? failure : error))
+  }
+  return open()
+}
+
+/** A large file takes longer to upgrade than an opening waits. Only a file of 0.1 opens with one script and no lock. */
+function isBeingUpgraded({ sql }: Runtime, path: string): Promise<boolean> {
+  return sql.open({ path, migrations: [mark], busyMs: 1 }).then(
+    (file) => file.close().then(() => true),
+    () => false, // the caller reports that the file is busy
   )
 }

@@ -9,7 +9,7 @@ import { sqliteCache } from './cache/cache.ts'
 import { databaseOfFile } from './database.ts'
 import { sqliteLeases } from './leases/leases.ts'
 import { sqliteLogs } from './logs/logs.ts'
-import { migrations, namedFormat } from './migrations.ts'
+import { openFile } from './migrations.ts'
 import { sqliteQueues } from './queues/queues.ts'
 import { sqliteRates } from './rates/rates.ts'
 import { sqliteRecords } from './records/records.ts'
@@ -38,9 +38,7 @@ export type SqliteStores = DriverStores<SqlitePort>
 /** @throws as `SqlEngine.open` does. */
 export async function openSqliteStores(options: SqliteStoresOptions): Promise<SqliteStores> {
   const { runtime, path } = options
-  const file = await runtime.sql.open({ path, migrations }).catch((error: unknown) => {
-    throw namedFormat(path, error)
-  })
+  const file = await openFile(runtime, path)
   try {
     // `migrate()` opens the file with no ports, to see what is pending.
     if (options.ports?.length !== 0)

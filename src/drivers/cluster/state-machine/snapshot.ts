@@ -27,7 +27,7 @@ interface Machine
   readonly doors: readonly (readonly [id: string, address: string])[]
 }
 
-type Line =
+export type Line =
   | readonly ['holdfast-cluster', number]
   | readonly ['machine', Machine]
   | readonly ['client', SessionPicture<string>]
@@ -79,7 +79,7 @@ function keyspaceLines(name: string, keyspace: Keyspace): () => Generator<Line> 
   }
 }
 
-function* gathered(lines: () => Iterable<Line>): Generator<string, void, undefined> {
+export function* gathered(lines: () => Iterable<unknown>): Generator<string, void, undefined> {
   let text = ''
   let count = 0
   for (const line of lines()) {
@@ -94,16 +94,17 @@ function* gathered(lines: () => Iterable<Line>): Generator<string, void, undefin
 
 /** The texts as bytes, in pieces of at most `pieceBytesMax`. */
 export function snapshotPieces(state: Readonly<MachineState>): Iterable<Uint8Array> {
-  const texts = snapshotTexts(state)
-  return (function* pieces(): Generator<Uint8Array> {
-    const encoder = new TextEncoder()
-    for (const text of texts) {
-      const bytes = encoder.encode(text)
-      for (let at = 0; at < bytes.length; at += pieceBytesMax) {
-        yield bytes.subarray(at, at + pieceBytesMax)
-      }
+  return piecesOf(snapshotTexts(state))
+}
+
+export function* piecesOf(texts: Iterable<string>): Generator<Uint8Array> {
+  const encoder = new TextEncoder()
+  for (const text of texts) {
+    const bytes = encoder.encode(text)
+    for (let at = 0; at < bytes.length; at += pieceBytesMax) {
+      yield bytes.subarray(at, at + pieceBytesMax)
     }
-  })()
+  }
 }
 
 /**
@@ -115,14 +116,11 @@ export function loadSnapshot(
   pieces: readonly Uint8Array[],
   make: (namespace: string) => Keyspace,
 ): void {
-  const decoder = new TextDecoder('utf-8', { fatal: true })
-  loadTexts(state, decoded(pieces, decoder), make)
+  loadTexts(state, textsOf(pieces), make)
 }
 
-function* decoded(
-  pieces: readonly Uint8Array[],
-  decoder: InstanceType<typeof TextDecoder>,
-): Generator<string> {
+export function* textsOf(pieces: readonly Uint8Array[]): Generator<string> {
+  const decoder = new TextDecoder('utf-8', { fatal: true })
   for (const piece of pieces) yield decoder.decode(piece, { stream: true })
   yield decoder.decode()
 }
@@ -237,7 +235,7 @@ function take(reading: Reading, line: Line): void {
   }
 }
 
-function lineOf(text: string): Line {
+export function lineOf(text: string): Line {
   try {
     return unmarkedJson(text) as Line
   } catch (cause) {
@@ -247,7 +245,7 @@ function lineOf(text: string): Line {
   }
 }
 
-function* linesOf(texts: Iterable<string>): Generator<string, void, undefined> {
+export function* linesOf(texts: Iterable<string>): Generator<string, void, undefined> {
   let rest = ''
   for (const text of texts) {
     const lines = (rest + text).split('\n')

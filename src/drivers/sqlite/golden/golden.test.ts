@@ -15,7 +15,7 @@ import { migrations } from '../migrations.ts'
 import { openSqliteStores, type SqliteStores } from '../stores.ts'
 
 const options = { namespace: 'shop', path: '/golden.db', durability: 'full' } as const
-/** Format 1 is that of version 0.1, which is refused. */
+/** Format 1 is that of version 0.1, which `tests/golden/0.1` covers. */
 const formats = migrations.map((_, index) => index + 1).slice(1)
 const fileOf = (format: number): URL => new URL(`format-${format}.sql`, import.meta.url)
 const rowsMark = '\n-- Rows\n'

@@ -1,0 +1,66 @@
+/**
+ * Converts the state of a cluster of release 0.1 into a snapshot of format 2. It depends on that state alone, so every member
+ * gets the same result.
+ */
+import { gathered } from '../../../drivers/cluster/state-machine/snapshot.ts'
+import { convertedRecords, counterSpaceSuffix } from '../records.ts'
+import type { Keyspace } from './format-1/keyspace.ts'
+import type { RecordRow } from './format-1/record-table.ts'
+import { firstLine, loadText } from './format-1/snapshot.ts'
+import { emptyState, type State } from './format-1/state.ts'
+
+export function convertedSnapshot(state: State): Iterable<string> {
+  const { clusterId, timeMs, clockTerm } = state
+  const keyspaces = [...state.keyspaces.from('')]
+  const lastNumber = keyspaces.reduce((last, [, { writes }]) => (writes > last ? writes : last), 1n)
+  const doors = [...state.doors].sort()
+  return gathered(function* lines(): Generator<unknown> {
+    yield ['holdfast-cluster', 2]
+    yield ['machine', { clusterId, timeMs, wallOffsetMs: 0, lastNumber, clockTerm, doors }]
+    for (const [name, space] of keyspaces) {
+      yield ['keyspace', name]
+      for (const { name, token, attemptId, holder, endsMs } of space.leases.picture()) {
+        if (attemptId === undefined || endsMs <= timeMs) continue
+        const holders = [{ token, attemptId, holder, endsMs, capacity: 1 }]
+        yield ['lease', { name, holders, line: [] }]
+      }
+      for (const [name, rows] of recordsOf(space, timeMs)) {
+        yield ['space', name]
+        for (const row of rows.values()) yield ['record', row]
+      }
+    }
+  })
+}
+
+/** The text of a backup, in format 2 if it was written by 0.1. */
+export function convertedBackup(text: string): string {
+  if (!text.startsWith(firstLine)) return text
+  const state = emptyState()
+  loadText(state, [text])
+  return [...convertedSnapshot(state)].join('')
+}
+
+function recordsOf({ records }: Keyspace, nowMs: number): Map<string, Map<string, RecordRow>> {
+  const spaces = new Map<string, Map<string, RecordRow>>()
+  const rowsOf = (space: string): Map<string, RecordRow> => {
+    const rows = spaces.get(space) ?? new Map()
+    spaces.set(space, rows)
+    return rows
+  }
+  records.expire(nowMs)
+  for (const { space, rows, sums } of records.picture().spaces) {
+    for (const { dueMs, ...row } of rows) {
+      for (const one of convertedRecords(space, row.key, row.value)) {
+        const { key, value } = one
+        if (one.isAlias && rowsOf(one.space).has(key)) continue
+        const due = one.keepsDue && dueMs !== undefined ? { dueMs } : {}
+        rowsOf(one.space).set(key, { ...row, key, value, ...due })
+      }
+    }
+    for (const { key, sum } of sums) {
+      const into = rowsOf(space).has(key) ? space + counterSpaceSuffix : space
+      rowsOf(into).set(key, { key, value: String(sum), version: 1n })
+    }
+  }
+  return spaces
+}
