@@ -62,8 +62,12 @@ export function convertedRecords(
     : keyRecords(key, decision)
 }
 
-/** Counters had a table of their own in 0.1. One whose key is also that of a record moves to this space. */
-export const counterSpaceSuffix = '#counter'
+/** Counters had a table of their own in 0.1. They become records of this space, with their sum as decimal text. */
+export const counterSpace = 'counters-0.1'
+
+export function counterKey(space: string, key: string): string {
+  return `${space.length}:${space}/${key}`
+}
 
 function decisionOf<State, Outcome>(value: string): Decision<State, Outcome> | undefined {
   try {

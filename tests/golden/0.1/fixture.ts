@@ -55,8 +55,8 @@ export async function expectRecords(node, token: string): Promise<void> {
   const records = await node.port('records')
   const stored = async (space, key) => (await records.get(space, key))?.value
   expect(await stored('own', 'plain')).toBe('text')
-  expect(await stored('own', 'count')).toBe(String(2n ** 60n))
-  expect(await stored('own#counter', 'plain')).toBe('3')
+  expect(await stored('counters-0.1', '3:own/count')).toBe(String(2n ** 60n))
+  expect(await stored('counters-0.1', '3:own/plain')).toBe('3')
   expect(await stored('idempotency', '4:acme/answered')).toContain('"receipt":8')
 
   const held = await lock(node, 'invoice', { ttlMs: 10_000 }).acquire('42')

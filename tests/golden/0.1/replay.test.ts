@@ -39,7 +39,7 @@ it.each(log.map((_, index) => index))(
     }
     const { records, leases } = machine.keyspace('shop')
     expect(records.get('s', 'k')).toMatchObject({ value: 'two', version: 3n })
-    expect(records.get('s', 'sum')).toMatchObject({ value: '5' })
+    expect(records.get('counters-0.1', '1:s/sum')).toMatchObject({ value: '5' })
     expect(leases.read('n', 100)).toMatchObject([{ token: 1n }])
   },
 )

@@ -3,7 +3,7 @@
  * gets the same result.
  */
 import { gathered } from '../../../drivers/cluster/state-machine/snapshot.ts'
-import { convertedRecords, counterSpaceSuffix } from '../records.ts'
+import { convertedRecords, counterKey, counterSpace } from '../records.ts'
 import type { Keyspace } from './format-1/keyspace.ts'
 import type { RecordRow } from './format-1/record-table.ts'
 import { firstLine, loadText } from './format-1/snapshot.ts'
@@ -58,8 +58,8 @@ function recordsOf({ records }: Keyspace, nowMs: number): Map<string, Map<string
       }
     }
     for (const { key, sum } of sums) {
-      const into = rowsOf(space).has(key) ? space + counterSpaceSuffix : space
-      rowsOf(into).set(key, { key, value: String(sum), version: 1n })
+      const counter = counterKey(space, key)
+      rowsOf(counterSpace).set(counter, { key: counter, value: String(sum), version: 1n })
     }
   }
   return spaces

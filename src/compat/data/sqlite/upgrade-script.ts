@@ -3,12 +3,14 @@
  * after those tables have been created and `upgrade.ts` has filled the staging tables.
  */
 import { type ClockReading, clockNow } from '../../../drivers/sqlite/due-clock.ts'
-import { convertedSpaces, counterSpaceSuffix } from '../records.ts'
+import { convertedSpaces, counterSpace } from '../records.ts'
 
 /** Release 0.1 ignores these tables, so a file stays valid for it until the migration commits. */
 export const stagingTables: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS holdfast_upgrade_namespace (
      namespace TEXT PRIMARY KEY, prefix TEXT NOT NULL)`,
+  `CREATE TABLE IF NOT EXISTS holdfast_upgrade_counter_space (
+     space TEXT PRIMARY KEY, prefix TEXT NOT NULL)`,
   `CREATE TABLE IF NOT EXISTS holdfast_upgrade_record (
      place INTEGER NOT NULL, is_alias INTEGER NOT NULL, namespace TEXT NOT NULL, version INTEGER NOT NULL,
      space TEXT NOT NULL, key TEXT NOT NULL, keeps_due INTEGER NOT NULL, value TEXT NOT NULL,
@@ -34,13 +36,21 @@ const guard = `
   CREATE TABLE holdfast_upgrade_guard (missing INTEGER CONSTRAINT ${notStopped} CHECK (missing = 0));
   INSERT INTO holdfast_upgrade_guard SELECT count(*) ${unstaged};
   INSERT INTO holdfast_upgrade_guard SELECT count(*) FROM (${namespaces})
-    WHERE namespace NOT IN (SELECT namespace FROM holdfast_upgrade_namespace);`
+    WHERE namespace NOT IN (SELECT namespace FROM holdfast_upgrade_namespace);
+  INSERT INTO holdfast_upgrade_guard SELECT count(*) FROM holdfast_record_counter
+    WHERE space NOT IN (SELECT space FROM holdfast_upgrade_counter_space);`
 
 const dropped = [
   ...['lease', 'lease_floor', 'lease_waiter', 'record', 'record_sequence', 'record_counter'],
   ...['registry', 'session', 'entry', 'registry_event'],
   ...['work_message', 'work_body', 'work_seen', 'work_lane', 'work_queue'],
-  ...['upgrade_namespace', 'upgrade_record', 'upgrade_guard', 'upgrade_message'],
+  ...[
+    'upgrade_namespace',
+    'upgrade_counter_space',
+    'upgrade_record',
+    'upgrade_guard',
+    'upgrade_message',
+  ],
 ]
 
 /** The states of a message in 0.1. */
@@ -96,10 +106,9 @@ function records(shift: string): string {
   INSERT ${staged(0)}
   INSERT OR IGNORE ${staged(1)}
   INSERT ${into}
-    SELECT n.prefix || c.space || CASE WHEN EXISTS (SELECT 1 FROM holdfast_record r
-        WHERE r.namespace = c.namespace AND r.space = c.space AND r.key = c.key)
-      THEN ${quoted(counterSpaceSuffix)} ELSE '' END, c.key, 1, NULL, NULL, CAST(c.value AS TEXT)
-    FROM holdfast_record_counter c JOIN holdfast_upgrade_namespace n USING (namespace);`
+    SELECT n.prefix || ${quoted(counterSpace)}, s.prefix || c.key, 1, NULL, NULL, CAST(c.value AS TEXT)
+    FROM holdfast_record_counter c JOIN holdfast_upgrade_namespace n USING (namespace)
+      JOIN holdfast_upgrade_counter_space s ON s.space = c.space;`
 }
 
 /** A message in flight is delivered again when its lease would have expired; the interrupted attempt counts. */

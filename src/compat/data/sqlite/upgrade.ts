@@ -11,7 +11,7 @@ import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
-import { convertedRecords } from '../records.ts'
+import { convertedRecords, counterKey } from '../records.ts'
 import { delayedFollowers } from './delayed-followers.ts'
 import {
   delayedFollowerCount,
@@ -58,6 +58,12 @@ async function stage(file: SqlFile): Promise<string> {
   for (const { namespace } of await read(namespaces)) {
     const parameters = [String(namespace), scopeOf(String(namespace), '')]
     await write([{ sql: 'REPLACE INTO holdfast_upgrade_namespace VALUES (?1, ?2)', parameters }])
+  }
+  for (const { space } of await read('SELECT DISTINCT space FROM holdfast_record_counter')) {
+    const parameters = [String(space), counterKey(String(space), '')]
+    await write([
+      { sql: 'REPLACE INTO holdfast_upgrade_counter_space VALUES (?1, ?2)', parameters },
+    ])
   }
   for (let after = 0; ; ) {
     const rows = await read(
