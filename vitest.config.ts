@@ -4,9 +4,9 @@ import { defineConfig, type ViteUserConfig } from 'vitest/config'
 const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, import.meta.url))
 
 /**
- * One project for what needs no server and waits for no clock (`npm test`), one for the simulated tests
- * among these with many more seeds (`npm run test:trials`), one for real engines and real processes
- * (`npm run test:live`). The build runs first, because a worker thread on Node 20 loads JavaScript only.
+ * `unit` needs no server and waits for no clock (`npm test`). `simulations` has the slower simulated tests, over a few seeds, and
+ * `trials` all simulated tests, over many. `live` uses real engines and real processes. The build runs first, because a worker
+ * thread on Node 20 loads JavaScript only.
  */
 const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
 
@@ -24,7 +24,11 @@ const searches = [
  * Files share the modules of their worker: a process and an import of its own for each would cost more
  * than a fifth of all the time.
  */
-const inVirtualTime = { isolate: false, testTimeout: 300_000 }
+const inVirtualTime = {
+  isolate: false,
+  testTimeout: 300_000,
+  setupFiles: ['scripts/fixed-seeds.ts'],
+}
 
 const config: ViteUserConfig = defineConfig({
   resolve: {
@@ -54,6 +58,10 @@ const config: ViteUserConfig = defineConfig({
       },
       {
         extends: true,
+        test: { name: 'simulations', include: searches, exclude: elsewhere, ...inVirtualTime },
+      },
+      {
+        extends: true,
         test: {
           name: 'trials',
           include: ['{src,examples}/**/*.sim.test.ts', ...searches],
@@ -68,7 +76,7 @@ const config: ViteUserConfig = defineConfig({
           name: 'live',
           include: ['{src,tests,examples}/**/*.{live,long}.test.ts'],
           exclude: elsewhere,
-          setupFiles: ['scripts/keep-engine-logs.ts'],
+          setupFiles: ['scripts/keep-engine-logs.ts', 'scripts/fixed-seeds.ts'],
           testTimeout: 240_000,
           hookTimeout: 120_000,
           // The default of one second is a race against a loaded machine.

@@ -1,21 +1,8 @@
 /**
- * All checks that run no test: layers, style, lint, types, exports.
+ * `npm run check`: the checks of CI that run no test.
  */
-import { spawnSync } from 'node:child_process'
-import process from 'node:process'
-import { root } from './sources.mjs'
+import { checks } from './checks.mjs'
+import { report, step } from './steps.mjs'
 
-const commands = [
-  [process.execPath, 'scripts/check-layers.mjs'],
-  [process.execPath, 'scripts/check-style.mjs'],
-  ['npx', '--no-install', 'biome', 'check', '.'],
-  ['npm', 'run', '--silent', 'typecheck'],
-  [process.execPath, 'scripts/generate-exports.mjs', '--check'],
-  [process.execPath, 'scripts/events-page.mjs', '--check'],
-  [process.execPath, 'docs/api/extract.mjs'],
-  ['npx', '--no-install', 'tsc', '-p', 'docs/api'],
-]
-const failed = commands.filter(([file, ...parameters]) => {
-  return spawnSync(file, parameters, { cwd: root, stdio: 'inherit' }).status !== 0
-})
-process.exitCode = failed.length === 0 ? 0 : 1
+for (const check of checks) await step(check)
+report()

@@ -1,12 +1,18 @@
 /**
  * Live tests, with the engines that must be there: `npm run test:live -- --engines redis,postgres`. `--all` asks
- * for every engine, and for long runs at their full size. All other arguments go to Vitest.
+ * for every engine, and for long runs at their full size. `*.long.test.ts` run only with `--all` or `--long`. All other
+ * arguments go to Vitest.
  */
 import { spawnSync } from 'node:child_process'
 import process from 'node:process'
 import { root } from './sources.mjs'
 
-const parameters = process.argv.slice(2).map((one) => (one === '--all' ? '--engines=all' : one))
+const given = process.argv.slice(2)
+const parameters = given
+  .filter((one) => one !== '--long')
+  .map((one) => (one === '--all' ? '--engines=all' : one))
+if (!given.includes('--all') && !given.includes('--long'))
+  parameters.push('--exclude=**/*.long.test.ts')
 const env = { ...process.env }
 const at = parameters.findIndex((parameter) => /^--engines(=|$)/.test(parameter))
 if (at >= 0) {

@@ -1,6 +1,6 @@
 /**
  * The seed budget of a simulated test: few seeds in `npm test`, which must end in three minutes, many in
- * `npm run test:trials`, which CI runs. `HOLDFAST_SEEDS=N` overrules both.
+ * `npm run test:trials`. `HOLDFAST_SEEDS=N` overrules both.
  */
 import { env } from 'node:process'
 

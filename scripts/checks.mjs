@@ -1,0 +1,16 @@
+/**
+ * All checks that run no test. The type check is first, because CI runs it beside the others.
+ */
+import { node, npmRun, npx } from './steps.mjs'
+
+export const checks = [
+  ['types', npmRun('typecheck')],
+  ['layers', node('scripts/check-layers.mjs')],
+  ['style', node('scripts/check-style.mjs')],
+  ['lint and format', npx('biome', 'check', '.')],
+  ['build', node('scripts/build.mjs')],
+  ['exports', node('scripts/generate-exports.mjs', '--check')],
+  ['public API', node('scripts/api-report.mjs', '--check')],
+  ['page of events', node('scripts/events-page.mjs', '--check')],
+  ['mutants still apply', node('scripts/mutate.mjs', '--check')],
+]

@@ -1,0 +1,65 @@
+/**
+ * Runs the steps of CI or of the long tests, and ends with their times and `N passed, N failed`. It counts tests where a step
+ * reports them, and otherwise the step itself. A step is `[name, command, environment]`.
+ */
+import { spawn } from 'node:child_process'
+import process from 'node:process'
+import { root } from './sources.mjs'
+
+export const npx = (...command) => ['npx', '--no-install', ...command]
+export const node = (...command) => [process.execPath, ...command]
+export const npmRun = (script) => ['npm', 'run', '--silent', script]
+
+function run(command, environment, onText) {
+  const [file, ...parameters] = command
+  return new Promise((resolve) => {
+    let output = ''
+    const child = spawn(file, parameters, {
+      cwd: root,
+      env: { ...process.env, NO_COLOR: '1', ...environment },
+    })
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.setEncoding('utf8').on('data', (text) => {
+        output += text
+        onText(text)
+      })
+    }
+    child.once('close', (code) => resolve({ code, output }))
+  })
+}
+
+/** Tests counted by the runner's closing line, else the step itself. */
+function counts({ code, output }) {
+  const [, line] = /^\s*Tests\s+(.+)$/m.exec(output) ?? []
+  const number = (word) => Number(new RegExp(`(\\d+) ${word}`).exec(line ?? '')?.[1] ?? 0)
+  const passed = number('passed')
+  const failed = number('failed')
+  if (line === undefined) return code === 0 ? [1, 0] : [0, 1]
+  return [passed, code !== 0 && failed === 0 ? 1 : failed]
+}
+
+let passed = 0
+let failed = 0
+const summary = []
+
+/** A step that runs beside others keeps its output until it ends. */
+export async function step([name, command, environment = {}], { isBeside = false } = {}) {
+  const title = `\n── ${name} ${JSON.stringify(environment)}`
+  if (!isBeside) console.log(title)
+  const startedAt = Date.now()
+  const result = await run(command, environment, (text) => isBeside || process.stdout.write(text))
+  if (isBeside) console.log(`${title}\n${result.output}`)
+  const [good, bad] = counts(result)
+  passed += good
+  failed += bad
+  const seconds = ((Date.now() - startedAt) / 1_000).toFixed(1)
+  summary.push(`${bad === 0 ? 'ok    ' : 'FAILED'} ${seconds.padStart(7)} s  ${name}`)
+  // Repeated at the end, where people look first.
+  if (bad > 0)
+    summary.push(...(result.output.match(/^( FAIL .*\n.{0,200}|FAILED .{0,300})/gm) ?? []))
+}
+
+export function report() {
+  console.log(`\n${summary.join('\n')}\n${passed} passed, ${failed} failed`)
+  process.exitCode = failed === 0 ? 0 : 1
+}
