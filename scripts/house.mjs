@@ -186,7 +186,7 @@ export const machineFolders = [
 /** Single files of the same kind: they meet a test runner, a browser or one module of Node. */
 export const machineFiles = [
   'src/data/backup/object-format.ts',
-  'src/observability/tracing/recorder/async-context.ts',
+  'src/runtime/lifecycle/async-context.ts',
   'src/testing/simulation-test.ts',
   'src/testing/scenarios/seed-budget.sim.ts',
   'src/observability/metrics/process-metrics.ts',

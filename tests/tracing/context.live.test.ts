@@ -15,8 +15,8 @@ import {
 import { expect, it, onTestFinished } from 'vitest'
 import { holdfast } from '../../src/node/index.ts'
 import { openTelemetry, span, traceRecorder } from '../../src/observability/index.ts'
-import { asyncContext } from '../../src/observability/tracing/recorder/async-context.ts'
 import { hedge, policy } from '../../src/resilience/index.ts'
+import { asyncContext } from '../../src/runtime/lifecycle/async-context.ts'
 import { outline, traceId, traceparent, tracestate } from './fixture.ts'
 
 it('TR-2: 10,000 interleaved requests keep their traces through timers, streams and emitters', async () => {

@@ -1,9 +1,13 @@
 /**
- * Due times of a cron line in a time zone, as moments. A time that the clocks skip in spring comes when they have been put
- * forward; one that comes twice in autumn counts once, unless the line means an interval, such as every half hour.
+ * Due times of a cron line in a time zone, as instants. A line that names times of day runs each once: a time that daylight
+ * saving skips runs at the end of the gap, and a repeated one at its first occurrence. An interval line (every hour, or a
+ * wildcard or step in the minutes) runs whenever the local clock matches.
  */
+
 import { Cron } from 'croner'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
+import { type TimeZone, timeZoneOf } from './time-zone.ts'
 
 export interface DueTimes {
   /** The first after this moment; `undefined`: none. */
@@ -14,6 +18,7 @@ export interface DueTimes {
 
 /** Lines count in seconds. */
 const stepMs = 1_000
+const dayMs = 86_400_000
 
 /** @throws {InvalidArgumentError} the line or the time zone is wrong, or there is no due time after `nowMs`. */
 export function dueTimes(
@@ -22,9 +27,7 @@ export function dueTimes(
   nowMs: number,
   subject = 'cron',
 ): DueTimes {
-  const times = parsed(cron, timeZone, nowMs, subject)
-  const next = (afterMs: number): number | undefined =>
-    times.nextRun(new Date(afterMs))?.getTime() ?? undefined
+  const next = parsed(cron, timeZone, nowMs, subject)
   return {
     next,
     last(afterMs, untilMs) {
@@ -43,27 +46,63 @@ export function dueTimes(
   }
 }
 
-function parsed(cron: string, timeZone: string, nowMs: number, subject: string): Cron {
+/** The library matches local times as if they were UTC. Its own zones repeat lists of hours and drop skipped ones. */
+function nextIn(zone: TimeZone, local: Cron, isInterval: boolean): DueTimes['next'] {
+  const matchFrom = (localMs: number): number =>
+    local.nextRun(new Date(localMs - stepMs))?.getTime() ?? Number.POSITIVE_INFINITY
+
+  return (afterMs) => {
+    for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ; ) {
+      const offsetMs = zone.offsetMs(fromMs)
+      const shiftedMs = isInterval ? undefined : zone.transition(fromMs - dayMs, fromMs)
+      if (shiftedMs !== undefined) {
+        const beforeMs = zone.offsetMs(shiftedMs - stepMs)
+        const isSkipped = fromMs === shiftedMs && matchFrom(fromMs + beforeMs) < fromMs + offsetMs
+        if (isSkipped) return fromMs
+        const repeatsUntilMs = shiftedMs + beforeMs - offsetMs
+        fromMs = Math.max(fromMs, repeatsUntilMs)
+      }
+      const dueMs = matchFrom(fromMs + offsetMs) - offsetMs
+      const untilMs = Math.min(dueMs, fromMs + 2 * dayMs)
+      const transitionMs = zone.transition(fromMs, untilMs)
+      if (transitionMs === undefined && untilMs === dueMs) return dueMs
+      if (transitionMs === undefined && !Number.isFinite(dueMs)) return undefined
+      fromMs = transitionMs ?? Math.max(untilMs, dueMs - 2 * dayMs)
+    }
+  }
+}
+
+function isIntervalLine(cron: string): boolean {
+  const fields = cron.trim().split(/\s+/)
+  if (fields.length === 1) return fields[0]?.toLowerCase() === '@hourly'
+  const [minutes = '', hours = ''] = fields.slice(fields.length === 5 ? 0 : 1)
+  if (/[*?/]/.test(minutes) || hours === '*') return true
+  const hourly = new Cron(`0 ${hours} * * *`, { timezone: 'UTC', paused: true })
+  return hourly.nextRuns(24, new Date(dayMs - stepMs)).every((due) => due.getTime() < 2 * dayMs)
+}
+
+function parsed(cron: string, timeZone: string, nowMs: number, subject: string): DueTimes['next'] {
   const refused = (why: string, cause?: unknown): InvalidArgumentError =>
     new InvalidArgumentError(`${subject} is "${cron}" in the time zone "${timeZone}": ${why}`, {
       cause,
     })
   // The library also takes a single date, which is no schedule.
   if (cron.includes(':')) throw refused('expected a line like "0 3 * * *"')
-  let times: Cron
-  let first: Date | null
+  let next: DueTimes['next']
+  let first: number | undefined
   try {
-    times = new Cron(cron, { timezone: timeZone, paused: true })
-    first = times.nextRun(new Date(nowMs))
+    const local = new Cron(cron, { timezone: 'UTC', paused: true })
+    next = nextIn(timeZoneOf(timeZone), local, isIntervalLine(cron))
+    first = next(nowMs)
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = errorMessage(error)
     throw refused(
       `${wrongField(cron)}${reason.slice(0, 300)}; expected a line like "0 3 * * *"`,
       error,
     )
   }
-  if (first === null) throw refused('this time never comes')
-  return times
+  if (first === undefined) throw refused('this time never comes')
+  return next
 }
 
 const fieldNames = ['second', 'minute', 'hour', 'day', 'month', 'day of the week', 'year']

@@ -1,12 +1,14 @@
 /**
  * The runs of a schedule in this process: each under a lease, and ended in the record before the lease goes.
  */
+
+import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import type { ScheduleDefinition } from './schedule-part.ts'
 import type { OpenRun, ScheduleRecord, ScheduleState } from './schedule-record.ts'
 
@@ -20,10 +22,11 @@ export interface RunsHere {
   replace(run: OpenRun): void
   allEnded(): Promise<unknown>
   /** They stay open, so that other processes run them again. */
-  abort(reason: ClosedError): void
+  abort(reason: Error): Promise<void>
 }
 
 interface RunHere {
+  readonly open: OpenRun
   readonly replaced: AbortController
   readonly ended: Promise<void>
 }
@@ -32,12 +35,21 @@ const pause = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
 export function runsHere(
   { runtime, observer }: HoldfastNode,
-  { name, run, timeoutMs }: ScheduleDefinition,
+  { name, run, timeoutMs, crashesMax }: ScheduleDefinition,
   context: { readonly record: ScheduleRecord; readonly leases: LeaseHolder; ended(): void },
 ): RunsHere {
   const { record, leases } = context
   const running = new Map<number, RunHere>()
   const stopped = new AbortController()
+  const ending = outage(
+    { runtime, observer },
+    {
+      task: `end of a run of schedule "${name}"`,
+      fields: { name },
+      failedEvent: 'scheduleDelayed',
+      signal: stopped.signal,
+    },
+  )
   const below = `schedule/${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
   const bounded = timeoutMs === undefined ? undefined : timeoutExecutor(runtime, { timeoutMs })
 
@@ -57,22 +69,17 @@ export function runsHere(
       )
     } catch (error) {
       if (signal.aborted) return replaced.aborted
-      observer.event('scheduledRunFailed', { name, id, error: String(error) })
+      observer.event('scheduledRunFailed', { name, id, ...errorFields(error) })
     }
     return true
   }
 
   /** Until the record says so: else it would run again. @returns `false`: it does, elsewhere. */
-  async function end(open: OpenRun): Promise<boolean> {
-    for (let failures = 1; ; failures += 1) {
-      try {
-        return await record.end(open)
-      } catch (error) {
-        if (!isHoldfastError(error) || outcomeOf(error) === 'invalid') throw error
-        const pauseMs = backoffMs(pause, runtime.random, 'schedule-end', failures)
-        await sleep(runtime.timers, pauseMs, { signal: stopped.signal })
-      }
-    }
+  function end(open: OpenRun): Promise<boolean> {
+    const retry = { outage: ending, signal: stopped.signal, backoff: pause, stream: 'schedule-end' }
+    const isFinal = (error: unknown): boolean =>
+      !isHoldfastError(error) || outcomeOf(error) === 'invalid'
+    return retryUntilDone(runtime, { ...retry, isFinal }, () => record.end(open))
   }
 
   async function runAll(open: OpenRun, lease: HeldLease, replaced: AbortSignal): Promise<void> {
@@ -83,7 +90,7 @@ export function runsHere(
       observer.event('scheduledRunEnded', { name, due: new Date(open.dueMs).toISOString() })
     } catch (error) {
       if (!stopped.signal.aborted) {
-        observer.event('scheduleDelayed', { name, error: String(error) })
+        observer.event('scheduleDelayed', { name, ...errorFields(error) })
       }
     } finally {
       await lease[Symbol.asyncDispose]()
@@ -100,7 +107,7 @@ export function runsHere(
         context.ended()
       })
     })
-    running.set(open.dueMs, { replaced, ended })
+    running.set(open.dueMs, { open, replaced, ended })
   }
 
   return {
@@ -124,7 +131,11 @@ export function runsHere(
       try {
         // It may have ended between the look and the lease.
         mine = await record.takeOver(open)
-        if (mine !== undefined && isReplaced) {
+        const crashes = mine === undefined ? 0 : mine.attempt - 1 - (mine.stops ?? 0)
+        if (mine !== undefined && (isReplaced || crashes >= crashesMax)) {
+          const id = `${name}/${new Date(mine.dueMs).toISOString()}`
+          // Before the write: if its answer is lost, no process would report it.
+          if (crashes > 0) observer.event('scheduledRunGivenUp', { name, id, crashes })
           await record.end(mine)
           mine = undefined
           context.ended()
@@ -140,6 +151,14 @@ export function runsHere(
       running.get(dueMs)?.replaced.abort(new ClosedError('the next run is due, and replaces this'))
     },
     allEnded: () => Promise.all(Array.from(running.values(), ({ ended }) => ended)),
-    abort: (reason) => stopped.abort(reason),
+    async abort(reason) {
+      const unfinished = Array.from(running.values(), ({ open }) => open)
+      stopped.abort(reason)
+      try {
+        for (const open of unfinished) await record.handOver(open)
+      } catch (error) {
+        observer.event('scheduleDelayed', { name, ...errorFields(error) })
+      }
+    },
   }
 }

@@ -2,8 +2,10 @@
  * The record of a schedule: up to which due time all have been begun, and which of those have not ended. Every change is
  * made on condition that nobody else made one, so of all processes one begins each due time.
  */
+
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import type { CronLine } from './cron-line.ts'
 
 export interface OpenRun {
   readonly dueMs: number
@@ -11,12 +13,16 @@ export interface OpenRun {
   readonly slot: number
   /** 1 for the process that began it; more for those that took it over from a dead one. */
   readonly attempt: number
+  /** How many attempts ended in a graceful shutdown, and so were no crash. */
+  readonly stops?: number
 }
 
 export interface ScheduleState {
   /** Every due time up to here has been begun, or passed over. */
   readonly throughMs: number
   readonly open: readonly OpenRun[]
+  /** The line that last began a run or claimed the record. Release 0.2 drops it when it writes. */
+  readonly line?: CronLine | undefined
   readonly version: bigint
 }
 
@@ -25,6 +31,10 @@ export interface ScheduleRecord {
   read(nowMs: number): Promise<ScheduleState>
   /** @returns `false`: somebody else has changed it, so read again. */
   begin(state: ScheduleState, run: OpenRun): Promise<boolean>
+  /** Stores the line of this process, and passes over all up to `throughMs`. @returns the new version, or `undefined` on a conflict. */
+  claim(state: ScheduleState, throughMs: number): Promise<bigint | undefined>
+  /** Notes that this process shuts down, and leaves the run to another. */
+  handOver(run: OpenRun): Promise<void>
   /** Only with the lease of its slot. @returns the run as it is now, or `undefined`: it has ended after all. */
   takeOver(run: OpenRun): Promise<OpenRun | undefined>
   /** Safe to repeat. @returns `false`: another process has taken it over, and runs it. */
@@ -33,13 +43,13 @@ export interface ScheduleRecord {
 
 const space = 'schedule'
 
-export function scheduleRecord(records: RecordStore, name: string): ScheduleRecord {
+export function scheduleRecord(records: RecordStore, name: string, own: CronLine): ScheduleRecord {
   async function put(
     expected: bigint | 'absent',
-    state: Pick<ScheduleState, 'throughMs' | 'open'>,
+    state: Omit<ScheduleState, 'version'>,
   ): Promise<bigint | undefined> {
-    const { throughMs, open } = state
-    const value = JSON.stringify({ format: 1, throughMs, open })
+    const { throughMs, open, line } = state
+    const value = JSON.stringify({ format: 1, throughMs, open, line })
     return records.put({ space, key: name, expected, value })
   }
 
@@ -47,14 +57,26 @@ export function scheduleRecord(records: RecordStore, name: string): ScheduleReco
     for (;;) {
       const found = await records.get(space, name)
       if (found !== undefined) return { ...parsed(name, found.value), version: found.version }
-      await put('absent', { throughMs: nowMs, open: [] })
+      await put('absent', { throughMs: nowMs, open: [], line: own })
     }
   }
 
   return {
     read,
     async begin({ version, open }, run) {
-      return (await put(version, { throughMs: run.dueMs, open: [...open, run] })) !== undefined
+      const begun = await put(version, { line: own, throughMs: run.dueMs, open: [...open, run] })
+      return begun !== undefined
+    },
+    claim: ({ version, open }, throughMs) => put(version, { line: own, throughMs, open }),
+    async handOver({ dueMs, attempt }) {
+      for (;;) {
+        const state = await read(dueMs)
+        const run = state.open.find((one) => one.dueMs === dueMs && one.attempt === attempt)
+        if (run === undefined) return
+        const next = { ...run, stops: (run.stops ?? 0) + 1 }
+        const open = state.open.map((one) => (one === run ? next : one))
+        if ((await put(state.version, { ...state, open })) !== undefined) return
+      }
     },
     async takeOver({ dueMs }) {
       for (;;) {
@@ -83,17 +105,18 @@ interface Stored {
   readonly format: number
   readonly throughMs: number
   readonly open: readonly OpenRun[]
+  readonly line?: CronLine | undefined
 }
 
 function parsed(name: string, text: string): Stored {
-  const { format, throughMs, open } = (JSON.parse(text) ?? {}) as Stored
+  const { format, throughMs, open, line } = (JSON.parse(text) ?? {}) as Stored
   if (format > 1) {
     throw new FormatTooNewError(
       `the schedule "${name}" was written by a newer version of Holdfast; upgrade this process`,
     )
   }
   if (format === 1 && Number.isSafeInteger(throughMs) && Array.isArray(open)) {
-    return { format, throughMs, open }
+    return { format, throughMs, open, line }
   }
   throw new CorruptDataError(`the record of the schedule "${name}" cannot be read`)
 }

@@ -6,6 +6,7 @@
  * the id to what must happen once. Due times are those of your machines' clocks: who is wrong about the time runs at the
  * wrong time, but nothing runs twice for it.
  */
+
 import {
   requireFunction,
   requireGiven,
@@ -15,6 +16,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { dueTimes } from './due-times.ts'
 import { schedulePart } from './schedule-part.ts'
 
@@ -48,7 +50,34 @@ export interface ScheduleOptions {
   readonly timeoutMs?: number
   /** How long after the death of its process may another run it again? 100 to 3_600_000. Default 30_000. */
   readonly ttlMs?: number
+  /** A run is given up when this many processes have crashed or lost their lease during it. 1 to 1_000. Default 5. */
+  readonly crashesMax?: number
 }
+
+const scheduleNames = optionNames<ScheduleOptions>(
+  {
+    cron: true,
+    timeZone: true,
+    run: true,
+    missed: true,
+    overlap: true,
+    timeoutMs: true,
+    ttlMs: true,
+    crashesMax: true,
+  },
+  {
+    tz: 'timeZone',
+    pattern: 'cron',
+    cronTime: 'cron',
+    onTick: 'run',
+    handler: 'run',
+    protect: 'overlap',
+    noOverlap: 'overlap',
+    attempts: 'crashesMax',
+    attemptsMax: 'crashesMax',
+    maxStalledCount: 'crashesMax',
+  },
+)
 
 /** Runs from `node.start()` on. @param name 1 to 100 characters. */
 export function schedule(node: HoldfastNode, name: string, options: ScheduleOptions): Running {
@@ -56,8 +85,9 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   requireText('name of the schedule', name, 100)
   const of = `of the schedule "${name}"`
   requireGiven(`options ${of}`, options)
+  checkOptionNames(node, `schedule "${name}"`, options, scheduleNames)
   const { cron, timeZone, run, missed = 'once', overlap = 'forbid' } = options
-  const { timeoutMs, ttlMs = 30_000 } = options
+  const { timeoutMs, ttlMs = 30_000, crashesMax = 5 } = options
   requireText(`cron ${of}`, cron, 200)
   requireText(`timeZone ${of}`, timeZone, 100)
   requireFunction(`run ${of}`, run)
@@ -65,8 +95,10 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   requireOneOf(`overlap ${of}`, overlap, ['allow', 'forbid', 'replace'])
   if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
   requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
+  requireInteger(`crashesMax ${of}`, crashesMax, 1, 1_000)
+  const line = { cron, timeZone }
   const times = dueTimes(cron, timeZone, node.runtime.clock.wallMs(), `cron ${of}`)
   return node.part('schedule', name, options, () =>
-    schedulePart(node, { name, times, run, missed, overlap, timeoutMs, ttlMs }),
+    schedulePart(node, { name, line, times, crashesMax, run, missed, overlap, timeoutMs, ttlMs }),
   )
 }

@@ -6,16 +6,17 @@
  * a `get` that begins after `set` or `delete` has returned gives nothing older, except from another process's near tier.
  * Not promised: that the copies go if the process dies between `save` and the drop. `invalidate` has no such gap.
  */
-import { ClosedError, InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import {
-  drainMsOf,
-  requireList,
-  requireNode,
-  requireOptions,
-  requireText,
-} from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, StopOptions, Waiting } from '../../ports/node.ts'
+
+import { errorMessage } from '../../errors/describe-error.ts'
+import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { requireList, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
+import type { SchemaOption } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
+import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { storeOnMembers } from '../keyspace/cache-option.ts'
 import { type Counts, cacheContext } from './context.ts'
@@ -28,6 +29,7 @@ import {
   type CacheOptions,
   type GivenOptions,
   type Load,
+  type Saves,
   type Settings,
   settingsOf,
 } from './options.ts'
@@ -36,15 +38,16 @@ import { cancelled, untilAborted } from './single-flight.ts'
 import { sourceOf } from './source.ts'
 import { type WarmOptions, warmUp } from './warm-up.ts'
 
-/** A key has 1 to 512 characters. Values come back as JSON has them, from the first `get` on. */
-export interface Cache<Value, Miss> {
+/** A key has 1 to 512 characters. `get` gives a `Value`, the same on a hit and on a miss; `set` takes an `Input`. */
+export interface Cache<Value, Miss, Input = Value> {
   /** @throws the error of `load`, if nothing stale is left. Without `load`, that of the store. */
   get(key: string, options?: Waiting): Promise<Value | Miss>
   /**
    * With `save`: writes the source, then drops all copies. Without: replaces them.
-   * @throws the error of `save`; or `outcome-unknown` with `details.saved`, if old copies may be left.
+   * @throws the error of `save` (a Holdfast error other than a refusal becomes `outcome-unknown`); or
+   * `outcome-unknown` with `details.saved`, if old copies may be left.
    */
-  set(key: string, value: Value): Promise<void>
+  set(key: string, value: Input): Promise<void>
   /** Drops all copies. The source stays as it is. */
   delete(key: string): Promise<void>
   /** Gone everywhere, soon after, if and only if your transaction commits. Needs `node.start()`. */
@@ -59,7 +62,43 @@ export interface CacheStats extends Readonly<Counts> {
   readonly nearEntries: number
 }
 
-/** Defines a cache. Opens nothing. @param name 1 to 60 characters. */
+type OptionsFor<Read, Given> = Omit<CacheOptions<Read>, 'schema' | 'save' | 'saveEveryMs'> &
+  Saves<Given, Read>
+type SchemaOptions<Value, Input> = OptionsFor<NoInfer<Value>, NoInfer<Input>> & {
+  readonly schema: SchemaOption<Value, Input>
+}
+type JsonOptions<Value> = OptionsFor<NoInfer<AsJson<Value>>, Value> & {
+  readonly schema?: undefined
+  readonly codec?: undefined
+}
+
+const warmNames = optionNames<WarmOptions>({ count: true, everyMs: true, signal: true })
+
+/**
+ * Defines a cache. Opens nothing. Values are stored as JSON, so a `Date` comes back as a string, unless the cache has a
+ * `codec`, or a `schema` that converts it. `load` may read any cache, including this one.
+ * @param name 1 to 60 characters.
+ */
+export function cache<Value, Input = Value>(
+  node: HoldfastNode,
+  name: string,
+  options: SchemaOptions<Value, Input> & { readonly load: Load<NoInfer<Input>> },
+): Cache<Value, never, Input>
+export function cache<Value, Input = Value>(
+  node: HoldfastNode,
+  name: string,
+  options: SchemaOptions<Value, Input> & { readonly load?: undefined },
+): Cache<Value, undefined, Input>
+export function cache<Value>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Value, string>,
+  options: JsonOptions<Value> & { readonly load: Load<Value> },
+): Cache<AsJson<Value>, never, Value>
+export function cache<Value>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Value, string>,
+  options: JsonOptions<Value> & { readonly load?: undefined },
+): Cache<AsJson<Value>, undefined, Value>
 export function cache<Value>(
   node: HoldfastNode,
   name: string,
@@ -70,14 +109,11 @@ export function cache<Value>(
   name: string,
   options: CacheOptions<Value>,
 ): Cache<Value, undefined>
-export function cache<Value>(
-  node: HoldfastNode,
-  name: string,
-  options: GivenOptions<Value>,
-): Cache<Value, undefined> {
+export function cache(node: HoldfastNode, name: string, given: object): Cache<unknown, undefined> {
+  const options = given as GivenOptions<unknown>
   requireNode(node)
   requireText('name of the cache', name, 60)
-  const settings = settingsOf(name, options)
+  const settings = settingsOf(node, name, options)
   return node.part('cache', name, options, () => cachePart(node, settings))
 }
 
@@ -90,13 +126,21 @@ function cachePart<Value>(
 ): Cache<Value, undefined> & Part {
   const { runtime, observer } = node
   const { name, timeoutMs, concurrency } = settings
-  const over = new AbortController()
-  const context = cacheContext(node, name, over.signal)
+  const life = lifecycle(`the cache "${name}"`, {
+    drain: (drainMs): Promise<unknown> => settledWithin(runtime.timers, drainMs, outbox.drain()),
+    async close(_reason, drainMs) {
+      near?.forget('all')
+      withdraw()
+      await coherent?.close(drainMs)
+    },
+  })
+  const context = cacheContext(node, name, life.signal)
   const { counters, tick } = context
-  const entries = entriesOf(settings, runtime.random)
+  const entries = entriesOf(node, settings)
   const coherent = settings.coherence === 'mesi' ? coherentStore(node, settings) : undefined
   const eviction = coherent?.eviction ?? settings.near
-  const near = eviction && nearTier<Value>(context, eviction, coherent?.holds)
+  const decode = async (text: string): Promise<Value> => (await entries.decode(text)).value
+  const near = eviction && nearTier(context, eviction, decode, coherent?.holds)
   // A coherent store ends its own waits, and knows that nothing has happened.
   const answerMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
   const openStore = coherent?.open ?? storeOnMembers(node, settings, answerMs)
@@ -107,13 +151,13 @@ function cachePart<Value>(
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
   const withdraw = observer.snapshot(`caches/${name}`, stats)
   const keySubject = `key of the cache "${name}"`
-  let closed: ClosedError | undefined
+  const getSubject = `get() of the cache "${name}"`
 
   function requireKey(key: string): void {
     requireText(keySubject, key, 512)
     if (key.includes('\0'))
       throw new InvalidArgumentError(`${keySubject} has a NUL character; expected text without one`)
-    if (closed) throw closed
+    life.stopping.throwIfAborted()
   }
   function forget(keys: readonly string[]): void {
     near?.forget(keys)
@@ -155,7 +199,7 @@ function cachePart<Value>(
         const leftMs = Math.min(answer.leftMs, entry.retainMs)
         countHit(entry, leftMs)
         if (leftMs <= entry.refreshMs) loads?.refresh(key, entry.refreshMs)
-        near?.keep(key, entry.value, askedMs + leftMs - entry.refreshMs, askedAt)
+        near?.keep(key, entry.value, answer.value, askedMs + leftMs - entry.refreshMs, askedAt)
         return entry.value
       }
     } catch (error) {
@@ -166,7 +210,7 @@ function cachePart<Value>(
     if (!loads) return undefined
     const { text, endsMs, currentAt } = await loads.find(key, askedAt, signal)
     const { value, refreshMs } = await entries.decode(text)
-    near?.keep(key, value, endsMs - refreshMs, currentAt)
+    near?.keep(key, value, text, endsMs - refreshMs, currentAt)
     return value
   }
 
@@ -174,6 +218,7 @@ function cachePart<Value>(
   function get(key: string, options?: Waiting): Promise<Value | undefined> {
     try {
       requireOptions('options of get', options)
+      checkSignalOption(node, getSubject, options)
       if (options?.signal?.aborted) throw cancelled(options.signal)
       if (typeof key !== 'string' || key.length > 512) requireKey(key)
       return near?.get(key) ?? getShared(key, options?.signal)
@@ -192,29 +237,20 @@ function cachePart<Value>(
     }
     await shared.open().catch(unlessInvalid)
     await write(key, value).catch(async (error: unknown) => {
-      if (outcomeOf(error) === 'unknown') await dropOrRepeat(key).catch(() => {})
+      if (outcomeOf(error) === 'unknown') await dropOrRepeat(key).catch(() => {}) // the shared tier reports it
       throw error
     })
     // A drop and no put: two writers can reach the source in one order and the cache in the other.
-    await dropOrRepeat(key).catch((cause: Error) => {
-      throw new OutcomeUnknownError(`the value is saved, but ${cause.message}`, {
+    await dropOrRepeat(key).catch((cause: unknown) => {
+      throw new OutcomeUnknownError(`the value is saved, but ${errorMessage(cause)}`, {
         cause,
         details: { saved: true },
       })
     })
   }
 
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    closed ??= new ClosedError(`the node stops, and with it the cache "${name}"`)
-    await settledWithin(runtime.timers, drainMs, outbox.drain())
-    over.abort(closed)
-    near?.forget('all')
-    withdraw()
-    await coherent?.close(drainMs)
-  }
-
   return {
+    ...life.running,
     get,
     set,
     stats,
@@ -229,15 +265,13 @@ function cachePart<Value>(
     async warm(keys, options) {
       if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, 1_000_000)
       for (const key of keys) requireKey(key)
+      checkOptionNames(node, `warm() of the cache "${name}"`, options, warmNames)
       await warmUp({ runtime, concurrency, keys, get }, options)
     },
-    signal: over.signal,
     /** A node whose engine is out of reach starts nevertheless; one that has no cache at all does not. */
     async start() {
       await shared.open().catch(unlessInvalid)
       if (settings.outbox) await outbox.start()
     },
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }

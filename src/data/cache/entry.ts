@@ -1,11 +1,13 @@
 /**
  * The stored form of a cache entry, which is a format: `[version, freshMs, staleMs, loadMs, value]` as JSON, without the
- * last for `undefined`. It has durations and no moments: the engine says how much is left, so no two clocks are compared.
+ * last for `undefined`, and followed by `true` if the value needs a codec. It has durations and no moments: the
+ * engine says how much is left, so no two clocks are compared.
  */
+
 import { SchemaMismatchError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { parseSoon } from '../../ports/schema.ts'
-import { type VersionedValues, versionedValues } from '../../ports/versioned.ts'
-import type { RandomSource } from '../../runtime/random.ts'
+import { type StoredValue, type VersionedValues, versionedValues } from '../../ports/versioned.ts'
 import type { Settings } from './options.ts'
 
 type Stored = readonly [
@@ -14,7 +16,17 @@ type Stored = readonly [
   staleMs: number,
   loadMs: number,
   value?: unknown,
+  needsCodec?: true,
 ]
+
+/** A loaded value that is in its stored form already, so that no transform is applied to it twice. */
+export class AlreadyStored {
+  readonly stored: StoredValue
+
+  constructor(stored: StoredValue) {
+    this.stored = stored
+  }
+}
 
 export interface Encoded {
   readonly text: string
@@ -30,17 +42,18 @@ export interface Entry<Value> {
 }
 
 export interface Entries<Value> {
-  readonly values: VersionedValues<Value>
+  readonly values: VersionedValues<Value, unknown>
   /** @param loadMs how long its load took; absent for what is `set`. @throws it does not match, or is no JSON. */
-  encode(value: Value, loadMs?: number): Promise<Encoded>
+  encode(value: unknown, loadMs?: number): Promise<Encoded>
   /** @throws {SchemaMismatchError | FormatTooNewError} */
   decode(text: string): Entry<Value> | Promise<Entry<Value>>
 }
 
-export function entriesOf<Value>(settings: Settings<Value>, random: RandomSource): Entries<Value> {
-  const { name, schema, version: present = 1 } = settings
+export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>): Entries<Value> {
+  const { random } = node.runtime
+  const { name, schema, codec, version: present = 1 } = settings
   const subject = `a value of the cache "${name}"`
-  const values = versionedValues(subject, settings)
+  const values = versionedValues<Value, unknown>(node, subject, settings)
 
   /**
    * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
@@ -56,26 +69,34 @@ export function entriesOf<Value>(settings: Settings<Value>, random: RandomSource
     values,
     async encode(value, loadMs) {
       const isLoaded = loadMs !== undefined
-      const isAbsent = isLoaded && (value === undefined || value === null)
-      const json = isAbsent ? value : (await values.store(value)).value
+      const stored: StoredValue =
+        value instanceof AlreadyStored
+          ? value.stored
+          : isLoaded && (value === undefined || value === null)
+            ? { version: present, value }
+            : await values.store(value)
+      const json = stored.value
+      const isAbsent = isLoaded && (json === undefined || json === null)
       // What was loaded together must not end together.
       const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
       const freshMs = Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
       const staleMs = isAbsent ? 0 : settings.staleMs
-      const head = [present, freshMs, staleMs, Math.round(loadMs ?? 0)]
+      const head = [stored.version, freshMs, staleMs, Math.round(loadMs ?? 0)]
       return {
-        text: JSON.stringify(json === undefined ? head : [...head, json]),
+        text: JSON.stringify(
+          json === undefined ? head : [...head, json, ...(stored.codec ? [true] : [])],
+        ),
         retainMs: freshMs + staleMs,
       }
     },
     decode(text) {
       const stored = parsed(subject, text)
-      const [version, , , , json] = stored
+      const [version, , , , json, needsCodec] = stored
       if (json === undefined || json === null) return entryOf(stored, json as Value)
       const value =
-        version === present
+        version === present && codec === undefined && !needsCodec
           ? parseSoon(schema, json, subject)
-          : values.read({ version, value: json })
+          : values.read({ version, value: json, ...(needsCodec && { codec: true }) })
       if (value instanceof Promise) return value.then((later) => entryOf(stored, later))
       return entryOf(stored, value)
     },

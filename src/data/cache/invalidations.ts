@@ -16,6 +16,7 @@ import {
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { CacheContext } from './context.ts'
@@ -44,24 +45,29 @@ export function invalidations(
   let opened: { readonly database: DatabaseStore; readonly identity: string } | undefined
   let refusal: unknown
   let hasWritten = false
+  const relaying = outage(node, {
+    task: `invalidations of cache "${name}"`,
+    fields: { cache: name },
+    failedEvent: 'cacheRelayFailed',
+    answerWithinMs: 4_000,
+    signal: over,
+  })
 
+  async function relayBatch(database: DatabaseStore): Promise<number> {
+    const rows = (await database.run(oldestRows(path, [], { limit: batchMax }))).rows.map(rowOf)
+    if (rows.length === 0) return 0
+    await drop(rows.map(({ message }) => message))
+    await database.run(
+      deleteRows(
+        path,
+        rows.map(({ seq }) => seq),
+      ),
+    )
+    return rows.length
+  }
   async function relay(database: DatabaseStore): Promise<void> {
-    try {
-      for (let found = batchMax; found === batchMax; ) {
-        const rows = (await database.run(oldestRows(path, [], { limit: batchMax }))).rows.map(rowOf)
-        found = rows.length
-        if (found === 0) return
-        await drop(rows.map(({ message }) => message))
-        await database.run(
-          deleteRows(
-            path,
-            rows.map(({ seq }) => seq),
-          ),
-        )
-      }
-    } catch (error) {
-      if (!over.aborted)
-        node.observer.event('cacheRelayFailed', { cache: name, error: String(error) })
+    for (let found = batchMax; found === batchMax; ) {
+      found = await relaying.track(relayBatch(database)).catch(() => 0)
     }
   }
   async function relayAlways(database: DatabaseStore): Promise<void> {

@@ -2,17 +2,20 @@
  * Read-through without a stampede: of all processes that miss a key, the one with the right to fill loads it, and the others
  * look again until it is there. Without a store each process loads for itself, `concurrency` keys at a time.
  */
+
+import { errorFields } from '../../errors/describe-error.ts'
 import { DeadlineExceededError, outcomeOf } from '../../errors.ts'
 import type { FillRight } from '../../ports/data/cache-store.ts'
-import { bulkhead } from '../../resilience/concurrency/bulkhead.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
 import type { Entries } from './entry.ts'
-import { type Load, retainMaxMs, type Settings } from './options.ts'
+import { loadSlots } from './load-slots.ts'
+import { retainMaxMs, type Settings } from './options.ts'
 import { type SharedTier, unlessInvalid } from './shared-tier.ts'
 import { singleFlight } from './single-flight.ts'
+import type { SourceLoad } from './source.ts'
 
 export interface Found {
   readonly text: string
@@ -38,13 +41,12 @@ const failedPauseMs = 1_000
 export function loader<Value>(
   { node, name, over, counters, tick, pause }: CacheContext,
   { timeoutMs, concurrency }: Settings<Value>,
-  { shared, entries, load }: { shared: SharedTier; entries: Entries<Value>; load: Load<Value> },
+  { shared, entries, load }: { shared: SharedTier; entries: Entries<Value>; load: SourceLoad },
 ): Loader {
   const { runtime, observer } = node
   const { clock, timers, random } = runtime
   const timed = timeoutExecutor(runtime, { timeoutMs })
-  const rule = bulkhead({ concurrency, waitMs: timeoutMs })
-  const bounded = rule.executor(node, rule.options)
+  const slots = loadSlots(timers, { name, concurrency, timeoutMs })
   const flights = singleFlight<Found>(over)
   const refreshes = singleFlight<void>(over)
   const refreshing = new Set<string>()
@@ -60,13 +62,16 @@ export function loader<Value>(
     signal: AbortSignal,
   ): Promise<Found> {
     const [loadedAt, beganMs] = [tick(), clock.monotonicMs()]
-    const work: Parameters<typeof bounded.execute<Value>>[0] = (attempt) => {
-      counters.changing().loads += 1
-      return observer.span('cache load', { attributes: { cache: name } }, async () =>
-        load(key, { signal: attempt.signal }),
-      )
-    }
-    const value = await timed.execute((attempt) => bounded.execute(work, attempt), { signal })
+    const value = await timed.execute(
+      (attempt) =>
+        slots.run(key, attempt.signal, () => {
+          counters.changing().loads += 1
+          return observer.span('cache load', { attributes: { cache: name } }, async () =>
+            load(key, { signal: attempt.signal }),
+          )
+        }),
+      { signal },
+    )
     const nowMs = clock.monotonicMs()
     observer.measure('cacheLoadMs', nowMs - beganMs, { cache: name })
     const { text, retainMs } = await entries.encode(value, nowMs - beganMs)
@@ -76,7 +81,7 @@ export function loader<Value>(
       if (isFilled) return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
     } catch (error) {
       if (outcomeOf(error) === 'invalid')
-        observer.event('cacheValueRefused', { cache: name, error: String(error) })
+        observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
       void release(right)
     }
     return { text, endsMs: 0, currentAt: loadedAt }
@@ -87,7 +92,7 @@ export function loader<Value>(
       await entries.decode(text)
       return true
     } catch (error) {
-      observer.event('cacheValueRefused', { cache: name, error: String(error) })
+      observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
       return false
     }
   }
@@ -126,7 +131,7 @@ export function loader<Value>(
     if (!right) return pause(looks.capMs)
     await loadAndFill(key, right, signal).catch(async (error: unknown) => {
       if (!over.aborted) {
-        observer.event('cacheRefreshFailed', { cache: name, error: String(error) })
+        observer.event('cacheRefreshFailed', { cache: name, ...errorFields(error) })
         await pause(failedPauseMs)
       }
       await release(right)
@@ -134,12 +139,13 @@ export function loader<Value>(
   }
 
   return {
-    async find(key, since, signal) {
-      const join = () => flights.join(key, (unwanted) => fly(key, unwanted), signal)
-      const found = await join()
-      // The flight may be older than a change that this caller knows of. The next one cannot be.
-      return found.currentAt > since ? found : join()
-    },
+    find: (key, since, signal) =>
+      slots.waitFor(key, async () => {
+        const join = () => flights.join(key, (unwanted) => fly(key, unwanted), signal)
+        const found = await join()
+        // The flight may be older than a change that this caller knows of. The next one cannot be.
+        return found.currentAt > since ? found : join()
+      }),
     refresh(key, staleMs) {
       if (refreshing.has(key)) return
       refreshing.add(key)

@@ -10,13 +10,13 @@ export interface NearTier<Value> {
   size(): number
   get(key: string): Promise<Value> | undefined
   /** @param askedAt a `tick` from before the value was asked for. */
-  keep(key: string, value: Value, untilMs: number, askedAt: number): void
+  keep(key: string, value: Value, text: string, untilMs: number, askedAt: number): void
   forget(keys: readonly string[] | 'all'): void
 }
 
 interface Copy<Value> {
-  /** Resolved, so that a hit allocates nothing. */
-  readonly answer: Promise<Value>
+  /** Resolved, so that a hit allocates nothing. The entry's text if the value cannot be frozen. */
+  readonly answer: Promise<Value> | string
   readonly untilMs: number
 }
 
@@ -27,6 +27,7 @@ const tombstoneOf = (key: string): number => hashOf(key) & (tombstonesMax - 1)
 export function nearTier<Value>(
   { node, counters, tick }: CacheContext,
   eviction: Eviction,
+  decode: (text: string) => Promise<Value>,
   isReadable?: (key: string) => boolean,
 ): NearTier<Value> {
   const { clock } = node.runtime
@@ -41,12 +42,12 @@ export function nearTier<Value>(
       if (copy === undefined || isReadable?.(key) === false) return undefined
       if (clock.monotonicMs() >= copy.untilMs) return void copies.delete(key)
       counters.changing().nearHits += 1
-      return copy.answer
+      return typeof copy.answer === 'string' ? decode(copy.answer) : copy.answer
     },
-    keep(key, value, untilMs, askedAt) {
-      freeze(value)
+    keep(key, value, text, untilMs, askedAt) {
+      const isShared = freeze(value)
       if (askedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
-      copies.set(key, { answer: Promise.resolve(value), untilMs })
+      copies.set(key, { answer: isShared ? Promise.resolve(value) : text, untilMs })
     },
     forget(keys) {
       if (keys === 'all') {
@@ -62,11 +63,21 @@ export function nearTier<Value>(
   }
 }
 
-/** Objects of a class, which a schema may make, stay as they are. */
-function freeze(value: unknown): void {
-  if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return
-  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return
-  const parts = Object.values(value)
-  Object.freeze(value)
-  for (const part of parts) freeze(part)
+/**
+ * Freezes a value that consists of plain objects and arrays. Freezing does not protect a `Date`, a `Map` or an instance of a
+ * class, so a value with one of them stays as it is. @returns whether callers can share the value.
+ */
+function freeze(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return true
+  const objects = new Set<object>([value])
+  for (const object of objects) {
+    const prototype: unknown = Object.getPrototypeOf(object)
+    const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
+    if (!isPlain && !Array.isArray(object)) return false
+    for (const part of Object.values(object)) {
+      if (typeof part === 'object' && part !== null) objects.add(part)
+    }
+  }
+  for (const object of objects) Object.freeze(object)
+  return true
 }

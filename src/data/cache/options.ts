@@ -1,6 +1,7 @@
 /**
  * The options of a cache, checked before anything is opened, and their defaults.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
@@ -10,7 +11,10 @@ import {
   requireOneOf,
 } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
+import type { Codec } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import type { CopiesOptions } from '../keyspace/placement.ts'
 import { type Eviction, requireEviction } from './eviction.ts'
@@ -22,26 +26,35 @@ export interface SaveOptions extends Required<Waiting> {
   readonly token?: bigint
 }
 
+export type Save<Value> = (key: string, value: Value, options: SaveOptions) => Promise<void>
+
+/** Write-through saves the value as it was given. Write-behind saves it as it is read from the journal. */
+export type Saves<Given, Read> =
+  | { readonly save?: Save<Given>; readonly saveEveryMs?: undefined }
+  | { readonly save: Save<Read>; readonly saveEveryMs: number }
+
 export interface CacheOptions<Value> extends Versioned<Value>, Partial<CopiesOptions> {
+  /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */
+  readonly codec?: Codec
   /** How long a value is given out without a look at its source; loaded ones up to a tenth less. 1 ms to 30 days. */
   readonly freshMs: number
   /** How much longer it may be given out while a new one is loaded, or cannot be. At most 30 days with `freshMs`. Default 0. */
   readonly staleMs?: number
   /** How long `null` or `undefined` from `load` is given out. 1 to `freshMs`. Default 5_000, or `freshMs` if that is less. */
   readonly absentMs?: number
-  /** Copies in this process. Their values are frozen, because all callers get the same object. */
+  /** Copies in this process. Plain values are frozen and shared; any other value is decoded for each caller. */
   readonly near?: Eviction
   /** `invalidate`, the default: other copies go soon. `mesi`: the processes keep the values, and no read is old. */
   readonly coherence?: 'invalidate' | 'mesi'
   /** With `mesi`: the lease of the directory; a reader's is a third of it. 300 to 600_000. Default 6_000. */
   readonly ttlMs?: number
   /** Writes to the source first. */
-  readonly save?: (key: string, value: Value, options: SaveOptions) => Promise<void>
+  readonly save?: Save<Value>
   /** Writes to the source later, the last value of each key. 1 to 86_400_000. */
   readonly saveEveryMs?: number
   /** How long a load or a save may take; after that another process loads. 100 to 3_600_000. Default 10_000. */
   readonly timeoutMs?: number
-  /** Loads at a time in this process; the others wait, within `timeoutMs`. 1 to 10_000. Default 32. */
+  /** Loads at a time in this process; the others wait, within `timeoutMs`. Loads that wait for a load do not hold it up. 1 to 10_000. Default 32. */
   readonly concurrency?: number
   /** `false`: there is no `invalidate`, and `node.start()` leaves your database alone. Default `true`. */
   readonly outbox?: boolean
@@ -58,10 +71,46 @@ export type Settings<Value> = GivenOptions<Value> &
 
 export const retainMaxMs = 2_592_000_000
 
+const cacheNames = optionNames<GivenOptions<unknown>>(
+  {
+    schema: true,
+    version: true,
+    upgrade: true,
+    codec: true,
+    freshMs: true,
+    staleMs: true,
+    absentMs: true,
+    near: true,
+    coherence: true,
+    ttlMs: true,
+    load: true,
+    save: true,
+    saveEveryMs: true,
+    timeoutMs: true,
+    concurrency: true,
+    outbox: true,
+    copies: true,
+    members: true,
+  },
+  {
+    ttl: 'freshMs',
+    maxAge: 'freshMs',
+    staleWhileRevalidate: 'staleMs',
+    loader: 'load',
+    fetchMethod: 'load',
+    max: 'near',
+  },
+)
+
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */
-export function settingsOf<Value>(name: string, options: GivenOptions<Value>): Settings<Value> {
+export function settingsOf<Value>(
+  node: MisuseContext,
+  name: string,
+  options: GivenOptions<Value>,
+): Settings<Value> {
   const subject = `the cache "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, cacheNames)
   requireVersioned(subject, options)
   const { freshMs, near, load, save, saveEveryMs } = options
   requireInteger(`freshMs of ${subject}`, freshMs, 1, retainMaxMs)

@@ -2,6 +2,7 @@
  * The shared tier of a cache: its store behind a timeout and a circuit breaker, so that an engine that does not answer
  * holds up one reader a second and not all. Drops that fail are repeated while the process lives.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../errors.ts'
 import type { CacheAnswer, CacheClaim, CacheStore } from '../../ports/data/cache-store.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
@@ -50,7 +51,7 @@ export function sharedTier(
       return answer
     } catch (cause) {
       if (over.aborted || outcomeOf(cause) === 'invalid') throw cause
-      if (!outage) observer.event('cacheLost', { cache: name, error: String(cause) })
+      if (!outage) observer.event('cacheLost', { cache: name, ...errorFields(cause) })
       const error = new UnavailableError(`the store of the cache "${name}" does not answer`, {
         cause,
       })
@@ -63,6 +64,7 @@ export function sharedTier(
     while (undropped.size > 0 && !over.aborted) {
       const keys = [...undropped].slice(0, 100)
       for (const key of keys) undropped.delete(key)
+      // `ask` reports the outage and the recovery.
       await ask((using) => using.drop(name, keys)).catch(() => {
         for (const key of keys) undropped.add(key)
         return pause(pauseMs)

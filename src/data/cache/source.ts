@@ -1,15 +1,20 @@
 /**
  * The source of a cache: the user's `load` and `save`, with the journal before them where writes go behind.
  */
-import { isRefusal } from '../../errors.ts'
+import { errorMessage } from '../../errors/describe-error.ts'
+import { isHoldfastError, isRefusal, OutcomeUnknownError } from '../../errors.ts'
 import type { VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { CacheContext } from './context.ts'
+import { AlreadyStored } from './entry.ts'
 import type { Load, SaveOptions, Settings } from './options.ts'
 import { journal } from './write-behind.ts'
 
+/** Gives what the user's `load` gives, or an `AlreadyStored`. */
+export type SourceLoad = Load<unknown>
+
 export interface Source<Value> {
-  readonly load: Load<Value> | undefined
+  readonly load: SourceLoad | undefined
   /** After it, `load` gives this value or a later one. */
   write?(key: string, value: Value): Promise<void>
 }
@@ -17,7 +22,7 @@ export interface Source<Value> {
 export function sourceOf<Value>(
   context: CacheContext,
   { load, save, saveEveryMs, timeoutMs }: Settings<Value>,
-  values: VersionedValues<Value>,
+  values: VersionedValues<Value, unknown>,
   drop: (keys: readonly string[]) => Promise<void>,
 ): Source<Value> {
   if (!load || !save) return { load }
@@ -27,6 +32,13 @@ export function sourceOf<Value>(
     const answer: unknown = await timed.execute(async ({ signal }) => {
       try {
         return await save(key, value, { signal, ...more })
+      } catch (cause) {
+        // The outcome of one call inside `save` says nothing about the writes before it.
+        if (!isHoldfastError(cause) || cause.outcome === 'unknown' || isRefusal(cause)) throw cause
+        throw new OutcomeUnknownError(
+          `save of the cache "${name}" failed, and may have written before: ${errorMessage(cause)}`,
+          { cause },
+        )
       } finally {
         // A save that ends after its timeout comes after the caller's drop. The shared tier reports a failure.
         if (signal.aborted) await drop([key]).catch(() => {})
@@ -49,7 +61,7 @@ export function sourceOf<Value>(
   return {
     async load(key, options) {
       const stored = await unsaved.get(key)
-      return stored ? values.read(stored) : load(key, options)
+      return stored ? new AlreadyStored(stored) : load(key, options)
     },
     write: async (key, value) => unsaved.set(key, await values.store(value)),
   }

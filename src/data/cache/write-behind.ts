@@ -2,17 +2,15 @@
  * Write-behind with a journal: one record for each key holds its last value until that is saved. A later `set` changes the
  * value and not the due time, so one process at a time saves a key, and a key that never rests is saved nevertheless.
  */
-import {
-  CapabilityMissingError,
-  ClosedError,
-  LimitExceededError,
-  StoreBusyError,
-} from '../../errors.ts'
-import { drainMsOf } from '../../ports/arguments.ts'
-import type { Part, StopOptions } from '../../ports/node.ts'
+
+import { errorFields } from '../../errors/describe-error.ts'
+import { CapabilityMissingError, LimitExceededError, StoreBusyError } from '../../errors.ts'
+import type { Part } from '../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 import { backoffMs, grownMs } from '../../runtime/backoff.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
@@ -31,10 +29,17 @@ export interface JournalOptions {
 
 interface Unsaved extends StoredValue {
   readonly failures?: number
+  /** Saves that began and left no result. Written before the save, because a crash leaves no time for it. */
+  readonly crashes?: number
+  readonly isParked?: boolean
 }
 
 const batchMax = 32
-const idleMs = 30_000
+/** Also how soon an idle process notices that its engine is unavailable. */
+const idleMs = 4_000
+const crashesMax = 5
+/** A value that crashes its process is never dropped. It gets one more attempt after this time, for a release with a fix. */
+const parkedMs = 3_600_000
 /** A process that has not caught up with what is due for so long takes no new keys. */
 const behindMaxMs = 60_000
 const attemptsMax = 30
@@ -45,7 +50,17 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
   const { clock, timers, random } = node.runtime
   const { saveEveryMs, timeoutMs, save } = options
   const space = `cache/${name}`
-  const over = new AbortController()
+  const holdMs = 2 * timeoutMs + 1_000
+  const life = lifecycle(`the journal of the cache "${name}"`, {
+    close: (_reason, drainMs) => saving && settledWithin(timers, drainMs, saving),
+  })
+  const { signal } = life
+  const polls = outage(node, {
+    task: `write-behind of cache "${name}"`,
+    fields: { cache: name },
+    failedEvent: 'cacheSaveFailed',
+    signal,
+  })
   const wakes = notifier(timers)
   let saving: Promise<void> | undefined
   let behindSinceMs = Number.POSITIVE_INFINITY
@@ -58,13 +73,31 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
     )
   }
   const failed = (error: unknown, key?: string): void =>
-    node.observer.event('cacheSaveFailed', { cache: name, key, error: String(error) })
+    node.observer.event('cacheSaveFailed', { cache: name, key, ...errorFields(error) })
 
   async function saveOne(
     records: RecordStore,
     { key, value, version }: StoredRecord,
   ): Promise<void> {
-    const unsaved = JSON.parse(value) as Unsaved
+    const { crashes = 0, isParked: _, ...unsaved } = JSON.parse(value) as Unsaved
+    const mark = (more: Partial<Unsaved>, dueInMs: number) =>
+      polls.watch(
+        records.put({
+          space,
+          key,
+          expected: version,
+          value: JSON.stringify({ ...unsaved, ...more }),
+          dueInMs,
+        }),
+      )
+    if (crashes >= crashesMax) {
+      node.observer.event('cacheSaveParked', { cache: name, key, crashes, retryMs: parkedMs })
+      await mark({ crashes: crashesMax - 1, isParked: true }, parkedMs)
+      return
+    }
+    const marked = await mark({ crashes: crashes + 1 }, holdMs)
+    // A suspect may have waited beyond its hold, and be in another process by now.
+    if (marked === undefined && crashes > 0) return
     const next = await save(key, unsaved, version).then(
       () => ({ expiresInMs: 0 }),
       (error: unknown) => {
@@ -76,7 +109,8 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
         }
       },
     )
-    if ((await records.put({ space, key, expected: version, ...next })) !== undefined) return
+    if ((await records.put({ space, key, expected: marked ?? version, ...next })) !== undefined)
+      return
     // It was set meanwhile. If this conflicts too, it is due when the hold ends.
     const newer = await records.get(space, key)
     if (newer) await records.put({ space, key, expected: newer.version, dueInMs: saveEveryMs })
@@ -84,23 +118,31 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
 
   /** @returns how long to wait. */
   async function saveDue(records: RecordStore): Promise<number> {
-    const taken = await records.take(space, { limit: batchMax, holdMs: 2 * timeoutMs + 1_000 })
+    const taken = await polls.watch(records.take(space, { limit: batchMax, holdMs }))
+    polls.recovered()
     const isBehind = taken.records.length === batchMax
     behindSinceMs = isBehind
       ? Math.min(behindSinceMs, clock.monotonicMs())
       : Number.POSITIVE_INFINITY
-    await Promise.all(taken.records.map((one) => saveOne(records, one).catch(failed)))
+    const attempt = (one: StoredRecord) =>
+      saveOne(records, one).catch((error: unknown) => failed(error, one.key))
+    const suspects = taken.records.filter(({ value }) =>
+      /"crashes":\d+(,"isParked":true)?}$/.test(value.slice(-40)),
+    )
+    await Promise.all(taken.records.filter((one) => !suspects.includes(one)).map(attempt))
+    // One at a time, so that a crash counts only against the value that causes it.
+    for (const one of suspects) if (!signal.aborted) await attempt(one)
     return taken.records.length > 0 ? 0 : Math.min(idleMs, taken.nextInMs ?? idleMs)
   }
   async function saveAlways(records: RecordStore): Promise<void> {
     const unwatch = records.watch(space, wakes.notify)
-    while (!over.signal.aborted) {
+    while (!signal.aborted) {
       wakes.clear()
       const waitMs = await saveDue(records).catch((error: unknown) => {
-        failed(error)
+        polls.failed(error)
         return afterFailure.baseMs
       })
-      await wakes.wait({ timeoutMs: waitMs, signal: over.signal, background: true })
+      await wakes.wait({ timeoutMs: waitMs, signal, background: true })
     }
     unwatch()
   }
@@ -114,8 +156,9 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
           `the saves of the cache "${name}" have not kept up for ${behindMaxMs} ms`,
         )
       }
+      const isParked = known?.value.endsWith('"isParked":true}')
       const how = known
-        ? { expected: known.version }
+        ? { expected: known.version, ...(isParked && { dueInMs: saveEveryMs, wakes: true }) }
         : ({ expected: 'absent', dueInMs: saveEveryMs, wakes: true } as const)
       if ((await records.put({ space, key, value: JSON.stringify(stored), ...how })) !== undefined)
         return
@@ -125,13 +168,10 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
       `others set this key of the cache "${name}" first, ${attemptsMax} times`,
     )
   }
-  async function stop(stopOptions?: StopOptions): Promise<void> {
-    over.abort(new ClosedError(`the node stops, and with it the saves of the cache "${name}"`))
-    if (saving) await settledWithin(timers, drainMsOf(stopOptions), saving)
-  }
 
   return {
-    ...{ set, stop, signal: over.signal },
+    ...life.running,
+    set,
     role: 'worker',
     async get(key) {
       const record = await (await open()).get(space, key)
@@ -141,6 +181,5 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
       const records = await open()
       saving ??= saveAlways(records)
     },
-    [Symbol.asyncDispose]: () => stop(),
   }
 }

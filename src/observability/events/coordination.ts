@@ -23,6 +23,15 @@ export const leases: Section = {
     '{name}: the process that ran {due} has died; it runs again here, under the same id',
   ),
   scheduledRunFailed: error('{name}: the run {id} failed[: {error}]; the next runs when it is due'),
+  scheduledRunGivenUp: error(
+    '{name}: the run {id} is given up after {crashes} crashes; later due times run',
+  ),
+  scheduledRunSkipped: warn(
+    '{name}: {due} does not run, because an earlier release may have had another cron line',
+  ),
+  scheduleChanged: info(
+    '{name}: the schedule is {cron} in {timeZone} from now on; it was {before}',
+  ),
   scheduleDelayed: warn(
     '{name}: the schedule could not be read or written[: {error}]; tried again soon',
   ),

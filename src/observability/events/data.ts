@@ -51,5 +51,8 @@ export const caches: Section = {
   cacheValueRefused: warn('{cache}: a copy is refused[: {error}]; the source answers instead'),
   cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the old value is given out'),
   cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; tried again'),
+  cacheSaveParked: error(
+    '{cache}: {crashes} processes died while saving {key}; it stays in the journal, and is retried hourly or when it is set',
+  ),
   cacheSaveFailed: error('{cache}: a save[ of {key}] failed[: {error}]; it stays in the journal'),
 }

@@ -55,6 +55,16 @@ type KeptKey<Value, Key extends keyof Value> = Key extends symbol
 /** The type that arrives, for the type of the option `codec`. */
 export type Arrived<Value, Chosen> = [Chosen] extends [Codec] ? Value : AsJson<Value>
 
+/**
+ * `Then` if JSON is known to change `Value`. As the type of a parameter, it selects an overload that returns `AsJson<Value>`.
+ * Plain types and the type parameters of generic wrappers fall through to the next overload, and so stay as they are.
+ */
+export type IfJsonChanges<Value, Then> = unknown extends Value
+  ? Then
+  : [AsJson<Value>] extends [Value]
+    ? never
+    : Then
+
 /** @throws {InvalidArgumentError} it is neither absent nor a codec. */
 export function requireCodec(subject: string, codec: Codec | undefined): void {
   if (codec === undefined) return

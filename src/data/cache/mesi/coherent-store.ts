@@ -2,11 +2,13 @@
  * A cache store that the processes keep in their own memory, coherent by MESI. A line holds the value of a key and the
  * right to fill it, so a write, or the loss of the line, takes that right back. The protocol is loaded when first used.
  */
+
 import { ClosedError } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
 import type { CacheAnswer, CacheStore, FillRight } from '../../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { lazyModule } from '../../../runtime/lazy-module.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { type Eviction, lru } from '../eviction.ts'
 import type { Settings } from '../options.ts'
 import type { MesiHost } from './host.ts'
@@ -35,7 +37,6 @@ export function coherentStore<Value>(
 ): CoherentStore {
   const eviction = lru({ entriesMax: near?.entriesMax ?? 10_000 })
   let host: MesiHost<Line> | undefined
-  let opening: Promise<CacheStore> | undefined
   let isClosed = false
   async function begin(): Promise<CacheStore> {
     if (isClosed) throw new ClosedError(`the cache "${name}" was stopped`)
@@ -43,19 +44,14 @@ export function coherentStore<Value>(
     host = await mesiHost(node, { name, timeoutMs, ttlMs, linesMax: eviction.entriesMax })
     return storeOver(node, host)
   }
+  const open = openOnce(begin)
   return {
     eviction,
-    open() {
-      opening ??= begin().catch((error: unknown) => {
-        opening = undefined
-        throw error
-      })
-      return opening
-    },
+    open,
     holds: (key) => host?.holds(key) ?? false,
     async close(drainMs) {
       isClosed = true
-      await opening?.catch(() => {})
+      await open.settled()
       await host?.close(drainMs)
     },
   }

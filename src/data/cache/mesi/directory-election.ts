@@ -2,6 +2,7 @@
  * The election of the directory: the holder of a lease keeps it. The read leases that it gives end no later than its own
  * lease, and it gives that back only when they are over. So the next directory can begin at once, and empty.
  */
+import { errorFields } from '../../../errors/describe-error.ts'
 import { ClosedError } from '../../../errors.ts'
 import type { LeaseStore } from '../../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -67,7 +68,7 @@ export async function standForDirectory<Value>(
     retryMsMax: ttlMs,
     work: (_isHeld, _progressed, right) => direct(right),
     failed: (error) =>
-      observer.event('cacheDirectoryNotElected', { cache: name, error: String(error) }),
+      observer.event('cacheDirectoryNotElected', { cache: name, ...errorFields(error) }),
   })
   await leases.close(new ClosedError(`the cache "${name}" was stopped`))
 }

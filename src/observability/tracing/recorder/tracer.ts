@@ -3,12 +3,12 @@
  * one's ids, so that the console and the user's own tools show the same trace.
  */
 import { errorMessage, errorReport } from '../../../errors/describe-error.ts'
+import type { AsyncContext } from '../../../runtime/lifecycle/async-context.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Observer, Span, SpanOptions } from '../../observer.ts'
 import { readTraceparent } from '../../traceparent.ts'
 import { errorTypeOf } from '../conventions.ts'
 import { comesFromOutside, readTracestate } from '../propagation.ts'
-import type { AsyncContext } from './async-context.ts'
 import { SpanRecord } from './span-record.ts'
 import type { BufferedTrace, TraceBuffer } from './trace-buffer.ts'
 

@@ -29,6 +29,7 @@ export function scheduleTrial(): (world: World) => void {
           const { clock, timers, random } = node.runtime
           schedule(node, 'report', {
             ...{ cron: '*/2 * * * * *', timeZone: 'UTC', missed: 'all', ttlMs: 1_500 },
+            crashesMax: 1_000,
             async run({ due, signal }) {
               const dueMs = due.getTime()
               firstMs = Math.min(firstMs, dueMs)

@@ -1,0 +1,78 @@
+/**
+ * Keeps the record of a schedule on the cron line of a living process, so that a changed line counts only from when it was
+ * deployed. While processes with different lines run side by side, each runs its own due times and claims the record back.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import { countsAfterMs, isSameLine } from './cron-line.ts'
+import type { ScheduleDefinition } from './schedule-part.ts'
+import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
+
+export interface LineClaim {
+  /** The state, with `throughMs` past all that was not due under the line of this process. */
+  read(nowMs: number): Promise<ScheduleState>
+  /** At shutdown: records that nothing was due until now. */
+  leave(): Promise<void>
+}
+
+/** Release 0.2 runs any time of its line after `throughMs`. For a rollback to it, that is kept this close to the present. */
+const idleMarkMs = 60_000
+/** A process with another line claims the record at least once in this time. */
+const rivalMs = 150_000
+
+export function lineClaim(
+  { runtime: { clock }, observer }: HoldfastNode,
+  { name, line, times }: ScheduleDefinition,
+  record: ScheduleRecord,
+): LineClaim {
+  const seenMs = Math.floor(clock.wallMs())
+  let hasRead = false
+  let rivalUntilMs = Number.NEGATIVE_INFINITY
+
+  /** Nothing runs, and nothing of any living process is due up to this instant. */
+  function isIdle(state: ScheduleState, untilMs: number): boolean {
+    if (state.open.length > 0 || clock.monotonicMs() < rivalUntilMs) return false
+    return (times.next(state.throughMs) ?? Number.POSITIVE_INFINITY) > untilMs
+  }
+
+  function report({ line: before, throughMs }: ScheduleState, afterMs: number): void {
+    const skippedMs = times.last(throughMs, afterMs)
+    const skipped = skippedMs === undefined ? undefined : new Date(skippedMs).toISOString()
+    if (before !== undefined) {
+      observer.event('scheduleChanged', {
+        name,
+        ...line,
+        before: `${before.cron} in ${before.timeZone}`,
+      })
+    } else if (skipped !== undefined) observer.event('scheduledRunSkipped', { name, due: skipped })
+  }
+
+  return {
+    async read(nowMs) {
+      let state = await record.read(nowMs)
+      while (!isSameLine(state.line, line)) {
+        if (hasRead && state.line !== undefined) rivalUntilMs = clock.monotonicMs() + rivalMs
+        const afterMs = countsAfterMs(times, state, seenMs)
+        // Two lines must not take the record from each other in a loop: use it without a second read.
+        const version = await record.claim(state, afterMs)
+        if (version !== undefined && !hasRead) report(state, afterMs)
+        state =
+          version === undefined
+            ? await record.read(nowMs)
+            : { ...state, line, throughMs: afterMs, version }
+      }
+      hasRead = true
+      // Not shortly before a due time, where the write could collide with the start of the run.
+      if (nowMs - state.throughMs < idleMarkMs || !isIdle(state, nowMs + idleMarkMs)) return state
+      const version = await record.claim(state, nowMs)
+      return version === undefined ? state : { ...state, throughMs: nowMs, version }
+    },
+    async leave() {
+      if (!hasRead) return
+      const nowMs = Math.floor(clock.wallMs())
+      const state = await record.read(nowMs)
+      if (isSameLine(state.line, line) && state.throughMs < nowMs && isIdle(state, nowMs)) {
+        await record.claim(state, nowMs)
+      }
+    },
+  }
+}
