@@ -11,27 +11,13 @@ import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import ts from 'typescript'
+import { publicApi } from './public-api.mjs'
 import { finish, root } from './sources.mjs'
 
 const reports = join(root, 'tests/api')
 
-function entryPoints(folder) {
-  const { exports } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
-  const typesOf = (target) => target.types ?? typesOf(target.import ?? target.default)
-  return Object.entries(exports)
-    .filter(([, target]) => typeof target === 'object')
-    .map(([path, target]) => [`holdfast${path.slice(1)}`, join(folder, typesOf(target))])
-}
-
 function exportLines(folder) {
-  const entries = entryPoints(folder)
-  const program = ts.createProgram(
-    entries.map(([, file]) => file),
-    { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ESNext, strict: true, types: [] },
-  )
-  const checker = program.getTypeChecker()
-  const isOurs = ({ declarations = [] }) =>
-    declarations.some((one) => one.getSourceFile().fileName.startsWith(join(folder, 'dist')))
+  const { entries, checker, isOurs } = publicApi(folder)
 
   /** The members of a union are those of all its parts; a union of strings has its values. */
   function membersOf(type) {
@@ -49,24 +35,18 @@ function exportLines(folder) {
       .map(({ name }) => `.${name} is optional`)
   }
 
-  function linesOf(exported) {
-    const symbol =
-      exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported
-    const isTypeOnly = exported.declarations?.some(ts.isTypeOnlyImportOrExportDeclaration)
-    const lines = symbol.flags & ts.SymbolFlags.Value && !isTypeOnly ? [' is a value'] : []
+  function linesOf({ name, symbol, isValue }) {
+    const lines = isValue ? [' is a value'] : []
     if (symbol.flags & ts.SymbolFlags.Type) {
       const type = checker.getDeclaredTypeOfSymbol(symbol)
       lines.push(' is a type', ...membersOf(type))
-      if (exported.name.endsWith('Options')) lines.push(...optionalsOf(type))
+      if (name.endsWith('Options')) lines.push(...optionalsOf(type))
     }
-    return lines.map((line) => exported.name + line)
+    return lines.map((line) => name + line)
   }
 
-  return entries.flatMap(([path, file]) =>
-    checker
-      .getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))
-      .flatMap(linesOf)
-      .map((line) => `${path} ${line}`),
+  return entries.flatMap(({ path, exported }) =>
+    exported.flatMap(linesOf).map((line) => `${path} ${line}`),
   )
 }
 

@@ -1,33 +1,88 @@
 /**
- * The links and file names in the documentation lead somewhere.
+ * The links, file names and commands in the documentation lead somewhere.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
-import { pages, root } from './samples.ts'
+import { parse as parseYaml } from 'yaml'
+import { commands } from '../../src/cli/commands.ts'
+import { filesBelow, pages, read, root, samples } from './samples.ts'
 
-it('links lead to files that exist', () => {
-  const more = ['CHANGELOG.md', 'docs/architecture.md', 'docs/roadmap.md', 'docs/raft.md']
-  const broken = [...pages(), ...more].flatMap((page) => {
-    const links = readFileSync(join(root, page), 'utf8').matchAll(
-      /\]\((?!https?:)([^)#\s]+)[^)]*\)/g,
-    )
-    return [...links]
-      .map(([, link = '']) => link)
-      .filter((link) => !existsSync(join(root, dirname(page), link)))
-      .map((link) => `${page}: ${link}`)
-  })
+const prose = (page: string): string => read(page).replace(/^```[\s\S]*?^```$/gm, '')
+
+/** As GitHub makes them. */
+function anchorsOf(page: string): string[] {
+  return [...prose(page).matchAll(/^#+ (.*)$/gm)].map(([, title]) =>
+    title
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-'),
+  )
+}
+
+it('links lead to files and headings that exist', () => {
+  const broken = pages().flatMap((page) =>
+    [
+      ...prose(page)
+        .replace(/`[^`\n]*`/g, '')
+        .matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)/g),
+    ]
+      .filter(([, link, anchor]) => {
+        const target = link === '' ? page : join(dirname(page), link)
+        if (!existsSync(join(root, target))) return true
+        return anchor !== undefined && target.endsWith('.md') && !anchorsOf(target).includes(anchor)
+      })
+      .map(([link]) => `${page}: ${link}`),
+  )
   expect(broken).toEqual([])
 })
 
 it('source files that the pages name exist', () => {
-  const files = ['src', 'tests', 'examples'].flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true }).map((path) => `/${folder}/${path}`),
-  )
-  const missing = [...pages(), 'docs/architecture.md'].flatMap((page) =>
-    [...readFileSync(join(root, page), 'utf8').matchAll(/`[./]*([\w./-]+\.tsx?)`/g)]
+  const files = ['src', 'tests', 'examples', 'scripts']
+    .flatMap(filesBelow)
+    .map((path) => `/${path}`)
+  // The other pages name the reader's files.
+  const internal = pages().filter((page) => /^(src\/|docs\/internals\/)/.test(page))
+  const missing = internal.flatMap((page) =>
+    [...read(page).matchAll(/`[./]*([\w./-]+\.tsx?)`/g)]
       .filter(([, name]) => !files.some((path) => path.endsWith(`/${name}`)))
       .map(([, name]) => `${page}: ${name}`),
   )
   expect(missing).toEqual([])
+})
+
+function wrongIn(line: string): string[] {
+  const { scripts } = JSON.parse(read('package.json'))
+  const [, script] = /^npm run (?:-\S+ )*([\w:-]+)/.exec(line) ?? []
+  if (script !== undefined) return script in scripts ? [] : [`no script ${script}`]
+  const [, file] = /\bnode ((?:bench|scripts|examples|tests)\/\S+)/.exec(line) ?? []
+  if (file !== undefined) return existsSync(join(root, file)) ? [] : [`no file ${file}`]
+  const [, words] = /\bnpx holdfast ([a-z].*?)(?: [#|>&]| -- |$)/.exec(line) ?? []
+  if (words === undefined || / --help\b/.test(words)) return []
+  const command = commands.findLast(({ name }) => `${words} `.startsWith(`${name} `))
+  if (command === undefined) return [`no command ${words}`]
+  const flags = [...words.matchAll(/ --([\w-]+)/g)].map(([, flag]) => flag)
+  return flags.filter((flag) => !(flag in command.options)).map((flag) => `no flag --${flag}`)
+}
+
+it('shell blocks use scripts, files, commands and flags that exist', () => {
+  const wrong = samples()
+    .filter(({ language, testedBy }) => language === 'sh' && !testedBy)
+    .flatMap(({ place, code }) =>
+      code
+        .replaceAll('\\\n', ' ')
+        .split('\n')
+        .flatMap(wrongIn)
+        .map((problem) => `${place}: ${problem}`),
+    )
+  expect(wrong).toEqual([])
+})
+
+it('every block has a language that a test checks, or is plain text', () => {
+  for (const { place, language, code, testedBy } of samples()) {
+    if (testedBy !== undefined) expect(existsSync(join(root, testedBy)), place).toBe(true)
+    else if (language === 'json') expect(() => JSON.parse(code), place).not.toThrow()
+    else if (language === 'yaml') expect(() => parseYaml(code), place).not.toThrow()
+    else expect(['js', 'ts', 'sh', 'sql', 'text', ''], place).toContain(language)
+  }
 })

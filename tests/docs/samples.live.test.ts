@@ -1,43 +1,56 @@
 /**
- * The code blocks of README.md, the guides and the READMEs of `src`: all use the public names as they may be used, and
- * whole programs run, end by themselves, and print what they say.
+ * The code blocks of the documentation compile against the built package. Whole programs also run, end by themselves, and
+ * print what they say. One that reads `DATABASE_URL` or `REDIS_URL` gets a server of its own.
  */
-import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import ts from 'typescript'
 import { afterAll, expect, it } from 'vitest'
-import { root, samples, shown } from './samples.ts'
+import { engineAvailable, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
+import { examples, root, samples, shown } from './samples.ts'
 import { typeErrors } from './types-of-samples.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-samples-'))
 mkdirSync(join(folder, 'node_modules'))
-for (const [name, target] of [
-  ['holdfast', root],
-  ['prom-client', join(root, 'node_modules/prom-client')],
-  ['hono', join(root, 'node_modules/hono')],
-  ['kysely', join(root, 'node_modules/kysely')],
-  ['jose', join(root, 'node_modules/jose')],
-  ['@opentelemetry', join(root, 'node_modules/@opentelemetry')],
-  ['@photostructure', join(root, 'node_modules/@photostructure')],
-] as const) {
-  symlinkSync(target, join(folder, 'node_modules', name))
+symlinkSync(root, join(folder, 'node_modules/holdfast'))
+for (const name of readdirSync(join(root, 'node_modules'))) {
+  symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name))
 }
 afterAll(() => rmSync(folder, { recursive: true }))
 
-it('type-check', () => {
-  expect(typeErrors(samples())).toEqual([])
+const blocks = samples().filter(({ language, testedBy }) => /^(js|ts)$/.test(language) && !testedBy)
+
+it('the blocks and the examples in doc comments compile', () => {
+  expect(typeErrors([...blocks, ...examples()])).toEqual([])
 })
 
-it.each(samples().filter(({ isProgram }) => isProgram))('$place runs', (sample) => {
-  const own = mkdtempSync(join(folder, 'program-'))
+const servers = [
+  ['DATABASE_URL', 'postgres', postgresServer],
+  ['REDIS_URL', 'redis', redisServer],
+] as const
+
+it.for(blocks.filter(({ isProgram }) => isProgram))('$place runs', async (sample, test) => {
+  const env = { ...process.env }
+  for (const [variable, engine, start] of servers) {
+    if (!sample.code.includes(`env.${variable}`)) continue
+    const { available, reason } = engineAvailable(engine)
+    test.skip(!available, reason)
+    const server = await start()
+    test.onTestFinished(() => server.stop())
+    env[variable] = server.url
+  }
+  const cwd = mkdtempSync(join(folder, 'program-'))
   const target = ts.ScriptTarget.ES2022
   const compilerOptions = { target, module: ts.ModuleKind.ESNext, verbatimModuleSyntax: true }
-  const { outputText } = ts.transpileModule(sample.code, { compilerOptions })
-  writeFileSync(join(own, 'program.mjs'), outputText)
-  const options = { cwd: own, encoding: 'utf8', timeout: 30_000 } as const
-  const { status, stdout, stderr } = spawnSync(process.execPath, ['program.mjs'], options)
+  writeFileSync(
+    join(cwd, 'program.mjs'),
+    ts.transpileModule(sample.code, { compilerOptions }).outputText,
+  )
+  const options = { cwd, env, timeout: 60_000, killSignal: 'SIGKILL' } as const
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['program.mjs'], options)
   expect(stdout.split('\n'), stderr).toEqual(expect.arrayContaining([...shown(sample)]))
-  expect(status, stderr).toBe(0)
+  expect(stderr).not.toMatch(/an option is ignored|a value is damaged/)
 })

@@ -1,11 +1,18 @@
 /**
- * The code blocks of the documentation, with their page and line.
+ * The code blocks of the documentation and the `@example` blocks of the public API.
  *
- * A block that stops its node is a whole program: it runs, and what it shows behind a `console.log(…)` as a comment must
- * be a line of its output. The others are parts of programs: their types are checked, with `surroundings.ts` around them.
+ * Every JavaScript and TypeScript block is compiled against the built package. A block that calls `node.stop(` is a whole
+ * program and also runs; a comment behind a `console.log(…)` must be a line of its output. An HTML comment on the lines
+ * before a block changes that:
+ *
+ *     <!-- given: declare function ship(order: Order): Promise<void> -->   declarations that the block may use
+ *     <!-- compile only -->                                                a program that does not end by itself
+ *     <!-- tested by tests/docs/tutorial.live.test.ts -->                  that test runs it instead
+ *
+ * `HOLDFAST_PAGES=pattern` limits the tests to the pages and source files whose path matches.
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
@@ -13,35 +20,66 @@ export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.ur
 export interface Sample {
   /** `docs/guides/lock.md:18`. */
   readonly place: string
-  readonly language: 'js' | 'ts'
+  readonly language: string
   readonly code: string
+  /** Declarations for the compiler alone. */
+  readonly given: string
   readonly isProgram: boolean
+  readonly testedBy: string | undefined
 }
 
-/** README.md, the guides, and the READMEs below `src`. */
+const isChosen = (path: string): boolean => new RegExp(process.env.HOLDFAST_PAGES ?? '').test(path)
+export const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+
+export function filesBelow(folder: string): string[] {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`
+    if (!entry.isDirectory()) return [path]
+    const isGenerated = /\/(node_modules|\.[^/]+)$|^docs\/reference\/api$/.test(path)
+    return isGenerated ? [] : filesBelow(path)
+  })
+}
+
 export function pages(): readonly string[] {
-  const below = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
-    .filter(({ name }) => name === 'README.md')
-    .map(({ parentPath, name }) => relative(root, join(parentPath, name)))
-  const anomalies = readdirSync(join(root, 'docs/saga-anomalies')).map(
-    (name) => `docs/saga-anomalies/${name}`,
-  )
-  return ['README.md', ...guides(), ...anomalies, ...below.sort()]
+  const below = ['docs', 'src', 'examples', 'bench'].flatMap(filesBelow)
+  const top = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md']
+  return [...top, ...below.filter((path) => path.endsWith('.md'))].filter(isChosen)
 }
 
-export function guides(): readonly string[] {
-  return readdirSync(join(root, 'docs/guides')).map((name) => `docs/guides/${name}`)
-}
+const lineAt = (text: string, index: number): number => text.slice(0, index).split('\n').length
 
 export function samples(): readonly Sample[] {
   return pages().flatMap((page) => {
-    const text = readFileSync(join(root, page), 'utf8')
-    return [...text.matchAll(/^```(js|ts)\n([\s\S]*?)^```$/gm)].map(
-      ({ 1: language, 2: code = '', index }) => ({
-        place: `${page}:${text.slice(0, index).split('\n').length + 1}`,
-        language: language === 'ts' ? 'ts' : 'js',
-        code,
-        isProgram: /\bnode\.stop\(/.test(code),
+    const text = read(page)
+    const blocks = text.matchAll(
+      /((?:^<!--(?:(?!-->)[\s\S])*-->\n+)*)^```(\w*).*\n([\s\S]*?)^```$/gm,
+    )
+    return [...blocks].map(({ 1: notes, 2: language, 3: code, index }) => ({
+      place: `${page}:${lineAt(text, index + notes.length) + 1}`,
+      language,
+      code,
+      given: [...notes.matchAll(/<!-- given:([\s\S]*?)-->/g)].map(([, one]) => one).join('\n'),
+      isProgram: /\bnode\.stop\(/.test(code) && !notes.includes('compile only'),
+      testedBy: /tested by (\S+)/.exec(notes)?.[1],
+    }))
+  })
+}
+
+/** They are TypeScript. They may leave out the imports of Holdfast's names, and use those of `surroundings.ts`. */
+export function examples(): readonly Sample[] {
+  const sources = filesBelow('src').filter(
+    (path) => /(?<!\.test)\.ts$/.test(path) && isChosen(path),
+  )
+  return sources.flatMap((path) => {
+    const text = read(path)
+    return [...text.matchAll(/\* @example.*\n((?: *\*(?!\/| @[a-z]).*\n)+)/g)].map(
+      ({ 1: lines, index }) => ({
+        place: `${path}:${lineAt(text, index) + 1}`,
+        language: 'ts',
+        code: lines.replace(/^ *\* ?(```.*)?/gm, ''),
+        given: '',
+        isProgram: false,
+        testedBy: undefined,
       }),
     )
   })

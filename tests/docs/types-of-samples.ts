@@ -1,50 +1,78 @@
 /**
- * Type-checks code blocks of the documentation against the public names. Each is a file that only the compiler sees.
+ * Type-checks code blocks against the declarations of the built package. Each is a file that only the compiler sees.
  */
 import { join } from 'node:path'
 import ts from 'typescript'
-import { root, type Sample } from './samples.ts'
+import { read, root, type Sample } from './samples.ts'
 
 /**
- * In JavaScript nobody says the types of payloads, so only names, options and numbers of arguments are judged there:
- * names, exports, modules and options that do not exist, and calls with too many or too few arguments.
+ * JavaScript does not declare the types of payloads, so only these errors count there: names, exports, modules, members and
+ * options that do not exist, and calls with too many or too few arguments.
  */
-const judgedInJavaScript: ReadonlySet<number> = new Set([
-  2304, 2305, 2307, 2353, 2551, 2552, 2554, 2724,
+const checkedInJavaScript: ReadonlySet<number> = new Set([
+  2304, 2305, 2307, 2353, 2551, 2552, 2554, 2561, 2724,
 ])
 
-function compilerOptions(): ts.CompilerOptions {
-  const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), ts.sys.readFile)
-  const { options } = ts.parseJsonConfigFileContent(
-    { ...config, files: [], include: [] },
-    ts.sys,
-    root,
-  )
-  const unused = { noUnusedLocals: false, noUnusedParameters: false }
-  const declarations = { isolatedDeclarations: false, declaration: false }
-  return { ...options, ...unused, ...declarations, allowJs: true, checkJs: true }
+const options: ts.CompilerOptions = {
+  target: ts.ScriptTarget.ES2023,
+  module: ts.ModuleKind.NodeNext,
+  lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
+  types: ['node'],
+  strict: true,
+  skipLibCheck: true,
+  experimentalDecorators: true,
+  allowImportingTsExtensions: true,
+  noEmit: true,
+  allowJs: true,
+  checkJs: true,
+}
+
+/** An `@example` takes a name from the entry point of its own folder, or else from the first that exports it. */
+function importsOf({ place, code }: Sample): string {
+  const exported = [
+    ...read('tests/api/current.txt').matchAll(/^(\S+) (\w+) is a (?:value|type)$/gm),
+  ]
+  const old = new Set(read('scripts/house.mjs').match(/(?<='compat\/paths\/)[^']+/g))
+  const current = exported.filter(([, path]) => !old.has(path.replace('holdfast/', '')))
+  const isOwn = (path: string): boolean =>
+    place.includes(`${path.replace('holdfast', '')}/`) && path !== 'holdfast'
+  const lines = [...new Set(code.match(/(?<![.\w'])[A-Za-z]\w*/g))].flatMap((name) => {
+    const isDeclared = new RegExp(
+      `\\b(const|let|function|class|interface|type|import) (\\{[^}]*)?\\b${name}\\b`,
+    ).test(code)
+    const paths = current.filter((line) => line[2] === name).map(([, path]) => path)
+    if (isDeclared || paths.length === 0) return []
+    return [`import { ${name} } from '${paths.find(isOwn) ?? paths[0]}'`]
+  })
+  return lines.join('\n')
 }
 
 /** @returns one line for each mistake, with the place of its block. */
 export function typeErrors(blocks: readonly Sample[]): readonly string[] {
-  const fileOf = ({ place, language }: Sample): string =>
-    join(root, 'tests/docs', `${place.replace(/\W/g, '-')}.${language}`)
-  const files = new Map(blocks.map((block) => [fileOf(block), block]))
-  const options = compilerOptions()
+  const texts = new Map<string, string>()
+  const files = blocks.map((block) => {
+    const { place, language, code, given } = block
+    const name = join(root, 'tests/docs', `${place.replace(/\W/g, '-')}.${language}`)
+    const around = /\.ts:\d+$/.test(place) ? importsOf(block) : given
+    // JavaScript has no `declare`, so there the given names have no types.
+    const names = [...around.matchAll(/declare (?:const|function|class) (\w+)/g)]
+    const untyped = names.map(([, one]) => `/** @type {?} */ var ${one}`).join('\n')
+    texts.set(name, `${code}\n${language === 'ts' ? around : untyped}\nexport {}\n`)
+    return { name, block }
+  })
   const host = ts.createCompilerHost(options)
-  const { fileExists, getSourceFile } = host
-  host.fileExists = (name) => files.has(name) || fileExists(name)
-  host.getSourceFile = (name, target, ...rest) => {
-    const block = files.get(name)
-    if (block === undefined) return getSourceFile(name, target, ...rest)
-    return ts.createSourceFile(name, `${block.code}\nexport {}\n`, target)
-  }
-  const around = join(root, 'tests/docs/surroundings.ts')
-  const program = ts.createProgram([around, ...files.keys()], options, host)
-  return [...files].flatMap(([name, { place, language }]) => {
+  const { fileExists, readFile } = host
+  host.fileExists = (name) => texts.has(name) || fileExists(name)
+  host.readFile = (name) => texts.get(name) ?? readFile(name)
+  const surroundings = join(root, 'tests/docs/surroundings.ts')
+  const program = ts.createProgram([surroundings, ...texts.keys()], options, host)
+  return files.flatMap(({ name, block: { place, language } }) => {
     const source = program.getSourceFile(name)
-    return [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)]
-      .filter(({ code }) => language === 'ts' || judgedInJavaScript.has(code))
-      .map(({ messageText }) => `${place} ${ts.flattenDiagnosticMessageText(messageText, ' ')}`)
+    const semantic = program
+      .getSemanticDiagnostics(source)
+      .filter(({ code }) => language === 'ts' || checkedInJavaScript.has(code))
+    return [...program.getSyntacticDiagnostics(source), ...semantic].map(
+      ({ messageText }) => `${place} ${ts.flattenDiagnosticMessageText(messageText, ' ')}`,
+    )
   })
 }
