@@ -1,5 +1,5 @@
 /**
- * Draws docs/images/raft-*.svg for docs/raft.md: small plays, each a real run of the protocol on the stage of
+ * Draws docs/images/raft-*.svg for docs/internals/raft.md: small plays, each a real run of the protocol on the stage of
  * `raft-fixture.mjs`, with the same outcome every time. Build first: `npm run build && node scripts/draw-raft.mjs`.
  */
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Writes docs/events.md from the event catalogue; with `--check` it only says whether the page is up to date.
+ * Writes docs/reference/events.md from the event catalogue; with `--check` it only says whether the page is up to date.
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -68,9 +68,9 @@ out; *next* is a retry and its pause, or what comes instead. \`error\`: someone 
 ${sections.join('\n\n')}
 `
 
-const path = join(root, 'docs/events.md')
+const path = join(root, 'docs/reference/events.md')
 if (!process.argv.includes('--check')) writeFileSync(path, page)
 else if (readFileSync(path, 'utf8') !== page) {
-  process.stderr.write('docs/events.md is old: run "node scripts/events-page.mjs"\n')
+  process.stderr.write('docs/reference/events.md is old: run "node scripts/events-page.mjs"\n')
   process.exitCode = 1
 }

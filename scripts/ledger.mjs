@@ -3,7 +3,7 @@
  * ledger, and prints the page about it. Run again, it goes on where it stopped.
  *
  *   node scripts/ledger.mjs --minutes 30 [--nice 10] [--workers 2] [--commit HEAD] [--until 1000000]
- *                           [--only lock,saga] [--ledger docs/ledger.jsonl] [--page docs/ledger.md]
+ *                           [--only lock,saga] [--ledger tests/ledger/ledger.jsonl] [--page docs/ledger.md]
  *   node scripts/ledger.mjs --render
  *
  * Exit code 1: a seed failed. The ledger keeps it, and nothing more is run for this commit's scenario.
@@ -24,7 +24,7 @@ const { values } = parseArgs({
     commit: { type: 'string', default: 'HEAD' },
     until: { type: 'string', default: '1000000' },
     only: { type: 'string' },
-    ledger: { type: 'string', default: join(root, 'docs', 'ledger.jsonl') },
+    ledger: { type: 'string', default: join(root, 'tests/ledger/ledger.jsonl') },
     page: { type: 'string', default: join(root, 'docs', 'ledger.md') },
     render: { type: 'boolean', default: false },
   },

@@ -19,7 +19,7 @@ import { root } from './sources.mjs'
 
 const chunk = 10_000
 const folder = join(root, 'src', 'protocols', 'raft')
-const ledger = join(root, 'docs', 'raft-lives.jsonl')
+const ledger = join(root, 'tests/ledger/raft-lives.jsonl')
 
 if (isMainThread) process.exitCode = await lead()
 else await work()

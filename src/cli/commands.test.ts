@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { commandHelp, overview } from './command-line/help.ts'
 import { commands } from './commands.ts'
 
-it('docs/command-line.md is what the commands say; after a change run this file with -u', async () => {
+it('docs/reference/command-line.md is what the commands say; after a change run this file with -u', async () => {
   const block = (text: string): string => `\`\`\`text\n${text}\n\`\`\`\n`
   const sections = commands.map(
     (command) => `## holdfast ${command.name}\n\n${block(commandHelp(command))}`,
@@ -15,7 +15,7 @@ names the option, the value and what was expected. \`source <(holdfast completio
 
 ${block(overview(commands, ''))}
 ${sections.join('\n')}`
-  await expect(page).toMatchFileSnapshot('../../docs/command-line.md')
+  await expect(page).toMatchFileSnapshot('../../docs/reference/command-line.md')
 })
 
 it('every line of help fits a terminal', () => {

@@ -1,5 +1,5 @@
 /**
- * The table of all commands. Help, hints for typing errors, completion and `docs/command-line.md` come from it.
+ * The table of all commands. Help, hints for typing errors, completion and `docs/reference/command-line.md` come from it.
  */
 
 import process from 'node:process'

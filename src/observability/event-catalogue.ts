@@ -3,7 +3,7 @@
  *
  * A sentence says what happened, to which name and id, and what happens next. `{field}` stands for a field of the
  * event. What is in brackets is left out if a field in it is missing, so that an older or a shorter event still
- * reads well. `{next}` is what comes next: `retry in 2 s`, by `retryMs`, or the field `next`. `docs/events.md` is made from this file by `scripts/events-page.mjs`.
+ * reads well. `{next}` is what comes next: `retry in 2 s`, by `retryMs`, or the field `next`. `docs/reference/events.md` is made from this file by `scripts/events-page.mjs`.
  */
 import { computeSections } from './events/compute.ts'
 import { leases } from './events/coordination.ts'

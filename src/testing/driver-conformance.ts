@@ -23,7 +23,7 @@ import { searchStoreCases } from './conformance/search/search.conformance.ts'
 import { inVirtualTime, type World } from './world.ts'
 
 export interface ConformanceCase {
-  /** A sentence that is true of a correct driver. The ids before it are lines of `docs/DONE.md`. */
+  /** A sentence that is true of a correct driver. The ids before it are lines of `tests/requirements.md`. */
   readonly name: string
   /**
    * Opens the driver under a namespace of its own, and closes it.

@@ -1,4 +1,4 @@
-/** docs/raft.md: its commands and programs run, in its own order, and its pictures are of the protocol as it is. */
+/** docs/internals/raft.md: its commands and programs run, in its own order, and its pictures are of the protocol as it is. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, expect, it, vi } from 'vitest'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const page = readFileSync(join(root, 'docs', 'raft.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/internals/raft.md'), 'utf8')
 const command = join(root, 'dist', 'cli', 'main.js')
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-docs-'))
 mkdirSync(join(folder, 'node_modules'))
@@ -73,7 +73,7 @@ it('its pictures are what the protocol does now', () => {
   const draw = [join(root, 'scripts', 'draw-raft.mjs'), '--check']
   const { status, stderr } = spawnSync(process.execPath, draw, { cwd: root, encoding: 'utf8' })
   expect([status, stderr]).toEqual([0, ''])
-  for (const [, path = ''] of page.matchAll(/\]\((images\/[^)]+)\)/g)) {
+  for (const [, path = ''] of page.matchAll(/\]\(\.\.\/(images\/[^)]+)\)/g)) {
     expect(readFileSync(join(root, 'docs', path), 'utf8')).toMatch(/^<svg /)
   }
 })

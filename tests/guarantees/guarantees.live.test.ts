@@ -1,7 +1,8 @@
 /**
- * The guarantee matrix, run anew into a temporary folder: no cell may be worse than in docs/guarantees.md. It may be better,
+ * The guarantee matrix, run anew into a temporary folder: no cell may be worse than in docs/engines/guarantees.md. It may be better,
  * and a busy machine may pass on a right that a quiet one keeps.
  */
+
 import { execFile } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,10 +11,11 @@ import process from 'node:process'
 import { promisify } from 'node:util'
 import { type EngineName, engineSuiteWith } from 'holdfast/testing/engines'
 import { afterAll, describe, expect, it } from 'vitest'
+import { pagePath, resultsPath } from './page.mjs'
 
 const isFull = process.env.HOLDFAST_TEST_ENGINES === 'all'
-const docs = join(import.meta.dirname, '../../docs')
-const published = readFileSync(join(docs, 'guarantees.md'), 'utf8')
+const root = join(import.meta.dirname, '../..')
+const published = readFileSync(join(root, pagePath), 'utf8')
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-matrix-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
@@ -22,7 +24,7 @@ async function printed(into: string, ...flags: string[]): Promise<string> {
   await promisify(execFile)(process.execPath, [program, '--into', join(folder, into), ...flags], {
     timeout: 230_000,
   })
-  return readFileSync(join(folder, into, 'guarantees.md'), 'utf8')
+  return readFileSync(join(folder, into, pagePath), 'utf8')
 }
 
 /** The verdicts by `Lock redis/pause`. */
@@ -30,7 +32,7 @@ function cellsOf(page: string): Map<string, string> {
   const cells = new Map<string, string>()
   for (const section of page.split('\n## ')) {
     for (const [, verdict = '', run] of section.matchAll(
-      /\[([^\]]+)\]\(guarantees\/(\S+)\.jsonl/g,
+      /\[([^\]]+)\]\(\S+?results\/(\S+)\.jsonl/g,
     )) {
       cells.set(`${section.split('\n')[0]} ${run}`, verdict)
     }
@@ -39,7 +41,7 @@ function cellsOf(page: string): Map<string, string> {
 }
 
 it('the page is what the checker makes of the histories beside it', async () => {
-  cpSync(join(docs, 'guarantees'), join(folder, 'copy/guarantees'), { recursive: true })
+  cpSync(join(root, resultsPath), join(folder, 'copy', resultsPath), { recursive: true })
   expect(await printed('copy', '--engines=')).toBe(published)
 })
 
@@ -77,7 +79,7 @@ for (const [needs, ...names] of deployments) {
         }
       }
 
-      const file = join(folder, engine, 'guarantees', engine, 'waiters.jsonl')
+      const file = join(folder, engine, resultsPath, engine, 'waiters.jsonl')
       const { line, waited, questions, ttlMinMs, tooShort } = JSON.parse(readFileSync(file, 'utf8'))
       expect(waited).toBe(10_001)
       // Polls come at random times; an engine that notifies gets the first questions and the slow poll.

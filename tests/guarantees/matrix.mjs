@@ -1,12 +1,12 @@
-// Runs the guarantee matrix, records its histories below FOLDER/guarantees, and prints FOLDER/guarantees.md from all that are there.
+// Runs the guarantee matrix, records its histories and writes the page from all that are there, at their paths below FOLDER.
 //
 //   npm run build && node tests/guarantees/matrix.mjs --into FOLDER [--engines redis,etcd] [--faults pause,failover]
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { engines } from './engines.mjs'
-import { pageOf } from './page.mjs'
+import { pageOf, pagePath, resultsPath } from './page.mjs'
 import { engineFaults, historyOf, holderFaults } from './scenario.mjs'
 import { waitingCost } from './waiters.mjs'
 
@@ -25,7 +25,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exi
 for (const engine of values.engines.split(',').filter(Boolean)) {
   if (!Object.hasOwn(engines, engine)) throw new Error(`--engines are of ${Object.keys(engines)}`)
   const beganMs = performance.now()
-  const [folder, target] = [join(data, engine), join(values.into, 'guarantees', engine)]
+  const [folder, target] = [join(data, engine), join(values.into, resultsPath, engine)]
   for (const path of [folder, target]) mkdirSync(path, { recursive: true })
   const record = (name, lines) =>
     lines &&
@@ -45,5 +45,6 @@ for (const engine of values.engines.split(',').filter(Boolean)) {
   await deployment.stop()
   process.stdout.write(`${engine}: ${Math.round((performance.now() - beganMs) / 1_000)} s\n`)
 }
-writeFileSync(join(values.into, 'guarantees.md'), pageOf(values.into))
+mkdirSync(dirname(join(values.into, pagePath)), { recursive: true })
+writeFileSync(join(values.into, pagePath), pageOf(values.into))
 process.exit() // pools of the drivers are still open

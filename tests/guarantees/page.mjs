@@ -38,7 +38,10 @@ function verdictOf(history, feature, fault) {
 const table = (head, rows) =>
   [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
 
-/** @param folder has the histories below `guarantees/`. */
+export const resultsPath = 'tests/guarantees/results'
+export const pagePath = 'docs/engines/guarantees.md'
+
+/** @param folder has the histories below `resultsPath`. */
 export function pageOf(folder) {
   const has = (path) => existsSync(join(folder, path))
   const read = (path) =>
@@ -46,26 +49,26 @@ export function pageOf(folder) {
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line))
-  const names = Object.keys(engines).filter((name) => has(`guarantees/${name}`))
+  const names = Object.keys(engines).filter((name) => has(`${resultsPath}/${name}`))
   function cell(name, feature, fault) {
-    const path = `guarantees/${name}/${fault}.jsonl`
-    return has(path) ? `[${verdictOf(read(path), feature, fault)}](${path})` : '–'
+    const path = `${resultsPath}/${name}/${fault}.jsonl`
+    return has(path) ? `[${verdictOf(read(path), feature, fault)}](../../${path})` : '–'
   }
   const matrices = features.map((feature) => {
     const rows = names.map((name) => [name, ...faults.map((fault) => cell(name, feature, fault))])
     return `## ${feature[0].toUpperCase()}${feature.slice(1)}\n\n${table(['engine', ...faults], rows)}`
   })
   const costs = names.flatMap((name) => {
-    const path = `guarantees/${name}/waiters.jsonl`
+    const path = `${resultsPath}/${name}/waiters.jsonl`
     return (has(path) ? read(path) : []).map(({ line, questions, ttlMinMs }) => [
-      ...[`[${name}](${path})`, line === 'none' ? 'polling' : 'notification'],
+      ...[`[${name}](../../${path})`, line === 'none' ? 'polling' : 'notification'],
       ...[questions.one, questions.many, ttlMinMs],
     ])
   })
   return `# What each engine keeps, and what it can lose
 
-\`node tests/guarantees/matrix.mjs --into docs\` printed this page from real servers and real processes. Process A holds a right, a fault
-comes, and process B asks for the same right. Then B writes through [the fence](guides/fence.md), and A writes late. Each cell links to its
+\`node tests/guarantees/matrix.mjs --into .\` printed this page from real servers and real processes. Process A holds a right, a fault
+comes, and process B asks for the same right. Then B writes through [the fence](../guides/fence.md), and A writes late. Each cell links to its
 history, in which \`claimed\` is the last time that \`isHeld()\` said yes. A cell is one run: it shows what can happen, and proves no "never".
 
 | fault | what happens |

@@ -2,7 +2,8 @@ import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 
 it('SC-1: each row of the threat model names tests that exist', () => {
-  const rows = readFileSync('docs/threat-model.md', 'utf8').match(/^\|.*/gm)?.slice(2) ?? []
+  const rows =
+    readFileSync('docs/operations/threat-model.md', 'utf8').match(/^\|.*/gm)?.slice(2) ?? []
   expect(rows.length).toBeGreaterThan(20)
   const unproven = rows.filter((row) => {
     const tests = [...row.matchAll(/\[([^\]]+)\]\(\.\.\/([^)]+\.test\.ts)\)/g)]

@@ -1,6 +1,6 @@
 /**
  * Options of the command line as data: what each takes, what it means, and what it is worth when left out. Parser,
- * help, hints, completion and `docs/command-line.md` all read these.
+ * help, hints, completion and `docs/reference/command-line.md` all read these.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'

@@ -1,4 +1,4 @@
-/** docs/simulation.md does what it says: its programs fail as told, and hold in the end. */
+/** docs/guides/simulation.md does what it says: its programs fail as told, and hold in the end. */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, expect, it } from 'vitest'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const page = readFileSync(join(root, 'docs', 'simulation.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/guides/simulation.md'), 'utf8')
 const blocks = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map(([, code]) => code)
 const [program = '', table = '', insert = '', listen = '', kept = '', judged = '', mended = ''] =
   blocks

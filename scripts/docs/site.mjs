@@ -1,0 +1,68 @@
+/**
+ * `npm run docs [-- --serve]`: builds the documentation site in `build/site`, with the API reference, the Lab and `llms.txt`.
+ */
+import { execFileSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import process from 'node:process'
+import { isLowLevel } from '../public-api.mjs'
+import { read, root } from '../sources.mjs'
+import { contents, llmsText } from './contents.mjs'
+
+const docs = join(root, 'docs')
+const site = join(root, 'build/site')
+const run = (file, ...parameters) => execFileSync(file, parameters, { cwd: docs, stdio: 'inherit' })
+const tool = (...command) => run('npx', '--no-install', ...command)
+
+/** One small module for each import path, so that the reference has a page of that name. */
+function writeReference() {
+  const folder = join(root, 'build/reference')
+  const entryPoints = Object.entries(JSON.parse(read('package.json')).exports).flatMap(
+    ([path, target]) => {
+      const types = target.types ?? target.import?.types
+      if (types === undefined || types.includes('/compat/paths/')) return []
+      const name = `holdfast${path.slice(1)}`
+      const note = isLowLevel(name)
+        ? ' * Low-level: for authors of drivers, protocols and checkers.\n'
+        : ''
+      const file = join(folder, `${name.replaceAll('/', '-')}.d.ts`)
+      mkdirSync(folder, { recursive: true })
+      writeFileSync(
+        file,
+        `/**\n${note} * @module ${name.replaceAll('/', '-')}\n */\nexport * from '../../${types.replace('.d.ts', '.js')}'\n`,
+      )
+      return [file]
+    },
+  )
+  const compilerOptions = {
+    module: 'nodenext',
+    target: 'esnext',
+    strict: true,
+    skipLibCheck: true,
+    types: ['node'],
+  }
+  writeFileSync(
+    join(folder, 'tsconfig.json'),
+    JSON.stringify({ compilerOptions, files: entryPoints }),
+  )
+  tool('typedoc', '--tsconfig', join(folder, 'tsconfig.json'), ...entryPoints)
+}
+
+if (!existsSync(join(docs, 'node_modules')))
+  run('npm', 'ci', '--ignore-scripts', '--no-audit', '--no-fund')
+run(process.execPath, join(root, 'scripts/build.mjs'), '--if-stale')
+writeReference()
+tool('vitepress', 'build')
+
+const table = contents(join(docs, 'README.md'))
+const paths = table.sections.flatMap(({ pages }) => pages.map(({ path }) => path))
+for (const path of paths) cpSync(join(docs, path), join(site, path))
+writeFileSync(join(site, 'llms.txt'), llmsText(table, ''))
+writeFileSync(
+  join(site, 'llms-full.txt'),
+  paths.map((path) => readFileSync(join(docs, path), 'utf8')).join('\n\n'),
+)
+cpSync(join(root, 'dist/lab/index.html'), join(site, 'lab/index.html'))
+
+if (process.argv.includes('--serve')) tool('vitepress', 'preview')
+else console.log('The site is in build/site. To read it: npm run docs -- --serve')
