@@ -1,5 +1,6 @@
+export { HoldfastError } from './errors/application-errors.ts'
 export type { Outcome, Refusal } from './errors.ts'
-export { HoldfastError, isHoldfastError, outcomeOf, refuse } from './errors.ts'
+export { isHoldfastError, outcomeOf, refuse } from './errors.ts'
 export type { HoldfastOptions, Tls } from './node/index.ts'
 export { holdfast } from './node/index.ts'
 export type { Driver, Port, PortDrivers, Stores } from './ports/driver.ts'

@@ -1,15 +1,17 @@
 export {
+  InvalidArgumentError,
+  LimitExceededError,
+  StoreBusyError,
+  UnavailableError,
+} from '../errors/application-errors.ts'
+export {
   CapabilityMissingError,
   ClosedError,
   ConfigurationError,
   CorruptDataError,
   FormatTooNewError,
-  InvalidArgumentError,
   LeaseLostError,
-  LimitExceededError,
   OutcomeUnknownError,
-  StoreBusyError,
-  UnavailableError,
 } from '../errors.ts'
 export type { BackupEngine, BackupSource } from './data/backup-engine.ts'
 export type {

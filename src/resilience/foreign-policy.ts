@@ -1,6 +1,9 @@
 /**
  * A policy of another library as a rule of ours: whatever has the `execute` of cockatiel.
  */
+
+import { afterPossibleEffect } from '../errors/inner-outcome.ts'
+import { outcomeOf } from '../errors.ts'
 import { AttemptScope } from './attempt-scope.ts'
 import type { Executor } from './executor.ts'
 
@@ -21,12 +24,21 @@ export function foreignExecutor(foreign: ForeignPolicy): Executor {
       const outer = new AttemptScope(caller, caller.attempt ?? 1)
       const { remainingMs } = outer
       let { attempt } = outer
+      /** Attempts that run, have succeeded, or have failed with an unknown outcome. */
+      let mayHaveApplied = 0
+      async function attempted({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
+        mayHaveApplied += 1
+        try {
+          return await work({ signal, remainingMs, attempt: attempt++ })
+        } catch (error) {
+          if (outcomeOf(error) !== 'unknown') mayHaveApplied -= 1
+          throw error
+        }
+      }
       try {
-        const answer = foreign.execute(
-          ({ signal }) => work({ signal, remainingMs, attempt: attempt++ }),
-          outer.signal,
-        )
-        return await (answer as ReturnType<typeof work>)
+        return await (foreign.execute(attempted, outer.signal) as ReturnType<typeof work>)
+      } catch (error) {
+        throw mayHaveApplied > 0 ? afterPossibleEffect(error) : error
       } finally {
         outer.finish()
       }

@@ -2,7 +2,8 @@
  * Admission control: what lets a call in, or refuses it, and hears how it ended. Circuit breakers, bulkheads and limits
  * of concurrency are gates. They add one promise to a call, and nothing else.
  */
-import { isHoldfastError, outcomeOf } from '../errors.ts'
+import { innerOutcomeOf } from '../errors/inner-outcome.ts'
+import { isHoldfastError } from '../errors.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor } from './executor.ts'
 
@@ -132,7 +133,7 @@ const innocentCodes: ReadonlySet<string> = new Set([
 function endOf(error: unknown, attempt: AttemptScope): CallEnd {
   const reason = isAborted(attempt) ? attempt.signal.reason : error
   if (reason !== error && !isDeadline(reason)) return 'ignored'
-  if (outcomeOf(reason) === 'invalid') return 'ignored'
+  if (innerOutcomeOf(reason) === 'invalid') return 'ignored'
   return isHoldfastError(reason) && innocentCodes.has(reason.code) ? 'ignored' : 'failed'
 }
 

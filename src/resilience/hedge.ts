@@ -2,12 +2,17 @@
  * Hedged requests: if no answer has come after a while, the same is asked again, and the first answer counts (J. Dean and
  * L. Barroso, "The Tail at Scale"). Only for what does no harm twice.
  */
-import { CancelledError } from '../errors.ts'
+import { afterPossibleEffect } from '../errors/inner-outcome.ts'
+import { CancelledError, outcomeOf } from '../errors.ts'
 import { requireGiven, requireInteger, requireNumber } from '../ports/arguments.ts'
+import { keepUnknownOptions } from '../ports/options/kept-options.ts'
+import { optionNames } from '../ports/options/option-names.ts'
 import type { Timer } from '../runtime/clock.ts'
 import { AttemptScope } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
+
+const names = optionNames<HedgeOptions>({ delayMs: true, budgetShare: true })
 
 export interface HedgeOptions {
   /** Asks again after this long, 1 to 86_400_000: take the time within which 95 of 100 answers come. */
@@ -21,7 +26,8 @@ export function hedge(options: HedgeOptions): Rule {
   requireGiven('options of hedge', options)
   requireInteger('delayMs', options.delayMs, 1, 86_400_000)
   if (options.budgetShare !== undefined) requireNumber('budgetShare', options.budgetShare, 0, 1)
-  return { rule: 'hedge', options, executor: hedging }
+  const rule = { rule: 'hedge', options, executor: hedging }
+  return keepUnknownOptions('hedge()', options, names, rule)
 }
 
 function hedging(context: RuleContext, { delayMs, budgetShare = 0.1 }: HedgeOptions): Executor {
@@ -48,6 +54,7 @@ function race<Result>(
   return new Promise((resolve, reject) => {
     const running = new Set<AttemptScope>()
     let timer: Timer | undefined
+    let mayHaveApplied = false
 
     function won(scope: AttemptScope, value: Result): void {
       timer?.cancel()
@@ -61,9 +68,10 @@ function race<Result>(
     function lost(scope: AttemptScope, error: unknown): void {
       running.delete(scope)
       scope.abort(error)
+      mayHaveApplied ||= outcomeOf(error) === 'unknown'
       if (running.size > 0) return
       timer?.cancel()
-      reject(error)
+      reject(mayHaveApplied ? afterPossibleEffect(error) : error)
     }
 
     async function ask(number: number): Promise<void> {

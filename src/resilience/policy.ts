@@ -1,10 +1,14 @@
 /**
  * A resilience policy: named rules around a call to something that may fail, shared by all who call it in this process.
  */
-import { ClosedError, InvalidArgumentError, isRefusal, outcomeOf } from '../errors.ts'
+
+import { isApplicationError } from '../errors/application-errors.ts'
+import { errorFields } from '../errors/describe-error.ts'
+import { escapedError, innerOutcomeOf, withUnknownOutcome } from '../errors/inner-outcome.ts'
+import { ClosedError, InvalidArgumentError, isRefusal } from '../errors.ts'
 import type { Observer } from '../observability/observer.ts'
 import {
-  drainMsOf,
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireNode,
@@ -13,16 +17,28 @@ import {
   shownValue,
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
+import { reportKeptOptions } from '../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
+import { lifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
 import { joinGates } from './gate.ts'
 import { inFlight } from './in-flight.ts'
 
+const runNames = optionNames<RunOptions<unknown>>({
+  signal: true,
+  fallback: true,
+  singleCall: true,
+})
+
 export interface Policy {
   /**
    * Runs the work under all rules. What it throws is passed on; after several attempts it is the last error, or
    * `outcome-unknown` if any of them may have happened.
+   *
+   * An error that escapes from a Holdfast call in `work` keeps its code and gets the outcome `unknown`, because `work` may
+   * have done something before that call. A refusal, and an error that `work` constructs, keep their outcome.
    */
   run<Result>(
     work: (attempt: Attempt) => Promise<Result>,
@@ -36,6 +52,8 @@ export interface RunOptions<Result> extends Waiting {
    * would hide those. The work may have happened nevertheless: `outcomeOf(error)` says so.
    */
   readonly fallback?: (error: unknown) => Result | Promise<Result>
+  /** The work is one Holdfast call and does nothing else, so the outcome of that call is its own. Default `false`. */
+  readonly singleCall?: boolean
 }
 
 /** @param rules the first is the outermost. 1 to 20. Policies of cockatiel can stand among them. */
@@ -58,6 +76,7 @@ export function policy(
       `rule ${index + 1} of the policy "${name}" is ${shownValue(rule)}; expected one like timeout({ … })`,
     )
   }
+  reportKeptOptions(node, ...rules)
   return node.part('policy', name, { rules }, () => policyPart(node, name, rules))
 }
 
@@ -83,7 +102,15 @@ function policyPart(
     inFlight: running.count,
     rules: rules.map((rule) => ('execute' in rule ? 'foreign' : rule.rule)),
   }))
-  let stopping: Promise<void> | undefined
+  const subject = `the policy "${name}"`
+  const runSubject = `run() of ${subject}`
+  const life = lifecycle(subject, {
+    drain: running.drained,
+    close(reason) {
+      withdraw()
+      over.abort(reason)
+    },
+  })
 
   /** @throws the error itself, where another answer would hide it. */
   async function answerInstead<Result>(
@@ -91,34 +118,32 @@ function policyPart(
     fallback: (error: unknown) => Result | Promise<Result>,
     caller: ExecuteOptions,
   ): Promise<Result> {
-    if (outcomeOf(error) === 'invalid' || isRefusal(error) || isAborted(caller)) throw error
-    observer.event('fallbackUsed', { error: String(error) })
+    if (innerOutcomeOf(error) === 'invalid' || isRefusal(error) || isAborted(caller)) throw error
+    observer.event('fallbackUsed', errorFields(error))
     try {
       return await fallback(error)
     } catch (second) {
-      // The first error says what became of the call; the second only that the way out is closed as well.
-      observer.event('fallbackFailed', { error: String(second) })
-      throw error
+      // The first error says what became of the call; the second only that the fallback failed, perhaps halfway.
+      observer.event('fallbackFailed', errorFields(second))
+      throw isRefusal(second) ? error : withUnknownOutcome(error)
     }
   }
 
-  async function stop(drainMs: number): Promise<void> {
-    await running.drained(drainMs)
-    withdraw()
-    over.abort(new ClosedError(`the policy "${name}" was stopped`))
-  }
-
   return {
+    ...life.running,
     async run(work, options = noOptions) {
       requireFunction(`work of the policy "${name}"`, work)
       requireOptions('options', options)
-      if (options.fallback !== undefined) requireFunction('fallback', options.fallback)
-      if (stopping !== undefined) throw new ClosedError(`the policy "${name}" was stopped`)
-      const { signal, fallback } = options
+      checkOptionNames(node, runSubject, options, runNames)
+      const { signal, fallback, singleCall = false } = options
+      if (fallback !== undefined) requireFunction('fallback', fallback)
+      requireBoolean('singleCall', singleCall)
+      if (life.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
+      const whole = singleCall ? work : asWhole(work)
       const caller = signal === undefined ? alone : new PolicyCaller(signal, over)
       running.begin()
       try {
-        return await observer.span(spanName, noOptions, () => executor.execute(work, caller))
+        return await observer.span(spanName, noOptions, () => executor.execute(whole, caller))
       } catch (error) {
         if (fallback === undefined) throw error
         return await answerInstead(error, fallback, caller)
@@ -126,16 +151,24 @@ function policyPart(
         running.end()
       }
     },
-    signal: over.signal,
-    stop(stopOptions) {
-      const drainMs = drainMsOf(stopOptions)
-      stopping ??= stop(drainMs)
-      return stopping
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
-    },
   }
+}
+
+/** The work, with errors whose outcome holds for all that it did. */
+function asWhole<Result>(
+  work: (attempt: Attempt) => Promise<Result>,
+): (attempt: Attempt) => Promise<Result> {
+  return (attempt) => {
+    try {
+      return Promise.resolve(work(attempt)).then(undefined, throwForWhole)
+    } catch (error) {
+      return throwForWhole(error)
+    }
+  }
+}
+
+function throwForWhole(error: unknown): never {
+  throw isApplicationError(error) ? error : escapedError(error)
 }
 
 /** What the rules tell is told with the policy's name. */

@@ -2,6 +2,7 @@
  * The rule of every retry, of whole calls and of RPC attempts: the first question after a failure is "did it
  * happen?", and no option bends the answer for `invalid`.
  */
+import { innerOutcomeOf } from '../errors/inner-outcome.ts'
 import { isHoldfastError, type Outcome, outcomeOf } from '../errors.ts'
 
 /**
@@ -15,6 +16,7 @@ const finalCodes: ReadonlySet<string> = new Set([
 /** After `not-applied` yes, unless it is final; after `unknown` only if the work bears repetition; else never. */
 export function mayRetry(error: unknown, idempotent: boolean): boolean {
   if (isHoldfastError(error) && finalCodes.has(error.code)) return false
+  if (innerOutcomeOf(error) === 'invalid') return false
   const outcome = outcomeOf(error)
   return outcome === 'not-applied' || (outcome === 'unknown' && idempotent)
 }

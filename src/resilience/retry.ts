@@ -8,12 +8,14 @@
  *
  * The second question is whether there is time, and the third whether the shared budget allows it.
  */
+import { errorFields, errorMessage } from '../errors/describe-error.ts'
+import { innerOutcomeOf, withUnknownOutcome } from '../errors/inner-outcome.ts'
 import {
   CancelledError,
   HoldfastError,
   isHoldfastError,
+  isRefusal,
   OutcomeUnknownError,
-  outcomeOf,
 } from '../errors.ts'
 import { type Observer, silentObserver } from '../observability/observer.ts'
 import {
@@ -22,6 +24,8 @@ import {
   requireNumber,
   requireOptions,
 } from '../ports/arguments.ts'
+import { keepUnknownOptions } from '../ports/options/kept-options.ts'
+import { optionNames } from '../ports/options/option-names.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
@@ -29,6 +33,11 @@ import { type Backoff, nextPauseMs, requireBackoff } from './backoff.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
 import { mayRetry, outcomeOfAttempts, retryAfterMsOf } from './retry-rule.ts'
+
+const names = optionNames<RetryOptions>(
+  { attemptsMax: true, idempotent: true, budgetShare: true },
+  { attempts: 'attemptsMax', retries: 'attemptsMax', maxRetries: 'attemptsMax' },
+)
 
 export interface RetryExecutorOptions {
   /** The first attempt included, 1 to 100. */
@@ -55,7 +64,7 @@ export interface RetryExecutorOptions {
 export interface RetryOptions {
   /** The first attempt included, 1 to 100. */
   readonly attemptsMax: number
-  /** Twice is as good as once, so that an unknown outcome may be tried again. Default `false`. */
+  /** The whole function is safe to repeat, so it is also retried when its outcome is unknown. Default `false`. */
   readonly idempotent?: boolean
   /** Retries for each run of the policy, 0 to 1. Default 0.1: at most a tenth more load when everything fails. */
   readonly budgetShare?: number
@@ -71,7 +80,8 @@ export function retry(options: RetryOptions): Rule {
   requireInteger('attemptsMax', attemptsMax, 1, 100)
   requireNumber('budgetShare', budgetShare, 0, 1)
   requireBoolean('idempotent', idempotent)
-  return { rule: 'retry', options, executor: budgeted }
+  const rule = { rule: 'retry', options, executor: budgeted }
+  return keepUnknownOptions('retry()', options, names, rule)
 }
 
 const pauses = { baseMs: 50, capMs: 1_000, jitter: 'full' } as const
@@ -148,7 +158,7 @@ export function retryExecutor(
         attempt: firstAttempt + failures.length - 1,
         attemptsMax,
         retryMs: pauseMs,
-        error: messageOf(failures.at(-1)),
+        ...errorFields(failures.at(-1)),
       })
       try {
         await sleep(runtime.timers, pauseMs, { signal: caller.signal })
@@ -193,30 +203,30 @@ function isRetryable(
   error: unknown,
   { retryOn, idempotent = false }: RetryExecutorOptions,
 ): boolean {
-  if (outcomeOf(error) === 'invalid') return false
+  if (innerOutcomeOf(error) === 'invalid') return false
   return retryOn?.(error) ?? mayRetry(error, idempotent)
 }
 
 function gaveUp(failures: readonly unknown[], stoppedBy: RetryStop, observer: Observer): unknown {
   const last = failures.at(-1)
-  const error = messageOf(last)
-  observer.event('retriesStopped', { stoppedBy, attempts: failures.length, error })
+  observer.event('retriesStopped', { stoppedBy, attempts: failures.length, ...errorFields(last) })
   if (failures.length === 1) return last
-  const message = `gave up after ${failures.length} attempts (${stoppedBy}): ${messageOf(last)}`
+  const message = `gave up after ${failures.length} attempts (${stoppedBy}): ${errorMessage(last)}`
   const options = {
     cause: new AggregateError(failures, 'the failure of each attempt, in order'),
     details: { attempts: failures.length, stoppedBy },
   }
-  const outcome = outcomeOfAttempts(failures)
-  if (!isHoldfastError(last) || last.outcome !== outcome) {
+  const inner = failures.map(innerOutcomeOf)
+  const outcome = inner.includes('unknown') ? 'unknown' : innerOutcomeOf(last)
+  const isUnknown = outcomeOfAttempts(failures) === 'unknown'
+  if (
+    !isHoldfastError(last) ||
+    innerOutcomeOf(last) !== outcome ||
+    (isUnknown && isRefusal(last))
+  ) {
     return new OutcomeUnknownError(message, options)
   }
-  return new HoldfastError(last.code, outcome, message, {
-    ...options,
-    details: { ...last.details, ...options.details },
-  })
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+  const details = { ...last.details, ...options.details }
+  const error = new HoldfastError(last.code, outcome, message, { ...options, details })
+  return isUnknown ? withUnknownOutcome(error) : error
 }

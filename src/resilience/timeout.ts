@@ -2,13 +2,18 @@
  * A timeout is a promise about waiting, not about the work: after `timeoutMs` the caller goes on, and
  * what the work did or will still do is unknown. The work is told by its signal.
  */
+
 import { CancelledError, DeadlineExceededError } from '../errors.ts'
 import { requireInteger } from '../ports/arguments.ts'
+import { keepUnknownOptions } from '../ports/options/kept-options.ts'
+import { optionNames } from '../ports/options/option-names.ts'
 import type { Clock } from '../runtime/clock.ts'
+import { type Deadline, type Deadlines, deadlines } from '../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
-import { DeadlineLine, type Waiting } from './deadline-line.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
+
+const names = optionNames<TimeoutOptions>({ timeoutMs: true })
 
 export interface TimeoutOptions {
   /** 1 to 86_400_000. Shortened to what the rules outside leave. */
@@ -21,7 +26,8 @@ export interface TimeoutOptions {
  */
 export function timeout(options: TimeoutOptions): Rule {
   requireInteger('timeoutMs', options?.timeoutMs, 1, 86_400_000)
-  return { rule: 'timeout', options, executor: timed }
+  const rule = { rule: 'timeout', options, executor: timed }
+  return keepUnknownOptions('timeout()', options, names, rule)
 }
 
 function timed({ runtime }: RuleContext, options: TimeoutOptions): Executor {
@@ -41,7 +47,7 @@ export function timeoutExecutor(
   const { clock, timers } = runtime
   const { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
-  const line = new DeadlineLine(clock, timers)
+  const pending = deadlines(clock, timers, { keepsAlive: true, areFixed: true })
   return {
     execute(work, caller = {}) {
       if (isAborted(caller)) {
@@ -55,15 +61,11 @@ export function timeoutExecutor(
       return new Promise((resolve, reject) => {
         const nowMs = clock.monotonicMs()
         const allowedMs = Math.min(timeoutMs, leftMs)
-        // Who has less time than the others would have to be let in further ahead.
-        const own = allowedMs < timeoutMs ? new DeadlineLine(clock, timers) : line
-        const scope = new TimedScope(
-          { caller, clock, deadlineMs: nowMs + allowedMs, reject },
-          nowMs,
-        )
-        own.add(scope, nowMs)
+        const call = { caller, clock, pending, deadlineMs: nowMs + allowedMs, reject }
+        const scope = new TimedScope(call, nowMs)
+        pending.add(scope)
         const answered = (): void => {
-          if (!scope.isLate) own.remove(scope)
+          pending.remove(scope)
           scope.finish()
         }
         begin(work, scope).then(
@@ -84,15 +86,15 @@ export function timeoutExecutor(
 interface TimedCall {
   readonly caller: ExecuteOptions
   readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly pending: Deadlines
   readonly deadlineMs: number
   reject(error: unknown): void
 }
 
-class TimedScope extends AttemptScope implements Waiting {
-  readonly deadlineMs: number
-  before: Waiting | undefined
-  after: Waiting | undefined
-  isLate = false
+class TimedScope extends AttemptScope implements Deadline {
+  atMs: number
+  before: Deadline | undefined
+  after: Deadline | undefined
   readonly #call: TimedCall
   readonly #startedMs: number
 
@@ -100,7 +102,7 @@ class TimedScope extends AttemptScope implements Waiting {
     super(call.caller, call.caller.attempt ?? 1)
     this.#call = call
     this.#startedMs = startedMs
-    this.deadlineMs = call.deadlineMs
+    this.atMs = call.deadlineMs
   }
 
   override get remainingMs(): () => number {
@@ -108,9 +110,9 @@ class TimedScope extends AttemptScope implements Waiting {
     return () => Math.max(0, deadlineMs - clock.monotonicMs())
   }
 
-  expired(): void {
-    this.isLate = true
-    const timeoutMs = Math.round(this.deadlineMs - this.#startedMs)
+  reached(): void {
+    this.#call.pending.remove(this)
+    const timeoutMs = Math.round(this.atMs - this.#startedMs)
     const message = `no answer within ${timeoutMs} ms`
     const late = new DeadlineExceededError('unknown', message, { details: { timeoutMs } })
     this.#call.reject(late)

@@ -2,11 +2,34 @@
  * Circuit breaker: while too many calls fail, refuses them at once, so that the caller does not wait and the other side
  * can recover. After `openMs` a few probes decide whether it closes again (M. Nygard, "Release It!").
  */
+
 import { HoldfastError } from '../../errors.ts'
 import { requireGiven, requireInteger, requireNumber } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'
 import { type CallWindow, CountWindow, TimeWindow } from './call-window.ts'
+
+const names = optionNames<CircuitBreakerOptions>(
+  {
+    failureShareMax: true,
+    openMs: true,
+    count: true,
+    everyMs: true,
+    callsMin: true,
+    slowMs: true,
+    slowShareMax: true,
+    probes: true,
+  },
+  {
+    errorThresholdPercentage: 'failureShareMax',
+    resetTimeout: 'openMs',
+    halfOpenAfter: 'openMs',
+    volumeThreshold: 'callsMin',
+    rollingCountTimeout: 'everyMs',
+  },
+)
 
 export interface CircuitBreakerOptions {
   /** Opens when a larger share of the calls fails, 0 to 1. Refusals, mistakes and cancelled calls do not count. */
@@ -26,7 +49,7 @@ export interface CircuitBreakerOptions {
   readonly slowMs?: number
   /** Opens when a larger share of the calls is slow, 0 to 1. Default 0.5. */
   readonly slowShareMax?: number
-  /** So many calls are let in to probe, 1 to 1_000. All must succeed. Default 3. */
+  /** So many calls are let in to probe, 1 to 1_000. The circuit closes when so many have succeeded, however slowly. Default 3. */
   readonly probes?: number
 }
 
@@ -42,7 +65,8 @@ export function circuitBreaker(options: CircuitBreakerOptions): Rule {
   if (slowMs !== undefined) requireInteger('slowMs', slowMs, 1, 86_400_000)
   if (slowShareMax !== undefined) requireNumber('slowShareMax', slowShareMax, 0, 1)
   if (probes !== undefined) requireInteger('probes', probes, 1, 1_000)
-  return { rule: 'circuitBreaker', options, executor: breaking }
+  const rule = { rule: 'circuitBreaker', options, executor: breaking }
+  return keepUnknownOptions('circuitBreaker()', options, names, rule)
 }
 
 function breaking(context: RuleContext, options: CircuitBreakerOptions): Executor {
@@ -53,7 +77,18 @@ type State =
   | { readonly kind: 'closed'; readonly window: CallWindow }
   | { readonly kind: 'open'; readonly untilMs: number }
   /** `admitted` are out or have succeeded: never more than `probes`. */
-  | { readonly kind: 'half-open'; untilMs: number; admitted: number; succeeded: number }
+  | {
+      readonly kind: 'half-open'
+      readonly recovery: Recovery
+      untilMs: number
+      admitted: number
+      succeeded: number
+    }
+
+/** The probes since the last failure. It outlasts rounds that were given up as unanswered: a slow success still counts. */
+interface Recovery {
+  succeeded: number
+}
 
 /** `state`: what was decided since is not changed by a result from before. */
 interface Pass {
@@ -72,6 +107,7 @@ class Breaker implements Gate<Pass> {
   #state: State
   /** How often in a row the probes have failed, as a factor. */
   #backoff = 1
+  #recovery: Recovery = { succeeded: 0 }
 
   constructor(context: RuleContext, options: CircuitBreakerOptions) {
     const { callsMin = 10, count = 100, slowMs = Number.POSITIVE_INFINITY, everyMs } = options
@@ -90,7 +126,8 @@ class Breaker implements Gate<Pass> {
   }
 
   leave({ state, startedMs }: Pass, end: CallEnd): void {
-    if (state !== this.#state || state.kind === 'open') return
+    if (state.kind === 'open') return
+    if (state.kind === 'closed' ? state !== this.#state : state.recovery !== this.#recovery) return
     if (end === 'ignored') {
       if (state.kind === 'half-open') state.admitted -= 1
       return
@@ -126,7 +163,13 @@ class Breaker implements Gate<Pass> {
         throw refusal(this.#open({ probes: 'unanswered' }) - nowMs)
       }
       const untilMs = nowMs + this.#options.openMs
-      this.#state = { kind: 'half-open', untilMs, admitted: 1, succeeded: 0 }
+      this.#state = {
+        kind: 'half-open',
+        recovery: this.#recovery,
+        untilMs,
+        admitted: 1,
+        succeeded: 0,
+      }
       return
     }
     const { probes = 3 } = this.#options
@@ -136,12 +179,17 @@ class Breaker implements Gate<Pass> {
 
   #probed(state: Extract<State, { kind: 'half-open' }>, failed: boolean): void {
     if (failed) {
+      this.#recovery = { succeeded: 0 }
+      // The circuit has opened again since this probe began.
+      if (this.#state.kind === 'open') return
       this.#backoff = Math.min(backoffMax, this.#backoff * 2)
       this.#open({ probes: 'failed' })
       return
     }
     state.succeeded += 1
-    if (state.succeeded < (this.#options.probes ?? 3)) return
+    state.recovery.succeeded += 1
+    if (state.recovery.succeeded < (this.#options.probes ?? 3)) return
+    this.#recovery = { succeeded: 0 }
     this.#backoff = 1
     this.#state = this.#closed()
     this.#context.observer.event('circuitClosed')

@@ -2,10 +2,19 @@
  * Adaptive concurrency limit: finds by itself how many calls at a time the other side can bear. When answers take longer
  * than they do without a line, calls queue up there, and the limit falls; else it grows (Envoy, "adaptive concurrency").
  */
+
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'
 import { Slots } from './slots.ts'
+
+const names = optionNames<AdaptiveLimitOptions>({
+  concurrencyMax: true,
+  concurrencyMin: true,
+  waitMs: true,
+})
 
 export interface AdaptiveLimitOptions {
   /** 1 to 100_000. Default 200. */
@@ -22,7 +31,8 @@ export function adaptiveLimit(options: AdaptiveLimitOptions = {}): Rule {
   requireInteger('concurrencyMax', concurrencyMax, 1, 100_000)
   requireInteger('concurrencyMin', concurrencyMin, 1, concurrencyMax)
   requireInteger('waitMs', waitMs, 0, 86_400_000)
-  return { rule: 'adaptiveLimit', options, executor: adapting }
+  const rule = { rule: 'adaptiveLimit', options, executor: adapting }
+  return keepUnknownOptions('adaptiveLimit()', options, names, rule)
 }
 
 function adapting(context: RuleContext, options: AdaptiveLimitOptions): Executor {

@@ -1,10 +1,18 @@
 /**
  * Bulkhead: at most so many calls at a time, so that one slow service cannot take all of a process.
  */
+
 import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { gated } from '../gate.ts'
 import { Slots } from './slots.ts'
+
+const names = optionNames<BulkheadOptions>(
+  { concurrency: true, waitMs: true },
+  { limit: 'concurrency', capacity: 'concurrency' },
+)
 
 export interface BulkheadOptions {
   /** How many at a time in this process? 1 to 100_000. */
@@ -21,7 +29,8 @@ export function bulkhead(options: BulkheadOptions): Rule {
   requireGiven('options of bulkhead', options)
   requireInteger('concurrency', options.concurrency, 1, 100_000)
   if (options.waitMs !== undefined) requireInteger('waitMs', options.waitMs, 0, 86_400_000)
-  return { rule: 'bulkhead', options, executor: bounded }
+  const rule = { rule: 'bulkhead', options, executor: bounded }
+  return keepUnknownOptions('bulkhead()', options, names, rule)
 }
 
 function bounded({ runtime }: RuleContext, { concurrency, waitMs = 0 }: BulkheadOptions): Executor {

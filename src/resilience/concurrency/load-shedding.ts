@@ -2,10 +2,18 @@
  * Load shedding: refuses work at the door while this process is behind with what it has, or when the caller will have
  * given up before the answer comes.
  */
+
 import { DeadlineExceededError, LimitExceededError } from '../../errors.ts'
 import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { Attempt, Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'
+
+const names = optionNames<LoadSheddingOptions>(
+  { delayMsMax: true },
+  { maxEventLoopDelay: 'delayMsMax' },
+)
 
 export interface LoadSheddingOptions {
   /** Refuses while the event loop is later than this, 1 to 60_000. A busy but healthy process stays below 50. */
@@ -16,7 +24,8 @@ export interface LoadSheddingOptions {
 export function loadShedding(options: LoadSheddingOptions): Rule {
   requireGiven('options of loadShedding', options)
   requireInteger('delayMsMax', options.delayMsMax, 1, 60_000)
-  return { rule: 'loadShedding', options, executor: shedding }
+  const rule = { rule: 'loadShedding', options, executor: shedding }
+  return keepUnknownOptions('loadShedding()', options, names, rule)
 }
 
 function shedding(context: RuleContext, { delayMsMax }: LoadSheddingOptions): Executor {

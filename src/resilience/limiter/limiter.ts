@@ -17,12 +17,23 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { type Fallback, fallbackOf, type Outage } from './outage.ts'
 import { capacityOf, type Rate, requireRate } from './rate.ts'
 import { turnsByKey } from './turns.ts'
 import { ratesOf, type WatchedRates } from './watched-rates.ts'
+
+const names = optionNames<LimiterOptions>({ rate: true, outage: true })
+
+const takeNames = optionNames<TakeOptions>({ cost: true }, { points: 'cost', weight: 'cost' })
+
+const waitNames = optionNames<WaitOptions>(
+  { cost: true, waitMs: true, signal: true },
+  { timeoutMs: 'waitMs', points: 'cost', weight: 'cost' },
+)
 
 export interface LimiterOptions {
   readonly rate: Rate
@@ -73,11 +84,14 @@ export function limiter(node: HoldfastNode, name: string, options: LimiterOption
   if (typeof outage !== 'object' || outage?.outage !== 'localShare') {
     requireOneOf(`outage of the limiter "${name}"`, outage, ['allow', 'refuse'])
   }
+  checkOptionNames(node, `the limiter "${name}"`, options, names)
+  reportKeptOptions(node, rate, outage)
   return node.part('limiter', name, options, () => limiterPart(node, name, options))
 }
 
 /** What `takeAll` needs of each, without showing it to users. */
 interface Inside {
+  readonly node: HoldfastNode
   readonly rates: WatchedRates
   readonly clock: { monotonicMs(): number }
   /** Answers in this process. A refusal of `takeAll` counts for each of its limits. */
@@ -109,13 +123,19 @@ function limiterPart(
     return { key: below + key, cost, ...rate.rule }
   }
 
+  const subjects = {
+    take: `take() of the limiter "${name}"`,
+    wait: `wait() of the limiter "${name}"`,
+  }
   const part: Limiter & Part = {
     ...{ name, rate, signal: rates.signal },
     async take(key, options) {
+      checkOptionNames(node, subjects.take, options, takeNames)
       return takeFrom([[part, key]], options)
     },
     async wait(key, options) {
       ask(key, costOf(options))
+      checkOptionNames(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
       await turns.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))
@@ -124,7 +144,7 @@ function limiterPart(
     stop: async () => withdraw(),
     async [Symbol.asyncDispose]() {},
   }
-  insides.set(part, { rates, clock, answers, ask, fallback: fallbackOf(outage, rate) })
+  insides.set(part, { node, rates, clock, answers, ask, fallback: fallbackOf(outage, rate) })
   return part
 }
 
@@ -138,6 +158,8 @@ export async function takeAll(
   options?: TakeOptions,
 ): Promise<Allowance> {
   requireList('limits', asks, 20)
+  const node = insides.get(asks[0]?.[0] as object)?.node
+  if (node !== undefined) checkOptionNames(node, 'takeAll()', options, takeNames)
   return takeFrom(asks, options)
 }
 

@@ -1,9 +1,14 @@
 /**
  * What a limiter answers while its store is out of reach: everything passes, nothing does, or each process gives its share.
  */
+
 import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateLeft } from '../../ports/rate-store.ts'
 import { capacityOf, type Rate } from './rate.ts'
+
+const names = optionNames<Pick<LocalShare, 'processes'>>({ processes: true })
 
 /**
  * `allow`: the limit protects from overuse, and an outage must not stop anybody. `refuse`: what it protects must never get
@@ -23,7 +28,8 @@ export interface LocalShare {
 export function localShare(options: { readonly processes: number }): LocalShare {
   requireGiven('options of localShare', options)
   requireInteger('processes', options.processes, 1, 10_000)
-  return { outage: 'localShare', processes: options.processes }
+  const share: LocalShare = { outage: 'localShare', processes: options.processes }
+  return keepUnknownOptions('localShare()', options, names, share)
 }
 
 /** How long to wait before asking again, for callers and for ourselves. */

@@ -1,9 +1,26 @@
 /**
  * Rates: the algorithms of limiters, as values. A limiter changes its algorithm by one word.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateRule } from '../../ports/rate-store.ts'
+
+const aliases = {
+  points: 'count',
+  limit: 'count',
+  max: 'count',
+  duration: 'everyMs',
+  windowMs: 'everyMs',
+  interval: 'everyMs',
+} as const
+const names = optionNames<RateOptions>({ count: true, everyMs: true }, aliases)
+const bucketNames = optionNames<Parameters<typeof tokenBucket>[0]>(
+  { count: true, everyMs: true, burst: true },
+  { ...aliases, capacity: 'burst' },
+)
 
 export interface RateOptions {
   /** So many per `everyMs`, 1 to 1_000_000. */
@@ -26,29 +43,35 @@ export function tokenBucket(options: RateOptions & { readonly burst?: number }):
   const { count, everyMs } = checked('tokenBucket', options)
   const { burst = count } = options
   requireInteger('burst', burst, 1, 1_000_000)
-  return { rate: 'tokenBucket', rule: { algorithm: 'bucket', count, everyMs, burst } }
+  return keepUnknownOptions<Rate>('tokenBucket()', options, bucketNames, {
+    rate: 'tokenBucket',
+    rule: { algorithm: 'bucket', count, everyMs, burst },
+  })
 }
 
 /** One at a time, evenly spaced: never less than `everyMs / count` between two. */
 export function leakyBucket(options: RateOptions): Rate {
   const { count, everyMs } = checked('leakyBucket', options)
-  return { rate: 'leakyBucket', rule: { algorithm: 'bucket', count, everyMs, burst: 1 } }
+  return keepUnknownOptions<Rate>('leakyBucket()', options, names, {
+    rate: 'leakyBucket',
+    rule: { algorithm: 'bucket', count, everyMs, burst: 1 },
+  })
 }
 
 /** `count` in each stretch of `everyMs`. Around the border of two, twice as many can pass within a moment. */
 export function fixedWindow(options: RateOptions): Rate {
-  return {
+  return keepUnknownOptions<Rate>('fixedWindow()', options, names, {
     rate: 'fixedWindow',
     rule: { algorithm: 'fixed-window', ...checked('fixedWindow', options) },
-  }
+  })
 }
 
 /** `count` in the last `everyMs`, about: it assumes that what came before the present stretch was spread evenly. */
 export function slidingWindow(options: RateOptions): Rate {
-  return {
+  return keepUnknownOptions<Rate>('slidingWindow()', options, names, {
     rate: 'slidingWindow',
     rule: { algorithm: 'sliding-window', ...checked('slidingWindow', options) },
-  }
+  })
 }
 
 function checked(subject: string, options: RateOptions): RateOptions {

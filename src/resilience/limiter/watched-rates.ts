@@ -2,9 +2,12 @@
  * The rate store of a node behind a circuit breaker of its own: a limiter stands before every request, so a store that does
  * not answer must not hold them all up.
  */
-import { ClosedError, isHoldfastError, outcomeOf } from '../../errors.ts'
+
+import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RateAnswer, RateAsk, RateStore } from '../../ports/rate-store.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { timeoutExecutor } from '../timeout.ts'
 import { pauseMs } from './outage.ts'
 
@@ -24,9 +27,15 @@ export function ratesOf(node: HoldfastNode): WatchedRates {
 }
 
 function ratesPart(node: HoldfastNode): WatchedRates {
-  const { runtime, observer } = node
+  const { runtime } = node
   const { clock } = runtime
-  const over = new AbortController()
+  const { running, signal } = lifecycle('the rate store of the node')
+  const health = outage(node, {
+    task: 'the rate store',
+    failedEvent: 'ratesLost',
+    recoveredEvent: 'ratesFound',
+    signal,
+  })
   const answering = timeoutExecutor(runtime, { timeoutMs: answerMs })
   const opening = timeoutExecutor(runtime, { timeoutMs: openingMs })
   let store: RateStore | undefined
@@ -38,20 +47,16 @@ function ratesPart(node: HoldfastNode): WatchedRates {
   }
 
   function failed(error: unknown): 'away' | 'overloaded' {
-    if (over.signal.aborted) throw over.signal.reason
+    if (signal.aborted) throw signal.reason
     if (outcomeOf(error) === 'invalid') throw error
-    if (failure === undefined) observer.event('ratesLost', { error: String(error) })
+    health.failed(error)
     const end = isHoldfastError(error) && overloadCodes.has(error.code) ? 'overloaded' : 'away'
     failure = { end, askAgainAtMs: clock.monotonicMs() + pauseMs }
     return end
   }
 
-  async function stop(): Promise<void> {
-    over.abort(new ClosedError('the node was stopped, and with it its limiters'))
-  }
-
   return {
-    signal: over.signal,
+    ...running,
     /** A node whose engine is out of reach starts nevertheless; one that has no rates at all does not. */
     async start() {
       try {
@@ -60,10 +65,8 @@ function ratesPart(node: HoldfastNode): WatchedRates {
         failed(error)
       }
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
     async take(asks) {
-      if (over.signal.aborted) throw over.signal.reason
+      if (signal.aborted) throw signal.reason
       if (failure !== undefined) {
         const nowMs = clock.monotonicMs()
         if (nowMs < failure.askAgainAtMs) return failure.end
@@ -73,7 +76,7 @@ function ratesPart(node: HoldfastNode): WatchedRates {
       try {
         const using = store ?? (await open())
         const answer = await answering.execute(() => using.take(asks))
-        if (failure !== undefined) observer.event('ratesFound')
+        health.recovered()
         failure = undefined
         return answer
       } catch (error) {

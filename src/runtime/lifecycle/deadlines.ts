@@ -21,6 +21,16 @@ export interface Deadlines {
   close(): void
 }
 
+export interface DeadlinesOptions {
+  /** A pending deadline keeps the process alive. Default `false`. */
+  readonly keepsAlive?: boolean
+  /**
+   * No deadline is moved while it is in the list. As long as they are added in the order in which they fall due, the timer
+   * then looks only at those that have passed. Default `false`.
+   */
+  readonly areFixed?: boolean
+}
+
 export function deadlineOf(atMs: number, reached: (nowMs: number) => void): Deadline {
   return { atMs, reached, before: undefined, after: undefined }
 }
@@ -28,43 +38,84 @@ export function deadlineOf(atMs: number, reached: (nowMs: number) => void): Dead
 /** A deadline that nobody moved must not come back at once, for ever. */
 const againMs = 1
 
-export function deadlines(clock: Pick<Clock, 'monotonicMs'>, timers: Timers): Deadlines {
-  // A linked list: what was removed from a Set outlives the next collection of garbage, with all that it knows.
-  const ring = { atMs: Number.POSITIVE_INFINITY, reached() {} } as unknown as Required<Deadline>
+export function deadlines(
+  clock: Pick<Clock, 'monotonicMs'>,
+  timers: Timers,
+  { keepsAlive = false, areFixed = false }: DeadlinesOptions = {},
+): Deadlines {
+  // A linked list, newest first: what was removed from a Set outlives the next collection of garbage, with all that it knows.
+  const ring = deadlineOf(Number.NEGATIVE_INFINITY, () => {})
   ring.before = ring
   ring.after = ring
   let timer: Timer | undefined
   let timerAtMs = Number.POSITIVE_INFINITY
+  let isSorted = areFixed
+  let isReleasePlanned = false
 
   function waitUntil(atMs: number, nowMs: number): void {
     if (atMs >= timerAtMs) return
     timer?.cancel()
     timerAtMs = atMs
-    timer = timers.schedule(Math.max(0, atMs - nowMs), fire, { background: true })
+    timer = timers.schedule(Math.max(0, atMs - nowMs), fire, { background: !keepsAlive })
   }
 
-  function all(): readonly Deadline[] {
+  function cancelTimer(): void {
+    timer?.cancel()
+    timer = undefined
+    timerAtMs = Number.POSITIVE_INFINITY
+  }
+
+  /** Those that are not after `untilMs`: oldest first if they are fixed, else newest first. */
+  function due(untilMs: number): readonly Deadline[] {
     const found: Deadline[] = []
-    for (let one = ring.after; one !== undefined && one !== ring; one = one.after) found.push(one)
-    return found
+    for (let one = ring.before; one !== undefined && one !== ring; one = one.before) {
+      if (one.atMs <= untilMs) found.push(one)
+      else if (isSorted) break
+    }
+    return areFixed ? found : found.reverse()
+  }
+
+  function earliestMs(): number {
+    if (isSorted && ring.before !== ring) return (ring.before as Deadline).atMs
+    let atMs = Number.POSITIVE_INFINITY
+    isSorted = areFixed
+    for (let one = ring.after; one !== undefined && one !== ring; one = one.after) {
+      if (one.atMs > atMs) isSorted = false
+      else atMs = one.atMs
+    }
+    return atMs
   }
 
   function fire(): void {
     timer = undefined
     timerAtMs = Number.POSITIVE_INFINITY
     const nowMs = clock.monotonicMs()
-    for (const one of all()) {
+    for (const one of due(nowMs)) {
       if (one.atMs <= nowMs && one.before !== undefined) one.reached(nowMs)
     }
-    let nextMs = Number.POSITIVE_INFINITY
-    for (const { atMs } of all()) nextMs = Math.min(nextMs, atMs)
-    if (nextMs < Number.POSITIVE_INFINITY) waitUntil(Math.max(nextMs, nowMs + againMs), nowMs)
+    const nextMs = earliestMs()
+    const isExact = areFixed && isSorted && nextMs > nowMs
+    waitUntil(isExact ? nextMs : Math.max(nextMs, nowMs + againMs), nowMs)
+  }
+
+  function releaseProcess(): void {
+    isReleasePlanned = false
+    if (ring.after === ring) cancelTimer()
+  }
+
+  function removeAndRelease(deadline: Deadline): void {
+    remove(deadline)
+    if (ring.after !== ring || isReleasePlanned) return
+    // Not at once: the next deadline is often added in the same turn.
+    isReleasePlanned = true
+    timers.defer(releaseProcess)
   }
 
   return {
     add(deadline) {
       if (deadline.before === undefined) {
         const next = ring.after as Deadline
+        if (deadline.atMs < next.atMs) isSorted = false
         deadline.before = ring
         deadline.after = next
         next.before = deadline
@@ -72,10 +123,10 @@ export function deadlines(clock: Pick<Clock, 'monotonicMs'>, timers: Timers): De
       }
       if (deadline.atMs < timerAtMs) waitUntil(deadline.atMs, clock.monotonicMs())
     },
-    remove,
+    remove: keepsAlive ? removeAndRelease : remove,
     close() {
-      for (const one of all()) remove(one)
-      timer?.cancel()
+      for (const one of due(Number.POSITIVE_INFINITY)) remove(one)
+      cancelTimer()
     },
   }
 }

@@ -4,10 +4,11 @@
  * A request that has not left may always go elsewhere. One that has left goes again only if it is safe to repeat. Then a
  * silent endpoint is not given up, since it may only be slow: a second attempt runs beside it, and the first response wins.
  */
+
 import type { Observer } from '../../observability/observer.ts'
-import { DeadlineLine, type Waiting } from '../../resilience/deadline-line.ts'
 import { type RetryBudget, retryBudget } from '../../resilience/retry-budget.ts'
 import type { ForwardEnd, Forwarded, HttpExchange } from '../../runtime/http/exchange.ts'
+import { type Deadline, type Deadlines, deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CallResult, Choice } from '../balancing/picker.ts'
 import { type Problem, problem } from '../http/problem.ts'
@@ -30,7 +31,7 @@ export interface ReverseProxyOptions {
 }
 
 interface Shared extends ReverseProxyOptions {
-  readonly deadlines: DeadlineLine
+  readonly deadlines: Deadlines
   readonly budget: RetryBudget
 }
 
@@ -53,14 +54,14 @@ export function reverseProxy(
   const { runtime } = options
   const shared: Shared = {
     ...options,
-    deadlines: new DeadlineLine(runtime.clock, runtime.timers),
+    deadlines: deadlines(runtime.clock, runtime.timers, { keepsAlive: true, areFixed: true }),
     // An endpoint that dies fails all that it has at once, so the burst is large.
     budget: retryBudget(runtime, { ratio: 0.5, minPerSecond: 10, burstMax: 4_096 }),
   }
   return (exchange, origin) => new ProxiedRequest(shared, exchange, origin).begin()
 }
 
-class ProxiedRequest implements Waiting {
+class ProxiedRequest implements Deadline {
   readonly #shared: Shared
   readonly #exchange: HttpExchange
   readonly #origin: Origin
@@ -70,13 +71,12 @@ class ProxiedRequest implements Waiting {
   /** Attempts that have left and are over: each may have been applied. */
   #lost = 0
   #partsUsed = 0
-  #isWaiting = false
   /** 0 until a response has begun. */
   #status = 0
   #respondedMs: number | undefined
-  deadlineMs = 0
-  before: Waiting | undefined
-  after: Waiting | undefined
+  atMs = 0
+  before: Deadline | undefined
+  after: Deadline | undefined
 
   constructor(shared: Shared, exchange: HttpExchange, origin: Origin) {
     this.#shared = shared
@@ -99,10 +99,10 @@ class ProxiedRequest implements Waiting {
   }
 
   /** One part of the time is over, and no response has begun. */
-  expired(): void {
+  reached(): void {
     const { attemptsMax, runtime } = this.#shared
     const { isComplete } = this.#exchange
-    this.#isWaiting = false
+    this.#shared.deadlines.remove(this)
     // An endpoint that waits for a slow client has done nothing wrong.
     for (const attempt of this.#attempts) attempt.isLate = isComplete || !attempt.forwarded.isSent
     if (++this.#partsUsed >= attemptsMax) {
@@ -115,9 +115,8 @@ class ProxiedRequest implements Waiting {
 
   #wait(nowMs: number): void {
     const { deadlines, timeoutMs, attemptsMax } = this.#shared
-    this.deadlineMs = nowMs + timeoutMs / attemptsMax
-    this.#isWaiting = true
-    deadlines.add(this, nowMs)
+    this.atMs = nowMs + timeoutMs / attemptsMax
+    deadlines.add(this)
   }
 
   #send(choice: Choice, beganMs: number, pins: boolean): void {
@@ -189,8 +188,7 @@ class ProxiedRequest implements Waiting {
   }
 
   #stop(except?: Attempt): void {
-    if (this.#isWaiting) this.#shared.deadlines.remove(this)
-    this.#isWaiting = false
+    this.#shared.deadlines.remove(this)
     for (const attempt of this.#attempts) if (attempt !== except) this.#drop(attempt)
   }
 

@@ -6,6 +6,7 @@
  * Only errors about the request and refusals keep their words. Other messages name hosts, tables and files, so a
  * fixed sentence takes their place. Stacks, causes and the details of other errors never leave.
  */
+import { innerOutcomeOf } from '../../errors/inner-outcome.ts'
 import { isHoldfastError, type Outcome } from '../../errors.ts'
 
 export interface Problem {
@@ -68,6 +69,10 @@ export function problemOf(error: unknown): Problem {
   if (!isHoldfastError(error)) return problem(500, 'internal', 'unknown')
   const { code, outcome, message, details } = error
   const status = publicCodes.get(code)
+  // An inner call of the handler was wrong, which is not the fault of this request. A reused key is.
+  if (outcome === 'unknown' && innerOutcomeOf(error) === 'invalid' && code !== 'id-reused') {
+    return problem(500, status === undefined ? 'internal' : code, outcome)
+  }
   if (status !== undefined) return problem(status, code, outcome, message)
   // A wrong configuration and damaged data are `invalid` too, but the caller can do nothing about them.
   if (outcome === 'invalid') return problem(500, 'internal', outcome)

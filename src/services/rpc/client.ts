@@ -3,6 +3,7 @@
  * answer or with an error that says whether it can have happened.
  */
 
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   ClosedError,
   DeadlineExceededError,
@@ -13,7 +14,9 @@ import { type Observer, type Span, silentObserver } from '../../observability/ob
 import { rpcAttributes } from '../../observability/tracing/conventions.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
 import type { Schema } from '../../ports/schema.ts'
+import { continuation } from '../../runtime/lifecycle/continuation.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
@@ -23,7 +26,7 @@ import { channels } from './client/channels.ts'
 import type { Answer } from './client/pending-call.ts'
 import { retryLoop } from './client/retry-loop.ts'
 import type { RetryPolicy } from './client/retry-policy.ts'
-import { type Codec, jsonCodec } from './codec.ts'
+import { type Codec, type Damage, damageReporter, jsonCodec } from './codec.ts'
 import { compressing } from './compression.ts'
 import { type Keepalive, nameOf } from './connection.ts'
 import { noBytes } from './framing/wire-format.ts'
@@ -83,6 +86,8 @@ export interface RpcClientOptions {
   /** The certificate of a server must have the name of the service. */
   readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
+  /** An input that the format would damage is an error instead of a warning. */
+  readonly strict?: boolean | undefined
   readonly codec?: Codec
   readonly limits?: ClientLimits
   readonly keepalive?: Partial<Keepalive>
@@ -111,6 +116,7 @@ interface Target {
   readonly subject: string
   readonly flags: number
   readonly outputSchema: Schema<unknown> | undefined
+  inputDamaged(damage: Damage): void
   labels(outcome: string): Readonly<Record<string, string>>
 }
 
@@ -164,14 +170,15 @@ export function rpcClient<P extends Procedures>(
               ? given.headers
               : { ...given.headers, ...traceHeaders(span) },
           ),
-          payload: streams?.input === undefined ? codec.encode(input) : noBytes,
+          payload:
+            streams?.input === undefined ? codec.encode(input, target.inputDamaged) : noBytes,
         },
       })
     try {
       const attributes = rpcAttributes(target.route, id)
       const answer = await observer.span(target.route, { kind: 'client', attributes }, ask)
       if (!ArrayBuffer.isView(answer)) return answer
-      const value = readPayload(codec, target.outputSchema, answer, target.subject)
+      const value = readOutput(target, codec, answer)
       return value instanceof Promise ? await value : value
     } catch (error) {
       outcome = outcomeOf(error)
@@ -208,7 +215,7 @@ export function rpcClient<P extends Procedures>(
   }
 
   const methods = Object.entries(service.procedures).map(([name, procedure]) => {
-    const target = targetOf(service, name, procedure)
+    const target = targetOf({ observer, strict: options.strict }, service, name, procedure)
     return [name, (input: unknown, given?: CallOptions) => call(target, input, given)] as const
   })
   // Each method was made for the procedure of its name, which the compiler cannot follow.
@@ -220,6 +227,20 @@ export function rpcClient<P extends Procedures>(
 }
 
 const noSignals: readonly AbortSignal[] = []
+
+/** The handler has run, so an output that cannot be read does not mean that nothing happened. */
+function readOutput({ outputSchema, subject }: Target, codec: Codec, bytes: Uint8Array): unknown {
+  try {
+    const value = readPayload(codec, outputSchema, bytes, subject)
+    return value instanceof Promise ? value.catch(unreadable) : value
+  } catch (error) {
+    return unreadable(error)
+  }
+}
+
+function unreadable(error: unknown): never {
+  throw withUnknownOutcome(error)
+}
 
 /** @throws {InvalidArgumentError} the procedure takes a stream, and the input is none. */
 function streamPlanOf(
@@ -240,16 +261,18 @@ function streamPlanOf(
     input: items,
     streamsOutput: (target.flags & requestFlag.streamsOutput) !== 0,
     inputBegun: false,
+    inCallerContext: continuation(),
     cancellation: new AbortController(),
-    encode: (item) => codec.encode(item),
+    encode: (item) => codec.encode(item, target.inputDamaged),
     decode(bytes) {
       if (signal?.aborted) throw aborted(false, signal.reason)
-      return readPayload(codec, target.outputSchema, bytes, target.subject)
+      return readOutput(target, codec, bytes)
     },
   }
 }
 
 function targetOf(
+  context: MisuseContext,
   definition: Service<Procedures>,
   name: string,
   procedure: Procedure<unknown, unknown>,
@@ -269,6 +292,7 @@ function targetOf(
     subject: `output of ${service}/${name}`,
     flags: flagsOf(definition, procedure),
     outputSchema: messageSchema(procedure.output),
+    inputDamaged: damageReporter(context, `input of ${service}/${name}`),
     labels: (outcome) => labels.get(outcome) ?? {},
   }
 }

@@ -2,16 +2,42 @@
  * A codec turns values into bytes and back. The hello names the one that both sides have; a request may ask
  * for the one of its service instead.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
+import { type MisuseContext, reportMisuse } from '../../ports/options/misuse.ts'
+import { type JsonLoss, jsonLossOf } from '../../ports/values/json-loss.ts'
 import { encodeWithPrefix, takeBytes } from './framing/buffer-pool.ts'
 
 export interface Codec {
   /** 1 to 64 ASCII characters. Change it when the bytes change meaning. */
   readonly name: string
-  /** @throws {InvalidArgumentError} the value cannot be carried. */
-  encode(value: unknown): Uint8Array
+  /**
+   * @param damaged is told of a part that will arrive as something else, such as a `Map` in JSON.
+   * @throws {InvalidArgumentError} the value cannot be carried.
+   */
+  encode(value: unknown, damaged?: (damage: Damage) => void): Uint8Array
   /** May throw anything if the bytes are not of this codec: they come from a stranger. */
   decode(bytes: Uint8Array): unknown
+}
+
+export interface Damage extends Omit<JsonLoss, 'becomes'> {
+  readonly becomes: string
+}
+
+/**
+ * The `damaged` of `encode`: warns once, or throws if the node is strict.
+ * @param subject `input of bank/charge`.
+ */
+export function damageReporter(context: MisuseContext, subject: string): (damage: Damage) => void {
+  return ({ path, what, becomes }) => {
+    const found = path === '' ? `is ${what}` : `has ${what} at ${path}`
+    reportMisuse(context, {
+      event: 'valueNotJson',
+      key: `${subject} ${what}`,
+      message: `the ${subject} ${found}, which arrives as ${becomes}; convert it, or give the service a codec that carries it`,
+      fields: { subject, path, what },
+    })
+  }
 }
 
 /** The first byte of a payload. */
@@ -41,7 +67,7 @@ export function withFormat(format: number, body: Uint8Array): Uint8Array {
  */
 export const jsonCodec: Codec = {
   name: 'json/1',
-  encode(value) {
+  encode(value, damaged) {
     if (value === undefined) return Uint8Array.of(absent)
     let mode: number = plain
     let text: string | undefined
@@ -53,6 +79,8 @@ export const jsonCodec: Codec = {
       text = stringifyWithBigints(value, cause)
     }
     if (text === undefined) throw new InvalidArgumentError(`a ${typeof value} is not JSON`)
+    const loss = damaged && jsonLossOf(value, text)
+    if (loss !== undefined) damaged?.(loss)
     return encodeWithPrefix(mode, text)
   },
   decode(bytes) {
@@ -73,7 +101,7 @@ function stringifyWithBigints(value: unknown, cause: unknown): string | undefine
       typeof part === 'bigint' ? { $bigint: String(part) } : part,
     )
   } catch {
-    throw new InvalidArgumentError('the value is not JSON', { cause })
+    throw new InvalidArgumentError(`the value is not JSON: ${errorMessage(cause)}`, { cause })
   }
 }
 

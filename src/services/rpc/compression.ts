@@ -2,9 +2,17 @@
  * Compression of messages, each by itself, with limits against decompression bombs: a message unpacks
  * to no more than a plain one may have, and to no more than a hundred times what was sent.
  */
+
 import { LimitExceededError } from '../../errors.ts'
 import { requireFunction, requireInteger, requireOptions } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { type Codec, payloadFormat, withFormat } from './codec.ts'
+
+const names = optionNames<GzipOptions>(
+  { sizeBytesMin: true, level: true },
+  { threshold: 'sizeBytesMin' },
+)
 
 export interface Compression {
   readonly name: 'gzip'
@@ -37,12 +45,12 @@ export function gzip(zlib: Zlib, options: GzipOptions = {}): Compression {
   const { sizeBytesMin = 1_024, level = 1 } = options
   requireInteger('sizeBytesMin of gzip()', sizeBytesMin, 1, 4_194_304)
   requireInteger('level of gzip()', level, 1, 9)
-  return {
+  return keepUnknownOptions<Compression>('gzip()', options, names, {
     name: 'gzip',
     sizeBytesMin,
     compress: (bytes) => zlib.gzipSync(bytes, { level }),
     decompress: (bytes, maxOutputLength) => zlib.gunzipSync(bytes, { maxOutputLength }),
-  }
+  })
 }
 
 /** The codec, with its larger messages compressed. */
@@ -54,8 +62,8 @@ export function compressing(
   if (compression === undefined) return codec
   return {
     name: codec.name,
-    encode(value) {
-      const plain = codec.encode(value)
+    encode(value, damaged) {
+      const plain = codec.encode(value, damaged)
       // What is too large stays so, and is refused before it is sent.
       if (plain.length < compression.sizeBytesMin || plain.length > messageBytesMax) return plain
       const packed = compression.compress(plain)

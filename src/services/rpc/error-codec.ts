@@ -1,9 +1,10 @@
 /**
  * Encodes and decodes errors that cross the wire: bounded, without a stack, and honest about the
- * outcome. What a procedure throws by accident says nothing about its effects, so a `not-applied`
- * that leaks out of something it called is sent as `outcome-unknown`: the procedure may have done half of
- * its work before. Only `refuse()` is its own word.
+ * outcome. What a procedure throws says nothing about its effects: it may have done half of its work before an inner call
+ * failed. So `not-applied` is sent as `outcome-unknown`, and `invalid` keeps its code with the outcome `unknown`. Only
+ * `refuse()` says that nothing happened.
  */
+import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, type Outcome, Refusal } from '../../errors.ts'
 import { rebuildError } from './rpc-error.ts'
 
@@ -14,7 +15,7 @@ const codeLengthMax = 128
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-/** `vouched`: the error is the server's own refusal, made before the procedure ran. */
+/** `vouched`: the outcome of the error holds for the whole call. */
 export function encodeError(error: unknown, vouched: boolean): Uint8Array {
   return encoder.encode(JSON.stringify(describe(error, vouched)))
 }
@@ -27,10 +28,14 @@ function describe(error: unknown, vouched: boolean): Record<string, unknown> {
   // Callers of version 0.1 would try again what is `not-applied`, and a refusal is final.
   if (error.code === 'refused')
     return { code: 'refused', outcome: 'invalid', application: true, ...words }
-  if (!vouched && error.outcome === 'not-applied') {
+  if (!vouched && innerOutcomeOf(error) === 'not-applied') {
     return { code: 'outcome-unknown', outcome: 'unknown', ...words }
   }
-  return { code: error.code.slice(0, codeLengthMax), outcome: error.outcome, ...words }
+  const code = error.code.slice(0, codeLengthMax)
+  const outcome = vouched ? error.outcome : 'unknown'
+  const inner = innerOutcomeOf(error)
+  // Callers of version 0.2 ignore `inner`, and report `outcome-unknown`.
+  return { code, outcome, ...(inner !== outcome && { inner }), ...words }
 }
 
 function boundedDetails(error: HoldfastError): { details?: unknown } {
@@ -66,6 +71,9 @@ export function decodeError(bytes: Uint8Array): HoldfastError {
     return new Refusal(message, { details: code === 'refused' ? details : { code, ...details } })
   }
   const known = Object.hasOwn(oldCodes, code) ? oldCodes[code] : undefined
+  if (outcome === 'unknown' && isOutcome(fields.inner)) {
+    return withUnknownOutcome(rebuildError(known ?? code, fields.inner, message, { details }))
+  }
   return rebuildError(known ?? code, outcome, message, { details })
 }
 

@@ -2,6 +2,10 @@
  * Interceptors: functions around every call of a client or a service. The first of a list is the outermost.
  * For a stream, `input` or the result of `next` is the async iterable, and an interceptor may wrap it.
  */
+
+import { isApplicationError } from '../../errors/application-errors.ts'
+import { afterPossibleEffect, escapedError } from '../../errors/inner-outcome.ts'
+import { outcomeOf } from '../../errors.ts'
 import { requireFunction, requireList } from '../../ports/arguments.ts'
 
 export interface Intercepted {
@@ -27,6 +31,33 @@ export function intercept<Call>(
     return interceptor(call, (changed = call) => from(index + 1, changed))
   }
   return from(0, first)
+}
+
+/**
+ * `intercept` for a client. Its error says that nothing happened only if no `next` may have taken effect, and the error is
+ * that of a `next` or one that an interceptor constructed.
+ */
+export async function interceptCall<Call>(
+  interceptors: readonly Interceptor<Call>[],
+  first: Call & Intercepted,
+  send: (call: Call & Intercepted) => unknown,
+): Promise<unknown> {
+  const notApplied: unknown[] = []
+  let sent = 0
+  try {
+    return await intercept(interceptors, first, async (last) => {
+      sent += 1
+      try {
+        return await send(last)
+      } catch (error) {
+        if (outcomeOf(error) !== 'unknown') notApplied.push(error)
+        throw error
+      }
+    })
+  } catch (error) {
+    if (sent > notApplied.length) throw afterPossibleEffect(error)
+    throw notApplied.includes(error) || isApplicationError(error) ? error : escapedError(error)
+  }
 }
 
 /** @throws {InvalidArgumentError} */

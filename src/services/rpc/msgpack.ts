@@ -1,7 +1,8 @@
 /** The binary codec: MessagePack, by the user's msgpackr. It carries bytes and dates as they are. */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
-import { type Codec, payloadFormat, withFormat } from './codec.ts'
+import { type Codec, type Damage, payloadFormat, withFormat } from './codec.ts'
 
 /** The part of msgpackr that is used: the module, or a `Packr` without shared structures. */
 export interface Packer {
@@ -14,14 +15,20 @@ export const msgpackName = 'msgpack/1'
 export function msgpack(packer: Packer): Codec {
   requireFunction('pack of the msgpackr given to msgpack()', packer?.pack)
   requireFunction('unpack of the msgpackr given to msgpack()', packer.unpack)
+  const changed = changedCollections(packer)
   return {
     name: msgpackName,
-    encode(value) {
+    encode(value, damaged) {
+      let bytes: Uint8Array
       try {
-        return withFormat(payloadFormat.msgpack, packer.pack(value))
+        bytes = withFormat(payloadFormat.msgpack, packer.pack(value))
       } catch (cause) {
-        throw new InvalidArgumentError('MessagePack cannot carry the value', { cause })
+        const message = `MessagePack cannot carry the value: ${errorMessage(cause)}`
+        throw new InvalidArgumentError(message, { cause })
       }
+      const damage = damaged && changed.length > 0 ? damageIn(value, changed, 0) : undefined
+      if (damage !== undefined) damaged?.(damage)
+      return bytes
     },
     decode(bytes) {
       if (bytes[0] !== payloadFormat.msgpack) {
@@ -30,4 +37,40 @@ export function msgpack(packer: Packer): Codec {
       return packer.unpack(bytes.subarray(1))
     },
   }
+}
+
+type Collection = MapConstructor | SetConstructor
+
+/** With its default options, msgpackr gives a `Map` back as an object and a `Set` as an array. */
+function changedCollections(packer: Packer): readonly Collection[] {
+  const survives = (sample: object): boolean => {
+    try {
+      return packer.unpack(packer.pack(sample)) instanceof sample.constructor
+    } catch {
+      return true // `encode` reports a value that cannot be packed
+    }
+  }
+  return [...(survives(new Map([['a', 1]])) ? [] : [Map]), ...(survives(new Set([1])) ? [] : [Set])]
+}
+
+/** A packer that allows cycles also carries both collections, so this only bounds the stack. */
+const depthMax = 64
+
+function damageIn(
+  value: unknown,
+  changed: readonly Collection[],
+  depth: number,
+): Damage | undefined {
+  if (typeof value !== 'object' || value === null || depth > depthMax) return undefined
+  if (ArrayBuffer.isView(value)) return undefined
+  const kind = changed.find((one) => value instanceof one)
+  if (kind !== undefined) {
+    return { path: '', what: `a ${kind.name}`, becomes: kind === Map ? 'an object' : 'an array' }
+  }
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const damage = damageIn(Reflect.get(value, key), changed, depth + 1)
+    if (damage === undefined) continue
+    return { ...damage, path: damage.path === '' ? `${key}` : `${key}.${damage.path}` }
+  }
+  return undefined
 }

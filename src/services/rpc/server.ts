@@ -3,6 +3,7 @@
  * the caller's remaining time; what nobody waits for any more is not begun, and what was begun is told.
  */
 
+import { errorFields } from '../../errors/describe-error.ts'
 import {
   ClosedError,
   DeadlineExceededError,
@@ -13,12 +14,14 @@ import {
 } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
+import { continuation } from '../../runtime/lifecycle/continuation.ts'
+import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { timeSliceOf } from '../../runtime/lifecycle/time-slice.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, nameOf } from './connection.ts'
-import { deadlines } from './deadlines.ts'
 import { type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
 import { callAuthorizer, endWithCertificate } from './server/authorization.ts'
@@ -77,6 +80,8 @@ export interface RpcServerOptions {
   readonly address: string
   readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
+  /** An output that the format would damage is an error instead of a warning. */
+  readonly strict?: boolean | undefined
   readonly codec?: Codec
   readonly limits?: ServerLimits
   readonly keepalive?: Partial<Keepalive>
@@ -104,25 +109,28 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   const limits = checkedLimits(options.limits)
   const keepalive = { intervalMs: 15_000, timeoutMs: 10_000, ...options.keepalive }
   const nowMs = (): number => clock.monotonicMs()
-  const context = { observer, idempotency, nowMs, liftDeadline }
+  const context = { observer, idempotency, nowMs, liftDeadline, slice: timeSliceOf(runtime) }
   const served = new Map<string, Served>()
   const sessions = new Set<ServerSession>()
   const authorized = callAuthorizer(nowMs, (call) => arrived(call, true))
   let currentDrain: Drain | undefined
   let draining = false
 
-  const expiring = deadlines<ServerCall>(runtime, (call) => {
-    const begun = !withdraw(call)
+  const expiring = deadlines(clock, runtime.timers, { areFixed: true })
+
+  function expired(this: ServerCall): void {
+    expiring.remove(this)
+    const begun = !withdraw(this)
     const outcome = begun ? 'unknown' : 'not-applied'
     const error = new DeadlineExceededError(outcome, 'the time allowed ran out on the server')
-    call.session.fail(call, error, !begun)
-    if (begun) abortCall(call, error)
+    this.session.fail(this, error, !begun)
+    if (begun) abortCall(this, error)
     else observer.count('rpcCallsDropped', { reason: 'deadline' })
-  })
+  }
 
   function liftDeadline(call: ServerCall): void {
     expiring.remove(call)
-    call.deadlineMs = Number.POSITIVE_INFINITY
+    call.atMs = Number.POSITIVE_INFINITY
   }
 
   /** @returns whether it was still waiting for its turn. */
@@ -155,9 +163,12 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     expiring.add(call)
     group.accepted(call)
     const taken = group.queue.offer(call, (request.flags & requestFlag.urgent) !== 0)
-    // Waiting, it must not keep alive the large buffer that it came in.
-    if (taken === 'queued') call.payload = call.payload.slice()
     if (taken === 'refused') refuseOverloaded(call, group)
+    if (taken !== 'queued') return
+    // Waiting, it must not keep alive the large buffer that it came in.
+    call.payload = call.payload.slice()
+    // The call that makes room for it must not pass on its async context.
+    call.resume = continuation()
   }
 
   function refuseOverloaded(call: ServerCall, group: ServedGroup): void {
@@ -176,6 +187,11 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   }
 
   function start(call: ServerCall): void {
+    if (call.resume === undefined) run(call)
+    else call.resume(() => run(call))
+  }
+
+  function run(call: ServerCall): void {
     const target = call.served
     if (target === undefined) return
     void execute(context, call, target).then(() => {
@@ -195,13 +211,18 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       { ...limits, codec: codec.name, name: nameOf(runtime), handshakeMs: 5_000, keepalive },
       {
         request: arrived,
+        expired,
         abandoned,
         drained: () => currentDrain?.answered(session),
         closed(error) {
           sessions.delete(session)
           expiry.cancel()
           if (error instanceof RpcProtocolError) {
-            observer.event('rpcProtocolViolated', { remote: stream.remote, why: error.message })
+            observer.event('rpcProtocolViolated', {
+              remote: stream.remote,
+              why: error.message,
+              ...errorFields(error),
+            })
           }
           currentDrain?.answered(session)
         },
@@ -213,8 +234,8 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
 
   const listener = await runtime.network.listen(options.address, accept, {
     tls: options.tls,
-    refused: (remote, { message }) =>
-      observer.event('tlsHandshakeFailed', { remote, error: message }),
+    refused: (remote, error) =>
+      observer.event('tlsHandshakeFailed', { remote, ...errorFields(error) }),
   })
   const withdrawSnapshot = observer.snapshot('rpc', () => ({
     role: 'server',
@@ -246,7 +267,8 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
         start,
         displaced: (call) => refuseOverloaded(call, group),
       })
-      const shared = { group, codec, messageBytesMax: limits.messageBytesMax }
+      const { messageBytesMax } = limits
+      const shared = { group, codec, messageBytesMax, observer, strict: options.strict }
       for (const target of servedProcedures(service, handlers, serving, shared)) {
         const key = `${target.route}@${service.version}`
         if (served.get(key)?.group.closing === false) {

@@ -11,12 +11,25 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import { keepUnknownOptions, reportKeptOptions } from '../../ports/options/kept-options.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { requireSchema } from '../../ports/schema.ts'
 import type { Codec } from './codec.ts'
 import type { Compression } from './compression.ts'
 import { msgpackName } from './msgpack.ts'
 import { isStream } from './streaming/stream-schema.ts'
+
+const procedureNames = optionNames<ProcedureOptions<unknown, unknown>>(
+  { input: true, output: true, idempotent: true, oneWay: true },
+  { schema: 'input', request: 'input', response: 'output' },
+)
+
+const serviceNames = optionNames<ServiceOptions<Procedures>>(
+  { version: true, codec: true, compression: true, procedures: true },
+  { methods: 'procedures' },
+)
 
 export interface Procedure<Input, Output> {
   /** Checked by the server on arrival. Without one the value comes as it was sent. */
@@ -52,7 +65,8 @@ export function procedure<Input = void, Output = void>(
       'a oneWay procedure has an output or a stream; expected one input at most',
     )
   }
-  return { input, output, idempotent, oneWay }
+  const made = { input, output, idempotent, oneWay }
+  return keepUnknownOptions('procedure()', options, procedureNames, made)
 }
 
 export type Procedures = Readonly<Record<string, Procedure<unknown, unknown>>>
@@ -110,7 +124,13 @@ export function service<P extends Procedures>(
   }
   requireMade(`codec of the service "${name}"`, codec, msgpackName, 'msgpack(msgpackr)')
   requireMade(`compression of the service "${name}"`, compression, 'gzip', 'gzip(zlib)')
-  return { name, version, procedures, codec, compression }
+  const made = { name, version, procedures, codec, compression }
+  return keepUnknownOptions(`the service "${name}"`, options, serviceNames, made)
+}
+
+/** Reports the unknown options of a service and of what it was made from. */
+export function reportServiceOptions(node: MisuseContext, given: Service<Procedures>): void {
+  reportKeptOptions(node, given, given.compression, ...Object.values(given.procedures))
 }
 
 function requireMade(

@@ -1,10 +1,6 @@
-/**
- * The client of a service: an object with a method for each procedure. It finds the service through the registry, spreads
- * its calls, and tries again what may be tried again.
- */
+import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import {
-  drainMsOf,
   requireBoolean,
   requireInteger,
   requireList,
@@ -14,27 +10,60 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nextPauseMs } from '../../resilience/backoff.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { type Balancer, powerOfTwo } from '../balancing/balancer.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { subset } from '../discovery/subset.ts'
 import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
 import { rpcClient } from '../rpc/client.ts'
-import { type Interceptor, intercept, requireInterceptors } from '../rpc/interceptors.ts'
+import { type Interceptor, interceptCall, requireInterceptors } from '../rpc/interceptors.ts'
 import { type Headers, requireHeaders } from '../rpc/request.ts'
 import {
   type InputOf,
   type OutputOf,
   type Procedures,
   registeredName,
+  reportServiceOptions,
   requireService,
   type Service,
 } from '../rpc/service.ts'
 import { clientPicker, type HealthOptions, requireHealth } from './client-picker.ts'
+
+const names = optionNames<ClientOptions>(
+  {
+    timeoutMs: true,
+    attemptsMax: true,
+    balancer: true,
+    endpoints: true,
+    endpointsMax: true,
+    interceptors: true,
+    health: true,
+    slowStartMs: true,
+    panicShare: true,
+  },
+  {
+    retries: 'attemptsMax',
+    attempts: 'attemptsMax',
+    deadline: 'timeoutMs',
+    address: 'endpoints',
+    url: 'endpoints',
+  },
+)
+const healthNames = optionNames<NonNullable<ClientOptions['health']>>(
+  { procedure: true, everyMs: true },
+  { interval: 'everyMs' },
+)
+const callNames = optionNames<CallOptions>(
+  { timeoutMs: true, id: true, key: true, headers: true, urgent: true, signal: true },
+  { deadline: 'timeoutMs', metadata: 'headers', idempotencyKey: 'id', priority: 'urgent' },
+)
 
 export interface CallOptions extends Waiting {
   /** For all attempts of this call together. 1 to 3_600_000. Default: the client's. */
@@ -110,6 +139,10 @@ export function client<P extends Procedures>(
       `endpoints ${subject} are ${shown}; expected discovery(…) or a list of host:port`,
     )
   }
+  checkOptionNames(node, `the client of "${service.name}"`, options, names)
+  checkOptionNames(node, `health ${subject}`, options.health, healthNames)
+  reportKeptOptions(node, balancer)
+  reportServiceOptions(node, service)
   return node.part('client', registeredName(service), { service, ...options }, () =>
     clientPart(node, service, options),
   ).methods
@@ -144,10 +177,14 @@ function clientPart<P extends Procedures>(
   const { runtime, observer } = node
   const name = registeredName(service)
   const { balancer = powerOfTwo(), endpointsMax, timeoutMs } = options
-  const over = new AbortController()
   const calls = inFlight(runtime.timers)
-  const found = endpointsOf(node, name, options.endpoints, over.signal)
-  let stopping: Promise<void> | undefined
+  const life = lifecycle(`the client of "${name}"`, {
+    async drain(drainMs) {
+      await calls.drained(drainMs)
+      rpc.close()
+    },
+  })
+  const found = endpointsOf(node, name, options.endpoints, life.signal)
 
   const rpc = rpcClient(runtime, service, {
     source:
@@ -156,12 +193,13 @@ function clientPart<P extends Procedures>(
       ...options,
       balancer,
       source: found,
-      signal: over.signal,
+      signal: life.signal,
     }),
     timeoutMs,
     waitForReadyMs,
     tls: node.endpoint.tls,
     observer,
+    strict: node.strict,
     retry: {
       attemptsMax: options.attemptsMax ?? 3,
       backoff: (attempt) => nextPauseMs(backoff, runtime.random, attempt, 0),
@@ -170,6 +208,7 @@ function clientPart<P extends Procedures>(
   })
 
   const methods = Object.keys(service.procedures).map((procedure) => {
+    const subject = `a call of ${service.name}/${procedure}`
     function send(input: unknown, given?: CallOptions): Promise<unknown> {
       requireCall(given)
       const call = rpc[procedure as keyof P]
@@ -177,13 +216,14 @@ function clientPart<P extends Procedures>(
       return found.follow().then<unknown>(() => call(input as never, given))
     }
     async function method(input: unknown, given?: CallOptions): Promise<unknown> {
-      if (stopping !== undefined) throw new ClosedError(`the client of "${name}" was stopped`)
+      if (life.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
+      checkOptionNames(node, subject, given, callNames)
       calls.begin()
       try {
         if (options.interceptors === undefined) return await send(input, given)
         requireCall(given)
         const call = { ...given, service: service.name, procedure, input }
-        return await intercept(options.interceptors, call, (last) => send(last.input, last))
+        return await interceptCall(options.interceptors, call, (last) => send(last.input, last))
       } finally {
         calls.end()
       }
@@ -191,24 +231,10 @@ function clientPart<P extends Procedures>(
     return [procedure, method] as const
   })
 
-  async function stop(drainMs: number): Promise<void> {
-    await calls.drained(drainMs)
-    rpc.close()
-    over.abort(new ClosedError(`the client of "${name}" was stopped`))
-  }
-
   return {
     // Each method was made for the procedure of its name, which the compiler cannot follow.
     methods: Object.fromEntries(methods) as unknown as Client<P>,
-    signal: over.signal,
-    stop(stopOptions) {
-      const drainMs = drainMsOf(stopOptions)
-      stopping ??= stop(drainMs)
-      return stopping
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
-    },
+    ...life.running,
   }
 }
 
@@ -243,7 +269,7 @@ function endpointsOf(
     try {
       for await (const _ of endpoints.watch({ signal: over })) changes.notify()
     } catch (error) {
-      observer.event('endpointsLost', { service: name, error: String(error) })
+      observer.event('endpointsLost', { service: name, ...errorFields(error) })
     } finally {
       following = false
     }

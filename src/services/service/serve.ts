@@ -2,9 +2,9 @@
  * Serves a service from a node, and registers it where callers find it. It leaves in the order that loses no call: out of
  * the registry first, then a moment for the news to spread, then it finishes what is in flight.
  */
-import { CancelledError, ClosedError, InvalidArgumentError, type Refusal } from '../../errors.ts'
+
+import { InvalidArgumentError, type Refusal } from '../../errors.ts'
 import {
-  drainMsOf,
   requireBoolean,
   requireInteger,
   requireNode,
@@ -12,11 +12,14 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Pausable, Running } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   advertisedAddress,
   requireAdvertised,
 } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { accessControl } from '../access/access-control.ts'
 import type { Allow } from '../access/allow-list.ts'
@@ -30,12 +33,27 @@ import {
   type OutputOf,
   type Procedures,
   registeredName,
+  reportServiceOptions,
   requireService,
   type Service,
 } from '../rpc/service.ts'
 import { reportLoads } from './load-report.ts'
 import { type PausableRegistration, pausableRegistration } from './pausable-registration.ts'
 import { serviceHost } from './service-host.ts'
+
+const names = optionNames<ServeOptions>(
+  {
+    concurrency: true,
+    ttlMs: true,
+    reportLoad: true,
+    allow: true,
+    tokens: true,
+    interceptors: true,
+    streamsMax: true,
+    stallMaxMs: true,
+  },
+  { middleware: 'interceptors' },
+)
 
 /**
  * What a handler is told beside its input.
@@ -84,7 +102,7 @@ const spreadMs = 200
  * Answers calls from `node.start()` on, or at once if the node runs.
  *
  * A handler that returns `refuse('sold out')` says no: the caller gets it thrown, as `refused`, and nobody tries again.
- * One that throws is the event `callFailed`, and the caller learns `outcome-unknown`.
+ * One that throws is the event `callFailed`, and the outcome for the caller is `unknown`, whatever the error says.
  */
 export function serve<P extends Procedures>(
   node: HoldfastNode,
@@ -112,6 +130,9 @@ export function serve<P extends Procedures>(
       `handler of "${service.name}/${name}" is ${shownValue(handler)}; expected a function`,
     )
   }
+  checkOptionNames(node, `serve() ${subject}`, options, names)
+  reportKeptOptions(node, options.tokens)
+  reportServiceOptions(node, service)
   requireAdvertised(node.endpoint)
   const authorize = accessControl(node, {
     service: service.name,
@@ -146,10 +167,8 @@ function servicePart<P extends Procedures>(
   const { timers, clock } = node.runtime
   const host = serviceHost(node)
   const session = nodeSession(node, ttlMs)
-  const stopping = new AbortController()
-  const over = new AbortController()
+  const life = lifecycle(`the service "${service.name}"`, { drain })
   let begun: Promise<Begun> | undefined
-  let stopped: Promise<void> | undefined
 
   async function begin(): Promise<Begun> {
     const server = await host.server()
@@ -158,7 +177,7 @@ function servicePart<P extends Procedures>(
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight: 1, metadata: {} }
       const registration = await pausableRegistration(node, session, entry, {
-        signal: stopping.signal,
+        signal: life.stopping,
         keep: async (kept, signal) =>
           reportLoad ? reportLoads(timers, served, kept, { concurrency, signal }) : undefined,
       })
@@ -169,10 +188,9 @@ function servicePart<P extends Procedures>(
     }
   }
 
-  async function stop(drainMs: number): Promise<void> {
+  async function drain(drainMs: number): Promise<void> {
     const endMs = clock.monotonicMs() + drainMs
     const leftMs = (): number => Math.max(0, Math.round(endMs - clock.monotonicMs()))
-    stopping.abort(new CancelledError(`the service "${service.name}" was stopped`))
     const own = await begun?.catch(() => undefined)
     if (own !== undefined) {
       // A registry out of reach must leave time for the calls in flight; the entry expires by itself.
@@ -183,25 +201,16 @@ function servicePart<P extends Procedures>(
         node.observer.event('callsAbandoned', { service: service.name, calls: abandoned })
       }
     }
-    over.abort(new ClosedError(`the service "${service.name}" was stopped`))
   }
 
   return {
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     async start() {
-      if (stopped !== undefined) return
+      if (life.stopping.aborted) return
       begun = begin()
       await begun
     },
     pause: async (isPaused) => (await begun)?.registration.pause(isPaused),
-    stop(stopOptions) {
-      const drainMs = drainMsOf(stopOptions)
-      stopped ??= stop(drainMs)
-      return stopped
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
-    },
   }
 }

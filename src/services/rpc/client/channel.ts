@@ -3,6 +3,7 @@
  * when it breaks, ages or the server says goodbye, and after a failure rests for a growing, random while
  * in which calls fail at once instead of queueing up against a wall.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   CancelledError,
   ClosedError,
@@ -13,10 +14,10 @@ import {
 } from '../../../errors.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Timer } from '../../../runtime/clock.ts'
+import { deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { StreamOptions } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Endpoint } from '../../endpoint.ts'
-import { deadlines } from '../deadlines.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
@@ -63,15 +64,18 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   let left = false
   let active = 0
 
-  const expiring = deadlines<PendingCall>(runtime, (call) => {
-    const neverLeft = abandon(call)
-    call.reject(
+  // In the background: a call in flight has a socket, which keeps the process alive.
+  const expiring = deadlines(clock, timers, { areFixed: true })
+
+  function reached(this: PendingCall): void {
+    const neverLeft = abandon(this)
+    this.reject(
       new DeadlineExceededError(
         neverLeft ? 'not-applied' : 'unknown',
         `no answer from ${endpoint.address} in the time allowed`,
       ),
     )
-  })
+  }
 
   /** @returns whether the server never saw it. */
   function abandon(call: PendingCall): boolean {
@@ -151,7 +155,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
 
   function unreachable(): EndpointUnreachableError {
     const retryAfterMs = Math.max(0, Math.ceil(restUntilMs - clock.monotonicMs()))
-    const why = lastFailure instanceof Error ? `: ${lastFailure.message}` : ''
+    const why = lastFailure === undefined ? '' : `: ${errorMessage(lastFailure)}`
     return new EndpointUnreachableError(`${endpoint.address} cannot be reached${why}`, {
       cause: lastFailure,
       details: { address: endpoint.address, retryAfterMs },
@@ -196,7 +200,10 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
         }
         const call: PendingCall = {
           request: parts,
-          deadlineMs,
+          atMs: deadlineMs,
+          reached,
+          before: undefined,
+          after: undefined,
           id: 0,
           outgoing: undefined,
           owner: undefined,

@@ -141,7 +141,7 @@ export function clientSession(
       return calls.size
     },
     send(call) {
-      const body = encodeRequest(call.request, call.deadlineMs - clock.monotonicMs())
+      const body = encodeRequest(call.request, call.atMs - clock.monotonicMs())
       const refused = overLimit(body.length)
       if (refused !== undefined) return call.reject(new LimitExceededError(refused))
       call.id = ++lastId

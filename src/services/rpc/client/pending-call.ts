@@ -1,5 +1,7 @@
 /** One attempt of a call, from the moment it waits for a connection until it is settled. */
+
 import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type { Deadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Outgoing } from '../framing/frame-writer.ts'
 import type { RequestParts } from '../request.ts'
 import type { ClientStreams, StreamPlan } from '../streaming/client-streams.ts'
@@ -8,9 +10,9 @@ import type { ClientSession } from './client-session.ts'
 /** One payload, or the items of a stream. */
 export type Answer = Uint8Array | AsyncIterable<unknown>
 
-export interface PendingCall {
+/** `atMs` is its deadline. */
+export interface PendingCall extends Deadline {
   readonly request: RequestParts
-  readonly deadlineMs: number
   /** 0 until a session gave it one. */
   id: number
   /** Undefined until a session took it. */

@@ -3,6 +3,7 @@
  * above all the outcome of the last one allow it. Each further attempt carries the same call id and
  * goes to another endpoint if there is one.
  */
+import { innerOutcomeOf } from '../../../errors/inner-outcome.ts'
 import {
   CancelledError,
   DeadlineExceededError,
@@ -71,8 +72,11 @@ export function retryLoop(
     }
   }
 
-  /** Until the list changes, or for a short random while. @throws {CancelledError} */
-  async function untilReady(plan: CallPlan, error: HoldfastError): Promise<void> {
+  /** Until the list changes, or for a short random while. @returns why the call cannot go on, if so. */
+  async function untilReady(
+    plan: CallPlan,
+    error: HoldfastError,
+  ): Promise<HoldfastError | undefined> {
     const leftMs = plan.readyUntilMs - clock.monotonicMs()
     const shortMs = Math.max(askedMs(error), 20 + 80 * random.fraction('rpc-wait-for-ready'))
     const changed = notifier(timers)
@@ -80,7 +84,9 @@ export function retryLoop(
     const signal = AbortSignal.any([...plan.signals])
     await changed.wait({ timeoutMs: Math.min(leftMs, shortMs), signal })
     unsubscribe()
-    throwIfAborted(plan)
+    if (aborted(plan)) return cancelled(plan)
+    if (clock.monotonicMs() < plan.deadlineMs) return undefined
+    return new DeadlineExceededError('not-applied', error.message, { cause: error })
   }
 
   /** @returns whether another attempt may be made; if so the pause before it is over. */
@@ -103,7 +109,7 @@ export function retryLoop(
 
   return {
     async run(plan) {
-      throwIfAborted(plan)
+      if (aborted(plan)) throw cancelled(plan)
       retry?.budget.requested()
       const errors: HoldfastError[] = []
       const tried: Tried = { ids: undefined }
@@ -114,10 +120,10 @@ export function retryLoop(
           const error = asHoldfastError(cause)
           const waits = error instanceof EndpointUnreachableError
           if (waits && clock.monotonicMs() < plan.readyUntilMs) {
-            await untilReady(plan, error)
+            const ended = await untilReady(plan, error)
             attempt -= 1
-            if (clock.monotonicMs() < plan.deadlineMs) continue
-            throw new DeadlineExceededError('not-applied', error.message, { cause: error })
+            if (ended === undefined) continue
+            throw errorOfAttempts([...errors, ended])
           }
           errors.push(error)
           if (retry !== undefined && (await again(plan, error, attempt, retry))) continue
@@ -137,10 +143,9 @@ function aborted({ signals }: CallPlan): boolean {
   return signals.some((signal) => signal.aborted)
 }
 
-function throwIfAborted({ signals }: CallPlan): void {
-  const signal = signals.find((each) => each.aborted)
-  if (signal === undefined) return
-  throw new CancelledError('the caller aborted before the request left', { cause: signal.reason })
+function cancelled({ signals }: CallPlan): CancelledError {
+  const cause: unknown = signals.find((each) => each.aborted)?.reason
+  return new CancelledError('the caller aborted before the request left', { cause })
 }
 
 function asHoldfastError(error: unknown): HoldfastError {
@@ -153,7 +158,7 @@ function asHoldfastError(error: unknown): HoldfastError {
 function resultOf(error: unknown, plan: CallPlan): Parameters<Choice['finish']>[0] {
   if (aborted(plan)) return 'cancelled'
   if (!isHoldfastError(error)) return 'failed'
-  if (error.code === 'refused' || error.outcome === 'invalid') return 'succeeded'
+  if (error.code === 'refused' || innerOutcomeOf(error) === 'invalid') return 'succeeded'
   if (error instanceof OverloadedError) return 'failed'
   return error.code === 'limit-exceeded' || error.code === 'closed' ? 'cancelled' : 'failed'
 }

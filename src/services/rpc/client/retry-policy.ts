@@ -2,6 +2,7 @@
  * The retry policy of an RPC, and the error of a call after all its attempts. The rule itself is the
  * one of every retry: `resilience/retry-rule.ts`.
  */
+import { innerOutcomeOf, withUnknownOutcome } from '../../../errors/inner-outcome.ts'
 import { type HoldfastError, OutcomeUnknownError } from '../../../errors.ts'
 import type { RetryBudget } from '../../../resilience/retry-budget.ts'
 import { outcomeOfAttempts } from '../../../resilience/retry-rule.ts'
@@ -29,5 +30,8 @@ export function errorOfAttempts(errors: readonly HoldfastError[]): HoldfastError
     details: { ...last.details, attempts: errors.length, codes: errors.map(({ code }) => code) },
   }
   const message = `${last.message} (attempt ${errors.length})`
+  const inner = innerOutcomeOf(last)
+  if (inner !== last.outcome)
+    return withUnknownOutcome(rebuildError(last.code, inner, message, options))
   return rebuildError(last.code, outcome, message, options)
 }

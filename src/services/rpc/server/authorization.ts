@@ -35,7 +35,7 @@ export function callAuthorizer(
     verifyingBytes += sizeBytes
     try {
       if (!admits(call, target, await verifying) || call.over) return
-      if (nowMs() < call.deadlineMs) return resume(call)
+      if (nowMs() < call.atMs) return resume(call)
       throw new DeadlineExceededError(
         'not-applied',
         'the time ran out while the token was verified',

@@ -3,13 +3,17 @@
  * handler, and the result leaves as one answer or as a stream.
  */
 
+import { isApplicationError } from '../../../errors/application-errors.ts'
+import { errorFields } from '../../../errors/describe-error.ts'
+import { escapedError } from '../../../errors/inner-outcome.ts'
 import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.ts'
 import type { Observer } from '../../../observability/observer.ts'
 import { rpcAttributes } from '../../../observability/tracing/conventions.ts'
 import { causedBy } from '../../../observability/tracing/propagation.ts'
 import { shownValue } from '../../../ports/arguments.ts'
+import type { TimeSlice } from '../../../runtime/lifecycle/time-slice.ts'
 import type { Codec } from '../codec.ts'
-import { intercept } from '../interceptors.ts'
+import { type Intercepted, intercept } from '../interceptors.ts'
 import { readPayload } from '../payload.ts'
 import { requestFlag, streamFlags } from '../request.ts'
 import { isAsyncIterable } from '../streaming/stream-schema.ts'
@@ -19,6 +23,7 @@ import { abortCall, CallView, type RpcCall, type Served, type ServerCall } from 
 export interface ExecutionContext {
   readonly observer: Observer
   readonly idempotency: CallHistory | undefined
+  readonly slice: TimeSlice
   nowMs(): number
   /** The caller waits no longer, so its deadline holds no longer. */
   liftDeadline(call: ServerCall): void
@@ -36,8 +41,9 @@ export async function execute(
   const codec = target.codecOf(request.flags)
   let holdsPlace = true
   try {
-    const read = inputOf(call, target, codec)
-    const input = read instanceof Promise ? await read : read
+    // Always awaited: a context that the handler enters would otherwise stay on the connection.
+    const input = await inputOf(call, target, codec)
+    while (context.slice.isOver()) await context.slice.next()
     if (call.over) return
     const value = await traced(context, call, target, input)
     if (isRefusal(value)) throw value
@@ -46,9 +52,10 @@ export async function execute(
       holdsPlace = false
       context.liftDeadline(call)
       group.queue.ended(context.nowMs() - call.startedMs)
-      await session.stream(call, streamFrom(value, target), codec, target.stallMaxMs)
+      const encode = (item: unknown): Uint8Array => codec.encode(item, target.outputDamaged)
+      await session.stream(call, streamFrom(value, target), encode, target.stallMaxMs)
     } else if (!call.over) {
-      session.succeed(call, codec.encode(value))
+      session.succeed(call, codec.encode(value, target.outputDamaged))
     }
     observer.count('rpcCallsServed', labels)
   } catch (error) {
@@ -97,14 +104,35 @@ function traced(
       const view = new CallView(call, context.nowMs)
       if (target.interceptors.length === 0) return await handle(context, call, target, input, view)
       const whole = { ...view, signal: view.signal, service, procedure, input }
-      return await intercept<RpcCall>(target.interceptors, whole, async (last) =>
-        unlessRefusal(await handle(context, call, target, last.input, last)),
-      )
+      return await intercepted(context, call, target, whole)
     } catch (error) {
       if (isRefusal(error)) return error
       throw error
     }
   })
+}
+
+/** Before the handler has begun, only an error that an interceptor constructs says that nothing happened. */
+async function intercepted(
+  context: ExecutionContext,
+  call: ServerCall,
+  target: Served,
+  whole: RpcCall & Intercepted,
+): Promise<unknown> {
+  let innermostError: unknown
+  try {
+    return await intercept<RpcCall>(target.interceptors, whole, async (last) => {
+      try {
+        return unlessRefusal(await handle(context, call, target, last.input, last))
+      } catch (error) {
+        innermostError = error
+        throw error
+      }
+    })
+  } catch (error) {
+    const isTrusted = call.begun || error === innermostError || isApplicationError(error)
+    throw isTrusted ? error : escapedError(error)
+  }
 }
 
 /** Inside all interceptors, so that neither a receipt nor a cached answer gets around them. */
@@ -118,6 +146,7 @@ function handle(
   const { request, session } = call
   // An interceptor may have answered `not-applied` already, which must stay true.
   if (call.over && !call.begun) throw new CancelledError('the call ended before its handler began')
+  const hadBegun = call.begun
   call.begun = true
   const codec = target.codecOf(request.flags)
   if (target.flags & requestFlag.oneWay) {
@@ -127,11 +156,16 @@ function handle(
   if (!request.keyed || idempotency === undefined || target.flags & streamFlags) {
     return target.handle(input, view)
   }
-  return idempotency
-    .once(cacheKeyOf(call), fingerprintOf(request.route, call.payload), async () =>
-      codec.encode(unlessRefusal(await target.handle(input, view))).slice(),
-    )
-    .then((answer) => codec.decode(answer))
+  // A reused id is thrown here, before the handler runs.
+  call.begun = hadBegun
+  const kept = idempotency.once(
+    cacheKeyOf(call),
+    fingerprintOf(request.route, call.payload),
+    async () =>
+      codec.encode(unlessRefusal(await target.handle(input, view)), target.outputDamaged).slice(),
+  )
+  call.begun = true
+  return kept.then((answer) => codec.decode(answer))
 }
 
 /** One caller must not get the answer that was kept for another, and headers may say who calls. */
@@ -158,7 +192,7 @@ function reportFailure(
     ...labels,
     id: request.callId,
     attempt: request.attempt,
-    error: String(error).slice(0, 500),
+    ...errorFields(error),
     callerWaits: !over,
   })
 }

@@ -1,8 +1,9 @@
 /** The procedures of a service as a server keeps them, and whether a request fits one. */
 
 import { type HoldfastError, InvalidArgumentError } from '../../../errors.ts'
+import type { MisuseContext } from '../../../ports/options/misuse.ts'
 import type { Authorize } from '../../access/access-control.ts'
-import type { Codec } from '../codec.ts'
+import { type Codec, damageReporter } from '../codec.ts'
 import { compressing } from '../compression.ts'
 import type { Interceptor } from '../interceptors.ts'
 import { flagsOf, requestFlag, streamFlags } from '../request.ts'
@@ -27,7 +28,11 @@ export function servedProcedures(
   service: Service<Procedures>,
   handlers: Readonly<Record<string, unknown>>,
   { authorize, interceptors = [], stallMaxMs = 60_000 }: ServingOptions,
-  server: { readonly group: ServedGroup; readonly codec: Codec; readonly messageBytesMax: number },
+  server: MisuseContext & {
+    readonly group: ServedGroup
+    readonly codec: Codec
+    readonly messageBytesMax: number
+  },
 ): Served[] {
   function codecOf(flags: number): Codec {
     const codec = flags & requestFlag.msgpack ? service.codec : undefined
@@ -50,6 +55,7 @@ export function servedProcedures(
       interceptors,
       stallMaxMs,
       codecOf,
+      outputDamaged: damageReporter(server, `output of ${route}`),
       authorize,
       handle: handle as Served['handle'],
     }

@@ -1,8 +1,10 @@
 /** One call on the server's side: what the procedure may know of it, and where its answer goes. */
 
 import type { Schema } from '../../../ports/schema.ts'
+import type { Continuation } from '../../../runtime/lifecycle/continuation.ts'
+import type { Deadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Authorize } from '../../access/access-control.ts'
-import type { Codec } from '../codec.ts'
+import type { Codec, Damage } from '../codec.ts'
 import type { Interceptor } from '../interceptors.ts'
 import type { Headers, Request } from '../request.ts'
 import { carryDeadline } from '../signal-deadline.ts'
@@ -42,17 +44,18 @@ export interface Served {
   readonly group: ServedGroup
   /** A caller is answered in the format in which it asks. */
   codecOf(flags: number): Codec
+  outputDamaged(damage: Damage): void
   readonly authorize: Authorize | undefined
   handle(input: unknown, call: RpcCall): unknown
 }
 
-export interface ServerCall {
+/** `atMs` is its deadline. */
+export interface ServerCall extends Deadline {
   readonly id: number
   readonly session: ServerSession
   readonly request: Request
   /** A view of what was received; copied if the call must wait. */
   payload: Uint8Array
-  deadlineMs: number
   readonly startedMs: number
   /** `undefined` until it is known, and for procedures that are not served here. */
   served: Served | undefined
@@ -61,6 +64,8 @@ export interface ServerCall {
   over: boolean
   /** The handler was called, so no failure is `not-applied` any more. */
   begun: boolean
+  /** Set while it waits in the queue. */
+  resume: Continuation | undefined
   reader: ItemReader | undefined
   writer: ItemWriter | undefined
   /** Made when the procedure first asks for its signal: most never do, and it is not free. */
@@ -86,7 +91,7 @@ export class CallView implements RpcCall {
     this.headers = call.request.headers
     this.caller = call.caller
     this.attempt = call.request.attempt
-    this.remainingMs = () => Math.max(0, call.deadlineMs - nowMs())
+    this.remainingMs = () => Math.max(0, call.atMs - nowMs())
   }
 
   get signal(): AbortSignal {

@@ -6,7 +6,6 @@ import { CancelledError, type HoldfastError, UnavailableError } from '../../../e
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { CallTable } from '../call-table.ts'
-import type { Codec } from '../codec.ts'
 import { type ConnectionOptions, type RpcConnection, rpcConnection } from '../connection.ts'
 import { encodeError } from '../error-codec.ts'
 import { frameKind, noBytes } from '../framing/wire-format.ts'
@@ -31,10 +30,10 @@ export interface ServerSession {
   stream(
     call: ServerCall,
     items: AsyncIterable<unknown>,
-    codec: Codec,
+    encode: (item: unknown) => Uint8Array,
     stallMaxMs: number,
   ): Promise<void>
-  /** `vouched`: the error is our own refusal, made before the procedure ran. */
+  /** `vouched`: the outcome of the error holds for the whole call. */
   fail(call: ServerCall, error: unknown, vouched: boolean): void
   /** Takes no new requests, finishes those it has, then ends. */
   drain(): void
@@ -48,6 +47,8 @@ export interface ServerSessionOptions extends ConnectionOptions {
 
 export interface ServerSessionEvents {
   request(call: ServerCall): void
+  /** The `reached` of every call. */
+  expired(this: ServerCall): void
   /** The caller has gone: nobody waits for this call. */
   abandoned(call: ServerCall, reason: HoldfastError): void
   /** All accepted calls are answered; the connection ends when the caller has heard it. */
@@ -78,11 +79,15 @@ export function serverSession(
       request,
       payload: request.payload,
       startedMs: nowMs,
-      deadlineMs: nowMs + request.remainingMs,
+      atMs: nowMs + request.remainingMs,
+      reached: events.expired,
+      before: undefined,
+      after: undefined,
       served: undefined,
       caller: session.caller,
       over: false,
       begun: false,
+      resume: undefined,
       reader: undefined,
       writer: undefined,
       controller: undefined,
@@ -168,14 +173,14 @@ export function serverSession(
       call.reader = itemReader(runtime, { connection, id, creditBytes: 0, itemBytesMax, decode })
       return call.reader.items
     },
-    async stream(call, items, codec, stallMaxMs) {
+    async stream(call, items, encode, stallMaxMs) {
       call.writer = itemWriter(runtime, {
         connection,
         id: call.id,
         creditBytes: streamWindowBytes,
         itemBytesMax: peerMessageBytesMax,
         stallMaxMs,
-        encode: (item) => codec.encode(item),
+        encode,
       })
       if (call.over) call.writer.stop()
       else connection.send(frameKind.open, call.id, noBytes)

@@ -2,6 +2,7 @@
  * The streams of one attempt, seen from the caller. The input is not touched before the handler asks
  * for it, so a call that a server refuses can be tried on another without keeping any item.
  */
+import type { Continuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { frameKind, noBytes } from '../framing/wire-format.ts'
 import { RpcProtocolError } from '../rpc-error.ts'
@@ -15,6 +16,8 @@ export interface StreamPlan {
   readonly streamsOutput: boolean
   /** Items were taken from the input, so no other attempt can be made. */
   inputBegun: boolean
+  /** For the input: the connection has the async context of whichever call opened it. */
+  readonly inCallerContext: Continuation
   /** Cancels the call: its input failed, or its output is read no more. */
   readonly cancellation: AbortController
   encode(item: unknown): Uint8Array
@@ -47,13 +50,16 @@ export function clientStreams(
 
   function beginInput(source: AsyncIterable<unknown>, credit: Uint8Array): void {
     const itemBytesMax = options.inputBytesMax
-    writer = itemWriter(runtime, { connection, id, creditBytes: 0, itemBytesMax, encode })
-    writer.credit(credit)
+    const own = itemWriter(runtime, { connection, id, creditBytes: 0, itemBytesMax, encode })
+    writer = own
+    own.credit(credit)
     plan.inputBegun = true
-    writer.write(source).then(
-      (whole) => whole && connection.send(frameKind.end, id, noBytes),
-      (error: unknown) => cancellation.abort(error),
-    )
+    plan.inCallerContext(() => {
+      own.write(source).then(
+        (whole) => whole && connection.send(frameKind.end, id, noBytes),
+        (error: unknown) => cancellation.abort(error),
+      )
+    })
   }
 
   function beginOutput(): void {

@@ -3,6 +3,7 @@
  * Only the writer's `end` frame ends the iteration; anything else that ends the call is thrown, so a
  * part of a stream never passes for the whole.
  */
+import { timeSliceOf } from '../../../runtime/lifecycle/time-slice.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { chunkBytes, frameKind, writeU32 } from '../framing/wire-format.ts'
@@ -30,7 +31,9 @@ export interface ItemReaderOptions extends StreamAddress {
 /** A slow reader gives credit at least this often, so that the writer can tell it from one that has stopped. */
 const creditEveryMs = 1_000
 
-export function itemReader({ clock, timers }: Runtime, options: ItemReaderOptions): ItemReader {
+export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemReader {
+  const { clock, timers } = runtime
+  const slice = timeSliceOf(runtime)
   const frames: { readonly kind: number; readonly body: Uint8Array }[] = []
   const changed = notifier(timers)
   let { creditBytes } = options
@@ -64,6 +67,10 @@ export function itemReader({ clock, timers }: Runtime, options: ItemReaderOption
     try {
       giveCredit(0)
       while (frames.length > 0 || ended === undefined) {
+        if (frames.length > 0 && slice.isOver()) {
+          await slice.next()
+          continue
+        }
         const frame = frames.shift()
         if (frame === undefined) {
           await changed.wait()

@@ -2,7 +2,9 @@
  * The writing end of a stream: it asks its source for the next item only while it has credit, so the
  * speed of the reader is the speed of the source.
  */
+
 import { DeadlineExceededError, isRefusal, LimitExceededError } from '../../../errors.ts'
+import { timeSliceOf } from '../../../runtime/lifecycle/time-slice.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Outgoing } from '../framing/frame-writer.ts'
@@ -30,9 +32,10 @@ export interface ItemWriterOptions extends StreamAddress {
   encode(item: unknown): Uint8Array
 }
 
-export function itemWriter({ timers }: Runtime, options: ItemWriterOptions): ItemWriter {
+export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWriter {
   const { connection, id, itemBytesMax, stallMaxMs } = options
-  const changed = notifier(timers)
+  const changed = notifier(runtime.timers)
+  const slice = timeSliceOf(runtime)
   /** Frames that may still wait in this process, oldest first. */
   const unsent: Outgoing[] = []
   let unsentBytes = 0
@@ -52,6 +55,10 @@ export function itemWriter({ timers }: Runtime, options: ItemWriterOptions): Ite
 
   async function pump(iterator: AsyncIterator<unknown>): Promise<boolean> {
     while (!stopped) {
+      if (slice.isOver()) {
+        await slice.next()
+        continue
+      }
       const { done, value } = await iterator.next()
       if (isRefusal(value)) throw value
       if (done) return !stopped

@@ -1,0 +1,50 @@
+/**
+ * The error classes as applications get them. They are the classes of `errors.ts`, and mark what the application constructs.
+ *
+ * A policy and an interceptor need the difference. An error that the function constructs is its own statement about all
+ * that it did. The same error out of a Holdfast call covers only that call.
+ */
+import * as errors from '../errors.ts'
+
+const mark: unique symbol = Symbol.for('holdfast.applicationError')
+
+/** Whether the application constructed this error. */
+export function isApplicationError(error: unknown): boolean {
+  return errors.isHoldfastError(error) && mark in error
+}
+
+/** A proxy and not a subclass, so that `instanceof` and `constructor` also match the errors that Holdfast throws. */
+function marking<Class extends new (...given: never[]) => Error>(base: Class): Class {
+  const exported = new Proxy(base, {
+    construct(target, given, subclass) {
+      const error: Error = Reflect.construct(target, given, subclass)
+      return Object.defineProperty(error, mark, { value: true })
+    },
+  })
+  base.prototype.constructor = exported
+  return exported
+}
+
+/** The base of every error thrown on purpose. `code` is stable; `message` is for people. */
+export const HoldfastError: typeof errors.HoldfastError = marking(errors.HoldfastError)
+export type HoldfastError = errors.HoldfastError
+
+/** An argument is outside its range. The message names the argument, the value and the expectation. */
+export const InvalidArgumentError: typeof errors.InvalidArgumentError = marking(
+  errors.InvalidArgumentError,
+)
+export type InvalidArgumentError = errors.InvalidArgumentError
+
+/** A stated limit was reached: queue full, too many waiters, payload too large. */
+export const LimitExceededError: typeof errors.LimitExceededError = marking(
+  errors.LimitExceededError,
+)
+export type LimitExceededError = errors.LimitExceededError
+
+/** The store stayed busy for the whole time allowed: another process holds its write lock. */
+export const StoreBusyError: typeof errors.StoreBusyError = marking(errors.StoreBusyError)
+export type StoreBusyError = errors.StoreBusyError
+
+/** The other side could not be reached, or refused before doing anything. */
+export const UnavailableError: typeof errors.UnavailableError = marking(errors.UnavailableError)
+export type UnavailableError = errors.UnavailableError

@@ -1,0 +1,47 @@
+/**
+ * The outcome of a user's function. An error that escapes from one describes the inner call that failed, and says nothing
+ * about what the function did before that call.
+ */
+import {
+  type HoldfastError,
+  isHoldfastError,
+  isRefusal,
+  type Outcome,
+  OutcomeUnknownError,
+  outcomeOf,
+} from '../errors.ts'
+
+const inner: unique symbol = Symbol.for('holdfast.innerOutcome')
+
+/** The error to pass on for a user's function that threw `error`: only a refusal still says that nothing happened. */
+export function escapedError(error: unknown): unknown {
+  return isRefusal(error) ? error : withUnknownOutcome(error)
+}
+
+/** The error of an operation of which another attempt may have taken effect. Even a refusal does not undo that. */
+export function afterPossibleEffect(error: unknown): unknown {
+  if (!isRefusal(error)) return withUnknownOutcome(error)
+  const message = `an earlier attempt may have taken effect, and a later one was refused: ${error.message}`
+  return new OutcomeUnknownError(message, { cause: error })
+}
+
+/** A copy with the same class, code, message, details, stack and cause, whose outcome is `unknown`. */
+export function withUnknownOutcome<Thrown>(error: Thrown): Thrown {
+  if (!isHoldfastError(error) || error.outcome === 'unknown') return error
+  const copy: HoldfastError = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
+  return Object.defineProperties(copy, {
+    ...Object.getOwnPropertyDescriptors(error),
+    stack: { value: error.stack, writable: true, configurable: true },
+    outcome: { value: 'unknown', enumerable: true, writable: true, configurable: true },
+    [inner]: { value: error.outcome },
+  }) as Thrown
+}
+
+/**
+ * What the failed call itself said. It never tells whether the operation happened, but `invalid` still means that a retry
+ * would fail again and that the other side is healthy.
+ */
+export function innerOutcomeOf(error: unknown): Outcome {
+  const noted = isHoldfastError(error) ? (error as { [inner]?: Outcome })[inner] : undefined
+  return noted ?? outcomeOf(error)
+}
