@@ -6,7 +6,8 @@
  * wait, with `lease-lost`, instead of letting them wait for ever. Enter again then. For work with a common begin and a
  * common end, enter two keys: `2026/begin` and `2026/end`.
  */
-import { LeaseLostError } from '../../errors.ts'
+
+import { type ClosedError, LeaseLostError } from '../../errors.ts'
 import {
   requireGiven,
   requireInteger,
@@ -15,10 +16,15 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import { waitingNames } from '../../primitives/waiting-names.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
-import { livingPart } from '../lock/lock.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
+
+const names = optionNames<BarrierOptions>({ parties: true, ttlMs: true }, { count: 'parties' })
 
 export interface BarrierOptions {
   /** How many must come before all go on? 1 to 100. */
@@ -59,6 +65,7 @@ export function barrier(node: HoldfastNode, name: string, options: BarrierOption
   const { parties, ttlMs } = options
   requireInteger(`parties of the barrier "${name}"`, parties, 1, 100)
   requireInteger(`ttlMs of the barrier "${name}"`, ttlMs, 1, 3_600_000)
+  checkOptionNames(node, `the barrier "${name}"`, options, names)
   return node.part('barrier', name, options, () => barrierPart(node, name, options))
 }
 
@@ -68,13 +75,17 @@ function barrierPart(
   { parties, ttlMs }: BarrierOptions,
 ): Barrier & Part {
   const { runtime, observer } = node
-  const part = livingPart(`barrier "${name}"`, [])
+  const subject = `the barrier "${name}"`
+  const part = lifecycle(subject, {
+    close: (reason) => holder?.close(reason as ClosedError),
+  }).running
+  const polls = outage(node, { task: `the wait for ${subject}`, signal: part.signal })
   let holder: LeaseHolder | undefined
 
   async function open(): Promise<LeaseHolder> {
     const store = await node.port('leases')
     part.signal.throwIfAborted()
-    holder ??= leaseHolder(runtime, store, { ttlMs, observer })
+    holder ??= leaseHolder(runtime, store, { ttlMs, observer, subject })
     return holder
   }
 
@@ -109,7 +120,7 @@ function barrierPart(
         return end?.state !== 'open'
       }
       await awaitRecord(runtime, records, at, isOver, {
-        ...{ pollMs: ttlMs / 2, signal, look: lookAfterNeighbour },
+        ...{ pollMs: ttlMs / 2, outage: polls, signal, look: lookAfterNeighbour },
       })
     } catch (error) {
       await change((rounds) => without(rounds, id, party))
@@ -123,6 +134,7 @@ function barrierPart(
     async enter(key, waiting) {
       requireText(`key of the barrier "${name}"`, key, 200)
       requireOptions('options', waiting)
+      checkOptionNames(node, `enter() of ${subject}`, waiting, waitingNames)
       const given = waiting?.signal ? [waiting.signal] : []
       const party = runtime.random.id('barrier-party').slice(0, 16)
       const lease = await (await open()).acquire(`barrier/${party}`, { signal: given[0] })
@@ -138,13 +150,6 @@ function barrierPart(
     ...part,
     async start() {
       await open()
-    },
-    async stop() {
-      await part.stop()
-      await holder?.close(part.signal.reason)
-    },
-    [Symbol.asyncDispose]() {
-      return this.stop()
     },
   }
 }

@@ -2,6 +2,7 @@
  * A distributed count-down latch: closed until so many parties have counted down, then open for all who wait and for
  * all who come later. It is a record, so it stays when all processes have stopped.
  */
+
 import {
   requireGiven,
   requireInteger,
@@ -10,9 +11,19 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { waitingNames } from '../../primitives/waiting-names.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
 import { livingPart } from '../lock/lock.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
+
+const names = optionNames<LatchOptions>(
+  { parties: true, retainMs: true },
+  { count: 'parties', ttlMs: 'retainMs' },
+)
+
+const countNames = optionNames<Parameters<Latch['countDown']>[1]>({ id: true })
 
 export interface LatchOptions {
   /** How many must come before all go on? 1 to 1_000. */
@@ -47,16 +58,24 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
   const { parties, retainMs = weekMs } = options
   requireInteger(`parties of the latch "${name}"`, parties, 1, 1_000)
   requireInteger(`retainMs of the latch "${name}"`, retainMs, 1_000, 31_536_000_000)
+  const subject = `the latch "${name}"`
+  checkOptionNames(node, subject, options, names)
   const recordKey = (key: string): string => {
     requireText(`key of the latch "${name}"`, key, 200)
     return keyBelow(name, key)
   }
   return node.part('latch', name, options, () => {
     const part = livingPart(`latch "${name}"`, [])
+    const polls = outage(node, {
+      task: `the wait for ${subject}`,
+      answerWithinMs: 3_000,
+      signal: part.signal,
+    })
     return {
       async countDown(key: string, given: { readonly id: string }) {
         const at = recordKey(key)
         requireGiven('options of countDown', given)
+        checkOptionNames(node, `countDown() of ${subject}`, given, countNames)
         const { id } = given
         requireText('id', id, 100)
         part.signal.throwIfAborted()
@@ -72,10 +91,11 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
       async wait(key: string, waiting?: Waiting) {
         const at = recordKey(key)
         requireOptions('options', waiting)
+        checkOptionNames(node, `wait() of ${subject}`, waiting, waitingNames)
         const signals = waiting?.signal ? [part.signal, waiting.signal] : [part.signal]
         const records = await node.port('records')
         const isOpen = (found: LatchRecord | undefined): boolean => found?.isOpen === true
-        const options = { pollMs, signal: AbortSignal.any(signals) }
+        const options = { pollMs, outage: polls, signal: AbortSignal.any(signals) }
         await awaitRecord(node.runtime, records, { space, key: at }, isOpen, options)
       },
       ...part,

@@ -2,6 +2,7 @@
  * A record that several processes change and wait for: compare-and-set that settles lost answers by reading again, and a
  * wait that looks after each change, and now and then in case that a change notification was lost.
  */
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   CancelledError,
   CorruptDataError,
@@ -12,6 +13,7 @@ import {
 import type { RecordStore, RecordWrite } from '../../ports/record-store.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 
 export interface RecordAddress {
@@ -58,7 +60,7 @@ export async function changeRecord<Value extends object>(
       failures = 0
     } catch (error) {
       failures += 1
-      if (!mayPass(error)) throw error
+      if (!mayPass(error)) throw unknown === undefined ? error : withUnknownOutcome(error)
       if (outcomeOf(error) === 'unknown') unknown = error
       if (failures >= failuresMax) throw unknown ?? error
     }
@@ -69,6 +71,7 @@ export async function changeRecord<Value extends object>(
 
 export interface AwaitOptions<Value> {
   readonly pollMs: number
+  readonly outage: Outage
   readonly signal: AbortSignal
   /** Called at each look that did not end the wait. */
   readonly look?: (found: Value | undefined) => Promise<void>
@@ -80,7 +83,7 @@ export async function awaitRecord<Value extends object>(
   records: RecordStore,
   address: RecordAddress,
   isOver: (found: Value | undefined) => boolean,
-  { pollMs, signal, look }: AwaitOptions<Value>,
+  { pollMs, outage, signal, look }: AwaitOptions<Value>,
 ): Promise<void> {
   const changes = notifier(timers)
   const stopListening = records.watch(address.space, changes.notify)
@@ -90,7 +93,8 @@ export async function awaitRecord<Value extends object>(
       changes.clear()
       let pauseMs = spreadMs(pollMs, 0.2, random, 'meeting-poll')
       try {
-        const found = await records.get(address.space, address.key)
+        const found = await outage.watch(records.get(address.space, address.key))
+        outage.recovered()
         const value = found && parseRecord<Value>(address, found.value)
         if (isOver(value)) return
         await look?.(value)
@@ -98,6 +102,7 @@ export async function awaitRecord<Value extends object>(
       } catch (error) {
         failures += 1
         if (!mayPass(error) || failures >= failuresMax) throw error
+        outage.failed(error)
         pauseMs = backoffMs(retry, random, 'meeting-retry', failures)
       }
       await changes.wait({ timeoutMs: pauseMs, signal })

@@ -2,6 +2,7 @@
  * The stored form of a configuration, and compare-and-set on it. The record remembers its last writes by id: so a
  * writer whose answer got lost can tell, even when others have written since, whether its change is in there.
  */
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   CorruptDataError,
   FormatTooNewError,
@@ -29,14 +30,18 @@ export async function readConfiguration(
 ): Promise<ConfigurationRecord | undefined> {
   const found = await records.get(space, name)
   if (found === undefined) return undefined
-  const { v, version, value, writes } = JSON.parse(found.value)
+  const { v, version, value, codec, writes } = JSON.parse(found.value)
   if (v > formatVersion) throw new FormatTooNewError(`the configuration "${name}" has format ${v}`)
   if (v !== formatVersion || !Number.isSafeInteger(version) || !Array.isArray(writes)) {
     throw new CorruptDataError(
-      `the configuration "${name}" cannot be read: ${found.value.slice(0, 200)}`,
+      `the configuration "${name}" has no valid format, version or list of writes`,
     )
   }
-  return { stored: { version, value }, writes, version: found.version }
+  return {
+    stored: { version, value, ...(codec === true && { codec }) },
+    writes,
+    version: found.version,
+  }
 }
 
 /**
@@ -62,10 +67,14 @@ export async function replaceConfiguration(
       if (version !== undefined) return { stored, writes, version }
       if (!isInDoubt) return undefined
     } catch (error) {
-      if (outcomeOf(error) !== 'unknown' || tries >= triesMax) throw error
+      if (outcomeOf(error) !== 'unknown' || tries >= triesMax) {
+        throw isInDoubt ? withUnknownOutcome(error) : error
+      }
       isInDoubt = true
     }
-    const found = await readConfiguration(records, name)
+    const found = await readConfiguration(records, name).catch((error: unknown) => {
+      throw withUnknownOutcome(error)
+    })
     if (found?.writes.includes(id)) return found
     if (found?.version === before?.version) continue
     const isWhole = (found?.writes.length ?? 0) < writesMax

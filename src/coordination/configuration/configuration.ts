@@ -3,7 +3,8 @@
  * record, so it stays when all of them have stopped.
  */
 
-import { ClosedError, InvalidArgumentError, isHoldfastError, StoreBusyError } from '../../errors.ts'
+import { escapedError, withUnknownOutcome } from '../../errors/inner-outcome.ts'
+import { InvalidArgumentError, StoreBusyError } from '../../errors.ts'
 import {
   requireFunction,
   requireGiven,
@@ -12,11 +13,16 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { Versioned } from '../../ports/schema.ts'
-import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
+import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
+import { waitingNames } from '../../primitives/waiting-names.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import {
   type ConfigurationRecord,
@@ -24,16 +30,22 @@ import {
   replaceConfiguration,
   watchConfigurations,
 } from './configuration-record.ts'
+import { copyOf } from './copy-of.ts'
 
-export interface ConfigurationOptions<Value> extends Versioned<Value> {
+const names = optionNames<ConfigurationOptions<unknown>>(
+  { initial: true, schema: true, version: true, upgrade: true, codec: true },
+  { default: 'initial', defaults: 'initial' },
+)
+
+export interface ConfigurationOptions<Value> extends VersionedOptions<Value> {
   /** Holds until somebody changes it. JSON. */
   readonly initial: Value
 }
 
 /**
  * Promised: of two changes at once, neither overwrites the other; a change that returned is there for all who read the
- * store. Not promised: that all processes have it at the same moment. They hear of it at once as a rule, and after half
- * a minute at the latest.
+ * store. Not promised: that all processes have it at the same moment. They hear of it at once as a rule, and after five
+ * seconds at the latest. Each reader gets a copy of its own.
  */
 export interface Configuration<Value> extends Observed<Value> {
   /**
@@ -44,9 +56,9 @@ export interface Configuration<Value> extends Observed<Value> {
   update(change: (present: Value) => Value): Promise<Value>
 }
 
-/** A change notification can get lost: this is how long a process can then be behind. */
-const pollMs = 25_000
-const retry = { baseMs: 500, capMs: pollMs }
+/** A change notification can get lost: this is how long a process can then be behind, or not notice an outage. */
+const pollMs = 4_000
+const backoff = { baseMs: 500, capMs: 10_000 }
 /** Changes by others that one update may meet: each means that somebody else got on. */
 const conflictsMax = 100
 const noPromise =
@@ -84,6 +96,7 @@ export function configuration<Value>(
     )
   }
   requireVersioned(`the configuration "${name}"`, options)
+  checkOptionNames(node, `the configuration "${name}"`, options, names)
   return node.part('configuration', name, options, () => configurationPart(node, name, options))
 }
 
@@ -94,13 +107,14 @@ function configurationPart<Value>(
 ): Configuration<Value> & Part {
   const { runtime, observer } = node
   const subject = `the configuration "${name}"`
-  const values = versionedValues(subject, options)
-  const over = new AbortController()
+  const values = versionedValues(node, subject, options)
+  const life = lifecycle(subject, { close: () => withdraw() })
   const watchers = subscribers()
-  let current = options.initial
+  const initial = copyOf(options.initial)
+  let current = initial
   /** Of the record that `current` comes from. */
   let seen = 0n
-  let following: Promise<void> | undefined
+  const start = openOnce(begin)
   const withdraw = observer.snapshot(`configurations/${name}`, () => ({ name, version: `${seen}` }))
 
   /** Reads may overlap: the newest counts. */
@@ -118,69 +132,68 @@ function configurationPart<Value>(
   async function follow(records: RecordStore): Promise<void> {
     const changes = notifier(runtime.timers)
     const unwatch = watchConfigurations(records, changes.notify)
-    let failures = 0
-    while (!over.signal.aborted) {
+    const { signal } = life
+    const reads = outage(node, {
+      task: subject,
+      fields: { name },
+      failedEvent: 'configurationUnread',
+      answerWithinMs: 4_000,
+      signal,
+    })
+    const stream = 'configuration-poll'
+    // Not the loop's own pause after a failure: a corrected value must be read as soon as it is announced.
+    for (let failures = 0; !signal.aborted; ) {
       changes.clear()
-      try {
-        await adopt(await readConfiguration(records, name))
-        failures = 0
-      } catch (error) {
-        if (!isHoldfastError(error)) throw error
-        failures += 1
-        observer.event('configurationUnread', { name, error: error.message })
-      }
-      const stream = 'configuration-poll'
+      failures = await reads.track(readConfiguration(records, name).then(adopt)).then(
+        () => 0,
+        () => failures + 1,
+      )
       const pauseMs =
         failures === 0
           ? spreadMs(pollMs, 0.2, runtime.random, stream)
-          : backoffMs(retry, runtime.random, stream, failures)
-      await changes.wait({ timeoutMs: pauseMs, signal: over.signal, background: true })
+          : backoffMs(backoff, runtime.random, stream, failures)
+      await changes.wait({ timeoutMs: pauseMs, signal, background: true })
     }
     unwatch()
   }
 
   /** @throws what the first look throws: a process must not start with a value that is not the present one. */
   async function begin(): Promise<void> {
-    await values.store(options.initial)
+    await values.store(initial)
     const records = await node.port('records')
     await adopt(await readConfiguration(records, name))
     runtime.tasks.spawn('configuration', () => follow(records))
   }
 
-  function start(): Promise<void> {
-    following ??= begin().catch((error: unknown) => {
-      following = undefined
-      throw error
-    })
-    return following
-  }
-
   async function update(change: (present: Value) => Value): Promise<Value> {
-    if (over.signal.aborted) throw over.signal.reason
+    life.signal.throwIfAborted()
     requireFunction(`change of the configuration "${name}"`, change)
     const records = await node.port('records')
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = await readConfiguration(records, name)
-      const present = await values.read(before?.stored ?? (await values.store(options.initial)))
-      const next = change(present)
-      if (next instanceof Promise) throw new InvalidArgumentError(`${subject}: ${noPromise}`)
-      const stored = await values.store(next)
+      const present = await values.read(before?.stored ?? (await values.store(initial)))
+      const stored = await values.store(changed(subject, change, present))
       const id = runtime.random.id('configuration-write').slice(0, 16)
       const written = await replaceConfiguration(records, name, before, stored, id)
       if (written === undefined) continue
-      await adopt(written)
-      return values.read(written.stored)
+      try {
+        await adopt(written)
+        return await values.read(written.stored)
+      } catch (error) {
+        throw withUnknownOutcome(error) // it is written
+      }
     }
     throw new StoreBusyError(`${subject} is changed too often by others`)
   }
 
   const part: Configuration<Value> & Part = {
-    current: () => current,
+    current: () => copyOf(current),
     update,
     async *watch(waiting) {
       requireOptions('options', waiting)
+      checkOptionNames(node, `watch() of ${subject}`, waiting, waitingNames)
       const { signal } = waiting ?? {}
-      const ends = signal === undefined ? over.signal : AbortSignal.any([signal, over.signal])
+      const ends = signal === undefined ? life.signal : AbortSignal.any([signal, life.signal])
       if (ends.aborted) return
       await start()
       const changes = notifier(runtime.timers)
@@ -188,22 +201,27 @@ function configurationPart<Value>(
       try {
         while (!ends.aborted) {
           changes.clear()
-          yield current
+          yield copyOf(current)
           await changes.wait({ signal: ends })
         }
       } finally {
         stopListening()
       }
     },
-    signal: over.signal,
-    start,
-    async stop() {
-      withdraw()
-      over.abort(new ClosedError(`the node stops, and with it the configuration "${name}"`))
-    },
-    [Symbol.asyncDispose]() {
-      return this.stop()
-    },
+    ...life.running,
+    start: () => start(),
   }
   return part
+}
+
+function changed<Value>(subject: string, change: (present: Value) => Value, present: Value): Value {
+  let next: Value
+  try {
+    next = change(present)
+  } catch (error) {
+    throw escapedError(error)
+  }
+  // The caller gets the error below instead of the rejection.
+  if (!catchRejection(next, () => {})) return next
+  throw new InvalidArgumentError(`${subject}: ${noPromise}`)
 }

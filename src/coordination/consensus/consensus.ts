@@ -5,14 +5,25 @@
  * Promised: all who propose a key get the same value, and one of them has proposed it.
  * Not promised: a decision without a majority. Nothing is ever forgotten, so a group takes 1_000_000 keys and 64 Mi characters.
  */
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { LimitExceededError } from '../../errors.ts'
 import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
+import { waitingNames } from '../../primitives/waiting-names.ts'
 import { type Decisions, decide, keysMax, sizeMax } from './decisions.ts'
 import { type Group, group } from './group.ts'
 import { checkedProtocol, type Protocol } from './protocol.ts'
+
+const names = optionNames<ConsensusOptions<unknown>>({
+  protocol: true,
+  schema: true,
+  version: true,
+  upgrade: true,
+})
 
 export interface ConsensusOptions<Value> extends Versioned<Value> {
   readonly protocol: Protocol
@@ -39,8 +50,10 @@ export function consensus<Value>(
   requireGiven(`options of ${subject}`, options)
   requireVersioned(subject, options)
   const protocol = checkedProtocol(subject, options.protocol)
+  checkOptionNames(node, subject, options, names)
+  reportKeptOptions(node, options.protocol)
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
-    const values = versionedValues(`a value of ${subject}`, options)
+    const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })
     const { submit, replica, part } = group(node, {
       kind: 'consensus',
@@ -57,11 +70,16 @@ export function consensus<Value>(
       async propose(key, value, waiting) {
         requireText('key', key, 512)
         requireOptions('options of propose', waiting)
+        checkOptionNames(node, `propose() of ${subject}`, waiting, waitingNames)
         const signal = waiting?.signal
         const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
         const known = ((await replica('eventual', signal)).state as Decisions).chosen[proposal[0]]
         const chosen = known ?? (await submit(proposal, { signal, isRepeatable: true }))
-        if (typeof chosen === 'string') return values.read(JSON.parse(chosen))
+        if (typeof chosen === 'string') {
+          return values.read(JSON.parse(chosen)).catch((error: unknown) => {
+            throw chosen === proposal[1] ? withUnknownOutcome(error) : error
+          })
+        }
         throw new LimitExceededError(
           `${subject} has ${keysMax} keys or ${sizeMax} characters; go on under another name`,
         )

@@ -2,10 +2,14 @@
  * A consensus group as a part of the node: it takes calls, opens this process's member when it is first needed, and ends
  * with it. The protocols are loaded only then.
  */
+
+import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, KeyReusedError, OutcomeUnknownError, refuse } from '../../errors.ts'
 import { drainMsOf, requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, StopOptions } from '../../ports/node.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { exactJson } from './json.ts'
 import type { Member } from './member/member.ts'
@@ -119,12 +123,12 @@ function resultOf(subject: string, answer: Answer): unknown {
 
 /** The life cycle of the member: opened once, or again after a failure to open; drained and closed once. */
 class MemberLife {
-  readonly over = new AbortController()
+  readonly over = sharedAbortController()
   private readonly node: HoldfastNode
   private readonly definition: Definition
   private readonly queues: Pick<PendingCalls<never, never>, 'settled' | 'rejectAll'>[] = []
   private member: Member | undefined
-  private opening: Promise<Member> | undefined
+  private readonly opened = openOnce(() => this.begin())
   private ending: { readonly reason: Error; readonly done: Promise<void> } | undefined
 
   constructor(node: HoldfastNode, definition: Definition) {
@@ -153,12 +157,8 @@ class MemberLife {
   }
 
   async open(): Promise<Member> {
-    if (this.ending && !this.opening) throw this.ending.reason
-    this.opening ??= this.begin().catch((error: unknown) => {
-      this.opening = undefined
-      throw error
-    })
-    return this.opening
+    if (this.ending && !this.opened.attempt) throw this.ending.reason
+    return this.opened()
   }
 
   async stop(options?: StopOptions): Promise<void> {
@@ -174,7 +174,7 @@ class MemberLife {
         // A member that has removed itself still waits for the answer to that.
         return this.end(reason, protocol.timeoutMs)
       }
-      this.node.observer.event('consensusMemberFailed', { name, error: String(reason) })
+      this.node.observer.event('consensusMemberFailed', { name, ...errorFields(reason) })
       return this.end(reason, 0)
     })
     return this.member
@@ -187,9 +187,9 @@ class MemberLife {
 
   private async close(reason: Error, drainMs: number): Promise<void> {
     const settled = Promise.all(this.queues.map((queue) => queue.settled()))
-    await settledWithin(this.node.runtime.timers, this.opening ? drainMs : 0, settled)
+    await settledWithin(this.node.runtime.timers, this.opened.attempt ? drainMs : 0, settled)
     for (const queue of this.queues) queue.rejectAll(reason)
-    const member = await this.opening?.catch(() => undefined)
+    const member = await this.opened.settled()
     await member?.close()
     this.over.abort(reason)
   }

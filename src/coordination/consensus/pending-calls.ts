@@ -2,6 +2,7 @@
  * Pending calls to a group, in batches: what arrives while one batch is under way forms the next. A batch that fails is
  * tried again within each call's time, and each call knows whether an attempt may have taken effect.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
   LimitExceededError,
@@ -83,7 +84,7 @@ export class PendingCalls<Item, Answer> {
       return new CancelledError('the wait was aborted', { cause: signal?.reason })
     const { subject, timeoutMs } = this.options
     const cause = this.failure
-    const last = cause instanceof Error ? `: ${cause.message}` : ''
+    const last = cause === undefined ? '' : `: ${errorMessage(cause)}`
     return new UnavailableError(`${subject} did not answer within ${timeoutMs} ms${last}`, {
       cause,
     })
@@ -136,7 +137,7 @@ export class PendingCalls<Item, Answer> {
 
 function withOutcome<Item, Answer>({ call, doubts }: Pending<Item, Answer>, cause: Error): Error {
   if (doubts === 0 || call.effect === 'none' || cause instanceof OutcomeUnknownError) return cause
-  return new OutcomeUnknownError(`${cause.message}; the call may take effect, now or later`, {
+  return new OutcomeUnknownError(`${errorMessage(cause)}; the call may take effect, now or later`, {
     cause,
   })
 }

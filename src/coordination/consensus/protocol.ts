@@ -1,6 +1,7 @@
 /**
  * The choice of a consensus protocol, and the group that runs it.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
@@ -9,6 +10,13 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
+
+const names = optionNames<ProtocolOptions>(
+  { members: true, folder: true, timeoutMs: true },
+  { peers: 'members', dataDir: 'folder', directory: 'folder', path: 'folder' },
+)
 
 export interface ProtocolOptions {
   /**
@@ -28,12 +36,12 @@ export interface Protocol extends Required<ProtocolOptions> {
 
 /** Raft. A command has at most 256 KiB, and a leader that stops hands over at once. */
 export function raft(options: ProtocolOptions): Protocol {
-  return protocolOf('raft', options)
+  return keepUnknownOptions('raft()', options, names, protocolOf('raft', options))
 }
 
 /** Multi-Paxos. A command has at most 10 KiB. */
 export function paxos(options: ProtocolOptions): Protocol {
-  return protocolOf('paxos', options)
+  return keepUnknownOptions('paxos()', options, names, protocolOf('paxos', options))
 }
 
 /** Of the commands in one entry of the log. With their ids and encrypted, they are within the limit of the host. */

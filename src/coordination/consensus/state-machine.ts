@@ -5,6 +5,7 @@
  * takes effect once per call, and once per id among the last `idsMax`.
  * Not promised: progress without a majority, or that members agree if `apply` is not deterministic.
  */
+
 import type { Refusal } from '../../errors.ts'
 import {
   requireFunction,
@@ -16,10 +17,27 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type Group, group } from './group.ts'
 import { exactJson } from './json.ts'
 import type { Definition } from './member/replica.ts'
 import { checkedProtocol, type Protocol } from './protocol.ts'
+import { lookAt } from './read-only.ts'
+
+const names = optionNames<StateMachineOptions<unknown, unknown, unknown>>(
+  { protocol: true, version: true, initial: true, apply: true, idsMax: true },
+  { reducer: 'apply', initialState: 'initial' },
+)
+
+const runNames = optionNames<
+  NonNullable<Parameters<StateMachine<unknown, unknown, unknown>['run']>[1]>
+>({ id: true, signal: true }, { idempotencyKey: 'id' })
+
+const readNames = optionNames<
+  NonNullable<Parameters<StateMachine<unknown, unknown, unknown>['read']>[1]>
+>({ consistency: true, signal: true })
 
 export interface StateMachineOptions<State, Command, Result> {
   readonly protocol: Protocol
@@ -30,7 +48,7 @@ export interface StateMachineOptions<State, Command, Result> {
   readonly version?: number
   /** JSON, as are all later states, commands and results. It never changes once the group has run. */
   readonly initial: State
-  /** The same everywhere: no clock, no chance, no I/O. May change the state; what it returns is the answer. */
+  /** The same everywhere: no clock, no chance, no I/O. May change the state; what it returns is the answer. Refuse before changing it: nothing is rolled back. */
   readonly apply: (state: State, command: Command) => Result | Refusal
   /**
    * So many ids are remembered; the oldest goes first. Of answers above 100 characters, the latest 8 Mi characters are
@@ -46,7 +64,7 @@ export interface StateMachine<State, Command, Result> extends Group {
    */
   run(command: Command, options?: { readonly id?: string } & Waiting): Promise<Result>
   /**
-   * @param look must not change the state. The caller gets a copy of what it returns.
+   * @param look cannot change the state: if it tries, or throws, it is called again with a copy. The caller gets a copy of what it returns.
    * @param options `eventual` asks nobody, and may see any earlier state.
    */
   read<Seen>(
@@ -71,6 +89,8 @@ export function stateMachine<State, Command, Result>(
   requireFunction(`apply of ${subject}`, apply)
   requireInteger(`version of ${subject}`, version, 1, 1_000_000)
   requireInteger(`idsMax of ${subject}`, idsMax, 1, 1_000_000)
+  checkOptionNames(node, subject, options, names)
+  reportKeptOptions(node, options.protocol)
   const definition = {
     kind: 'state-machine',
     name,
@@ -91,10 +111,15 @@ function machinePart<State, Command, Result>(
   definition: Definition,
 ): StateMachine<State, Command, Result> & Part {
   const { submit, replica, part } = group(node, definition)
+  const subjects = {
+    run: `run() of ${definition.subject}`,
+    read: `read() of ${definition.subject}`,
+  }
   return {
     ...part,
     async run(command, options) {
       requireOptions('options of run', options)
+      checkOptionNames(node, subjects.run, options, runNames)
       const { id, signal } = options ?? {}
       if (id !== undefined) requireText('id', id, 200)
       return (await submit(command, { id, signal, isRepeatable: id !== undefined })) as Result
@@ -102,9 +127,12 @@ function machinePart<State, Command, Result>(
     async read(look, options) {
       requireFunction('look', look)
       requireOptions('options of read', options)
+      checkOptionNames(node, subjects.read, options, readNames)
       const { consistency = 'linearizable', signal } = options ?? {}
       requireOneOf('consistency', consistency, ['linearizable', 'eventual'])
-      const seen = look((await replica(consistency, signal)).state as State)
+      const seen = lookAt((await replica(consistency, signal)).state as State, look)
+      // The caller is told below that a promise is no JSON.
+      catchRejection(seen, () => {})
       return typeof seen === 'object' ? JSON.parse(exactJson('what look returns', seen)) : seen
     },
   }

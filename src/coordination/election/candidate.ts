@@ -1,8 +1,9 @@
 /**
  * A candidate: stands for election, does the work of the leader while it leads, and stands again.
  */
-import { CapabilityMissingError, ClosedError, isHoldfastError } from '../../errors.ts'
-import { drainMsOf } from '../../ports/arguments.ts'
+
+import { errorFields } from '../../errors/describe-error.ts'
+import { CapabilityMissingError, ClosedError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import {
   type HeldLease,
@@ -11,6 +12,7 @@ import {
 } from '../../primitives/lease/lease-holder.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { type Held, heldOf } from '../lock/held.ts'
 
@@ -37,9 +39,15 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
   const { runtime, observer } = node
   const { clock, timers, tasks, random } = runtime
   const session = nodeSession(node, ttlMs)
-  const over = new AbortController()
+  const life = lifecycle(`the candidate for "${name}"`, {
+    async drain(drainMs, reason) {
+      if (standing) await settledWithin(timers, drainMs, standing)
+      // Also if the work goes on: it was told.
+      await leases?.close(reason as ClosedError)
+    },
+  })
   /** Aborts the work, before the name goes to somebody else. */
-  const resigning = new AbortController()
+  const resigning = life.stopping
   let leases: LeaseHolder | undefined
   let standing: Promise<void> | undefined
 
@@ -52,13 +60,15 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     const entry = session.keep({ prefix, name: token, value })
     observer.event('leaderElected', { name, token })
     term = { token, ending: new AbortController() }
-    const signal = AbortSignal.any([lease.signal, resigning.signal, term.ending.signal])
+    const signal = AbortSignal.any([lease.signal, resigning, term.ending.signal])
     try {
-      await work(withSignal(heldOf(node.namespace, name, lease), signal))
+      const right = withSignal(heldOf(node.namespace, name, lease), signal)
+      // In a task of its own, so that an async context which one term enters does not reach the next.
+      await Promise.resolve(right).then(work)
     } catch (error) {
       // Work that stops because it was told to has not failed.
       if (lease.isHeld() && !signal.aborted) {
-        observer.event('leaderFailed', { name, error: String(error) })
+        observer.event('leaderFailed', { name, ...errorFields(error) })
       }
     } finally {
       term = undefined
@@ -69,7 +79,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
   }
 
   async function stand(holder: LeaseHolder): Promise<void> {
-    const { signal } = resigning
+    const signal = resigning
     for (let short = 0; !signal.aborted; ) {
       try {
         const lease = await holder.acquire(prefix.slice(0, -1), { signal })
@@ -78,9 +88,8 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
         short = clock.monotonicMs() - sinceMs < termMsMin ? short + 1 : 0
       } catch (error) {
         if (signal.aborted) return
-        if (!isHoldfastError(error)) throw error
         short += 1
-        observer.event('candidacyFailed', { name, error: error.message })
+        observer.event('candidacyFailed', { name, ...errorFields(error) })
       }
       if (short === 0) continue
       const pauseMs = backoffMs(pause, random, 'election-pause', short)
@@ -90,7 +99,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
 
   return {
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     resign(token) {
       if (term?.token !== token) return false
       term.ending.abort(new ClosedError(`an operator asked the leader of "${name}" to resign`))
@@ -98,28 +107,16 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     },
     async start() {
       const store = await node.port('leases')
-      if (resigning.signal.aborted || standing) return
+      if (resigning.aborted || standing) return
       if (store.capabilities.fencing === 'none') throw lacksTokens(name)
       const holder = leaseHolder(runtime, store, {
-        ...{ ttlMs, observer },
+        ...{ ttlMs, observer, subject: `the election "${name}"` },
         lost: (_, { message }) => node.emit('leaseLost', { name, key: name, reason: message }),
       })
       leases = holder
       standing = new Promise((resolve) => {
         tasks.spawn('election', () => stand(holder).finally(resolve))
       })
-    },
-    async stop(given) {
-      const drainMs = drainMsOf(given)
-      const reason = new ClosedError(`this process stands no longer for "${name}"`)
-      resigning.abort(reason)
-      if (standing) await settledWithin(timers, drainMs, standing)
-      // Also if the work goes on: it was told.
-      await leases?.close(reason)
-      over.abort(reason)
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }

@@ -6,6 +6,7 @@
  * before the engine could elect another. Not promised: that there are never two who believe that they lead. A process can
  * be paused between the check and the act, so what leaders write must refuse old tokens: `right.fence(tx)`.
  */
+
 import { ClosedError } from '../../errors.ts'
 import {
   requireFunction,
@@ -15,6 +16,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { membershipList } from '../../primitives/registration/membership-list.ts'
 import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
@@ -23,6 +25,8 @@ import { subscribers } from '../../runtime/notifier.ts'
 import type { Held } from '../lock/held.ts'
 import { keysBelow } from '../lock/key-path.ts'
 import { candidate } from './candidate.ts'
+
+const names = optionNames<ElectionOptions>({ ttlMs: true }, { leaseDuration: 'ttlMs' })
 
 export interface ElectionOptions {
   /**
@@ -56,6 +60,7 @@ export function election(node: HoldfastNode, name: string, options: ElectionOpti
   requireGiven(`options of the election "${name}"`, options)
   const { ttlMs } = options
   requireInteger(`ttlMs of the election "${name}"`, ttlMs, 100, 3_600_000)
+  checkOptionNames(node, `the election "${name}"`, options, names)
   return node.part('election', name, options, () => electionPart(node, name, ttlMs))
 }
 
@@ -90,6 +95,7 @@ async function followLeader(
   let leader: Leader | undefined
   const watch = watchedRegistry(runtime, registry, {
     prefix,
+    report: { observer, task: `the watch of the election "${name}"` },
     heard(news) {
       for (const doubt of known.apply(news, 0)) observer.event(doubt, { service: name })
       const before = leader

@@ -7,14 +7,18 @@
  * database closes this gap with `fence(tx, …)`. A token is no credential: a made-up large one shuts all holders out, so
  * authenticate first.
  */
+import { escapedError } from '../../errors/inner-outcome.ts'
 import { isHoldfastError, StoreBusyError } from '../../errors.ts'
 import { requireBigint, requireFunction, requireGiven, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { keyBelow, lastingRecords } from '../ids/tool.ts'
 import { requireKey } from '../lock/key-path.ts'
 import { livingPart } from '../lock/lock.ts'
 import { leasedRights, type Permit, permitOf, requireRights } from '../lock/rights.ts'
+
+const names = optionNames<HttpFenceOptions>({ ttlMs: true })
 
 export interface HttpFenceOptions {
   /** How long after the death of a process inside a handler may the next request for its key begin? */
@@ -54,7 +58,7 @@ export function fenceHeaders(held: { readonly token: bigint }): Record<string, s
 
 /** Defines a fence for the tokens of one lock. One record stays for each key. Opens nothing. */
 export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOptions): HttpFence {
-  requireRights('fence', node, name, options)
+  requireRights('fence', node, name, options, names)
   const { ttlMs } = options
   const title = `fence "${name}"`
   return node.part('fence', name, { ttlMs }, () => {
@@ -79,7 +83,8 @@ export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOp
         hasBegun = true
         return await next({ token, signal: turn.signal })
       } catch (error) {
-        if (hasBegun || !isHoldfastError(error) || error.outcome === 'invalid') throw error
+        if (hasBegun) throw escapedError(error)
+        if (!isHoldfastError(error) || error.outcome === 'invalid') throw error
         return refusal(503, `the token could not be compared (${error.code})`)
       } finally {
         await turn?.[Symbol.asyncDispose]()

@@ -2,11 +2,22 @@
  * Distributed counters: numbers by key that change in one step on the engine, within bounds, however many processes
  * change the same one.
  */
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { LimitExceededError, outcomeOf } from '../../errors.ts'
 import { requireInteger, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Addition, RecordStore } from '../../ports/record-store.ts'
 import { keyBelow, tool } from './tool.ts'
+
+const names = optionNames<CounterOptions>({ retainMs: true }, { ttlMs: 'retainMs' })
+
+const addNames = optionNames<AddOptions>({ id: true }, { idempotencyKey: 'id' })
+
+const tryAddNames = optionNames<TryAddOptions>(
+  { id: true, min: true, max: true },
+  { idempotencyKey: 'id' },
+)
 
 export interface CounterOptions {
   /** How long is an `id` remembered? 1 to 604_800_000 (7 days). Default 86_400_000 (one day). */
@@ -50,10 +61,16 @@ export function counter(node: HoldfastNode, name: string, options: CounterOption
   requireOptions(`options of the counter "${name}"`, options)
   const { retainMs = 86_400_000 } = options
   requireInteger(`retainMs of the counter "${name}"`, retainMs, 1, 604_800_000)
+  checkOptionNames(node, `the counter "${name}"`, options, names)
   return node.part('counter', name, { retainMs }, () => counterPart(node, name, retainMs))
 }
 
 function counterPart(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
+  const subjects = {
+    add: `add() of the counter "${name}"`,
+    tryAdd: `tryAdd() of the counter "${name}"`,
+  }
+
   function path(key: string): string {
     requireText(`key of the counter "${name}"`, key, 200)
     return keyBelow(name, key)
@@ -80,6 +97,7 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
     async add(key, by, options) {
       requireOpen()
       requireOptions('options', options)
+      checkOptionNames(node, subjects.add, options, addNames)
       const { id } = options ?? {}
       const number = await tryAdd(key, by, id === undefined ? {} : { id })
       if (number !== undefined) return number
@@ -87,6 +105,7 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
     },
     async tryAdd(key, by, options) {
       requireOpen()
+      checkOptionNames(node, subjects.tryAdd, options, tryAddNames)
       return tryAdd(key, by, options)
     },
     async get(key) {
@@ -108,7 +127,9 @@ async function addTo(
     try {
       return await records.add(space, key, addition)
     } catch (error) {
-      if (addition.id === undefined || outcomeOf(error) !== 'unknown') throw error
+      if (addition.id === undefined || outcomeOf(error) !== 'unknown') {
+        throw tries > 1 ? withUnknownOutcome(error) : error
+      }
       if (tries >= triesMax) throw error
     }
   }

@@ -1,10 +1,15 @@
 /**
  * Sequences by segments (hi-lo): unique numbers that a process takes from the store many at a time.
  */
-import { isHoldfastError, LimitExceededError, outcomeOf } from '../../errors.ts'
+
+import { LimitExceededError, outcomeOf } from '../../errors.ts'
 import { requireInteger, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow, lastingRecords, tool } from './tool.ts'
+
+const names = optionNames<SequenceOptions>({ step: true }, { cache: 'step', blockSize: 'step' })
 
 export interface SequenceOptions {
   /**
@@ -37,12 +42,14 @@ export function sequence(
   requireOptions(`options of the sequence "${name}"`, options)
   const { step = 100 } = options
   requireInteger(`step of the sequence "${name}"`, step, 1, 1_000_000)
+  checkOptionNames(node, `the sequence "${name}"`, options, names)
   return node.part('sequence', name, { step }, () => sequencePart(node, name, step))
 }
 
 function sequencePart(node: HoldfastNode, name: string, step: number): Sequence & Part {
   const title = `sequence "${name}"`
   const segments: { next: bigint; readonly last: bigint }[] = []
+  const prefetch = outage(node, { task: `the prefetch of the ${title}`, signal: node.signal })
   let taking: Promise<void> | undefined
 
   async function takeSegment(): Promise<void> {
@@ -52,7 +59,7 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
         const last = await records.add(space, keyBelow(name, ''), { by: step })
         if (last === undefined) throw new LimitExceededError(`the ${title} is at its end, 2^63`)
         segments.push({ next: last - BigInt(step) + 1n, last })
-        return
+        return prefetch.recovered()
       } catch (error) {
         // Whether it happened or not: numbers that nobody has seen may be lost.
         if (outcomeOf(error) !== 'unknown' || tries >= triesMax) throw error
@@ -73,9 +80,7 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
     if (segments.length > 1 || taking !== undefined || left * 4n >= BigInt(step)) return
     if (step < 4) return
     node.runtime.tasks.spawn('sequence-segment', () =>
-      take().catch((error: unknown) => {
-        if (!isHoldfastError(error)) throw error // whoever needs it asks again, and hears why not
-      }),
+      prefetch.watch(take()).catch(prefetch.failed),
     )
   }
 

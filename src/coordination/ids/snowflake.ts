@@ -5,10 +5,12 @@
  *
  * They are bigints below 2^63. Sent as JSON numbers they would lose their last digits: send them as text.
  */
-import { isHoldfastError, UnavailableError } from '../../errors.ts'
+
+import { UnavailableError } from '../../errors.ts'
 import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { keyBelow, lastingRecords, tool } from './tool.ts'
 import { type WorkerTime, workerTimes } from './worker-time.ts'
@@ -45,7 +47,10 @@ function snowflakePart(node: HoldfastNode, name: string): Snowflake & Part {
   let ids: Snowflake | undefined
   async function open(): Promise<Snowflake> {
     const records = await lastingRecords(node, title)
-    ids ??= snowflakeIds(node.runtime, records, { name })
+    ids ??= snowflakeIds(node.runtime, records, {
+      name,
+      outage: outage(node, { task: `the reservation of the ${title}`, signal: node.signal }),
+    })
     return ids
   }
   return tool(
@@ -66,12 +71,14 @@ export interface SnowflakeIdsOptions {
   readonly workers?: number
   /** How far ahead of its clock a process reserves time. Default 60_000. */
   readonly reserveMs?: number
+  /** Hears of reservations that are made ahead of need. */
+  readonly outage?: Outage
 }
 
 export function snowflakeIds(
   { clock, random, tasks }: Pick<Runtime, 'clock' | 'random' | 'tasks'>,
   records: RecordStore,
-  { name, workers = workersMax, reserveMs = reserveMsDefault }: SnowflakeIdsOptions,
+  { name, workers = workersMax, reserveMs = reserveMsDefault, outage }: SnowflakeIdsOptions,
 ): Snowflake {
   const times = workerTimes({
     ...{ records, random, reserveMs },
@@ -87,6 +94,7 @@ export function snowflakeIds(
   async function reserveTime(nowMs: number): Promise<void> {
     const before = own
     own = await times.reserve(nowMs, before)
+    outage?.recovered()
     if (own.number === before?.number && own.afterMs === before.afterMs) return
     // Ids of a smaller number in the same millisecond would not grow.
     lastMs = Math.max(lastMs, own.afterMs)
@@ -102,11 +110,11 @@ export function snowflakeIds(
 
   function reserveAhead(nowMs: number): void {
     if (reserving !== undefined) return
-    tasks.spawn('snowflake-reservation', () =>
-      reserve(nowMs).catch((error: unknown) => {
-        if (!isHoldfastError(error)) throw error // there is time left, and the next id asks again
-      }),
-    )
+    tasks.spawn('snowflake-reservation', async () => {
+      const reserved = reserve(nowMs)
+      // There is time left, and the next id asks again.
+      await (outage?.watch(reserved) ?? reserved).catch((error: unknown) => outage?.failed(error))
+    })
   }
 
   return {

@@ -1,9 +1,11 @@
 /**
  * The part of a feature that is only called and holds nothing: it checks its engine at start, and refuses after its end.
  */
-import { CapabilityMissingError, ClosedError } from '../../errors.ts'
+
+import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 
 /** @param title for messages: `sequence "customer"`. @param make gets a check for the head of each method. */
 export function tool<Methods extends object>(
@@ -11,18 +13,11 @@ export function tool<Methods extends object>(
   make: (requireOpen: () => void) => Methods,
   start: () => Promise<unknown> = async () => {},
 ): Methods & Part {
-  const over = new AbortController()
-  const stop = async (): Promise<void> => {
-    over.abort(new ClosedError(`the node stops, and with it the ${title}`))
-  }
+  const { running, signal } = lifecycle(`the ${title}`)
   return {
-    ...make(() => {
-      if (over.signal.aborted) throw over.signal.reason
-    }),
-    signal: over.signal,
+    ...make(() => signal.throwIfAborted()),
+    ...running,
     start: () => start().then(() => {}),
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
 }
 

@@ -6,9 +6,11 @@
  * holder notices in time. A process can be paused between the check and the act (M. Kleppmann, "How to do distributed
  * locking", 2016). Two flows of one process exclude each other like flows of two processes, unless one says `reenter()`.
  */
-import { ClosedError } from '../../errors.ts'
+
+import type { ClosedError } from '../../errors.ts'
 import { requireList, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Held, heldOf } from './held.ts'
 import { acquireTogether, type HeldTogether } from './held-together.ts'
 import { keysBelow, requireKey } from './key-path.ts'
@@ -67,18 +69,13 @@ export function lock(
 
 /** Starts and stops rights with their node. */
 export function livingPart(what: string, all: readonly LeasedRights<Permit>[]): Part {
-  const over = new AbortController()
-  async function stop(): Promise<void> {
-    const reason = new ClosedError(`the node stops, and with it the ${what}`)
-    over.abort(reason)
-    await Promise.all(all.map((rights) => rights.stop(reason)))
-  }
+  const { running } = lifecycle(`the ${what}`, {
+    close: (reason) => Promise.all(all.map((rights) => rights.stop(reason as ClosedError))),
+  })
   return {
-    signal: over.signal,
+    ...running,
     async start() {
       await Promise.all(all.map((rights) => rights.start()))
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
 }

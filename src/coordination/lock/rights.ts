@@ -2,6 +2,8 @@
  * Rights by key: what locks, semaphores and read-write locks have in common. Each is a lease under a name of its own,
  * and the features differ only in how many may hold it, and in what the holder can do with it.
  */
+
+import { escapedError } from '../../errors/inner-outcome.ts'
 import { CapabilityMissingError, type ClosedError } from '../../errors.ts'
 import {
   requireBoolean,
@@ -15,11 +17,33 @@ import {
 import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../ports/options/option-names.ts'
+import {
   type HeldLease,
   type LeaseHolder,
   leaseHolder,
 } from '../../primitives/lease/lease-holder.ts'
+import { waitingNames } from '../../primitives/waiting-names.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { keysBelow, requireKey } from './key-path.ts'
+
+export const lockAliases = {
+  duration: 'ttlMs',
+  lockTimeout: 'ttlMs',
+  leaseMs: 'ttlMs',
+  expire: 'ttlMs',
+} as const
+export const lockNames: OptionNames = optionNames<LockOptions>(
+  { ttlMs: true, holdMaxMs: true, fair: true, fence: true },
+  lockAliases,
+)
+const tryNames = optionNames<WaitMs>(
+  { waitMs: true, signal: true },
+  { timeout: 'waitMs', timeoutMs: 'waitMs', acquireTimeout: 'waitMs' },
+)
 
 export interface LockOptions {
   /**
@@ -64,7 +88,10 @@ export interface Rights<Right extends Permit> {
   acquire(key: string, options?: Waiting): Promise<Right>
   /** `undefined`: somebody had it for all of `waitMs`. */
   tryAcquire(key: string, options?: WaitMs): Promise<Right | undefined>
-  /** Releases it whatever happens. */
+  /**
+   * Releases it whatever happens. A Holdfast error that escapes from `work` keeps its code and gets the outcome `unknown`,
+   * because `work` may have done something before. A refusal is passed on as it is.
+   */
   run<Result>(
     key: string,
     work: (right: Right) => Result | Promise<Result>,
@@ -107,6 +134,7 @@ export function requireRights(
   node: HoldfastNode,
   name: string,
   options: LockOptions,
+  names: OptionNames = lockNames,
 ): void {
   requireNode(node)
   requireText(`name of the ${kind}`, name, 100)
@@ -117,6 +145,7 @@ export function requireRights(
   if (holdMaxMs !== undefined) requireInteger(`holdMaxMs ${of}`, holdMaxMs, 1, 31_536_000_000)
   if (fair !== undefined) requireBoolean(`fair ${of}`, fair)
   if (fence !== undefined) requireBoolean(`fence ${of}`, fence)
+  checkOptionNames(node, `the ${kind} "${name}"`, options, names)
 }
 
 export function leasedRights<Right extends Permit>(
@@ -131,35 +160,32 @@ export function leasedRights<Right extends Permit>(
     requireKey(name, key)
     return below + key
   }
-  let holder: LeaseHolder | undefined
-  let opening: Promise<LeaseHolder> | undefined
+  const subject = `the ${kind} "${name}"`
+  const subjects = {
+    acquire: `acquire() of ${subject}`,
+    tryAcquire: `tryAcquire() of ${subject}`,
+    run: `run() of ${subject}`,
+  }
+  const opened = openOnce(open)
   let stopped: ClosedError | undefined
 
   async function open(): Promise<LeaseHolder> {
     const store = await node.port('leases')
     requirePromises(definition, store.capabilities)
     if (stopped !== undefined) throw stopped
-    holder = leaseHolder(node.runtime, store, {
-      ...{ ttlMs, holdMaxMs, fair, capacity, shared },
+    return leaseHolder(node.runtime, store, {
+      ...{ ttlMs, holdMaxMs, fair, capacity, shared, subject },
       observer: node.observer,
       lost: (path, { message }) =>
         node.emit('leaseLost', { name, key: path.slice(below.length), reason: message }),
     })
-    return holder
   }
 
-  function opened(): Promise<LeaseHolder> {
-    opening ??= open().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
-  }
-
-  async function acquire(key: string, waiting?: Waiting): Promise<Right> {
+  async function acquire(key: string, waiting: Waiting | undefined, call: string): Promise<Right> {
     const path = leaseName(key)
     requireOptions('options', waiting)
-    return rightOf(key, await (holder ?? (await opened())).acquire(path, waiting))
+    checkOptionNames(node, call, waiting, waitingNames)
+    return rightOf(key, await (opened.current ?? (await opened())).acquire(path, waiting))
   }
 
   async function inspected(): Promise<LeaseStore & Required<Pick<LeaseStore, 'inspection'>>> {
@@ -172,21 +198,24 @@ export function leasedRights<Right extends Permit>(
   }
 
   return {
-    acquire,
+    acquire: (key, waiting) => acquire(key, waiting, subjects.acquire),
     async tryAcquire(key, waiting) {
       const path = leaseName(key)
       requireOptions('options', waiting)
       const { waitMs = 0, signal } = waiting ?? {}
       requireInteger('waitMs', waitMs, 0, 86_400_000)
-      const using = holder ?? (await opened())
+      checkOptionNames(node, subjects.tryAcquire, waiting, tryNames)
+      const using = opened.current ?? (await opened())
       const lease = await using.tryAcquire(path, { waitMs, signal })
       return lease === undefined ? undefined : rightOf(key, lease)
     },
     async run(key, work, waiting) {
       requireFunction(`work under the ${kind} "${name}"`, work)
-      const right = await acquire(key, waiting)
+      const right = await acquire(key, waiting, subjects.run)
       try {
         return await work(right)
+      } catch (error) {
+        throw escapedError(error)
       } finally {
         await right[Symbol.asyncDispose]()
       }
@@ -207,7 +236,7 @@ export function leasedRights<Right extends Permit>(
       const wasHeld = await (await inspected()).inspection.evict(path)
       if (wasHeld) node.observer.event('leaseEvicted', { name: path })
       // If the holder is this process, who waits here need not wait for its next renewal.
-      holder?.recheck(path)
+      opened.current?.recheck(path)
       return wasHeld
     },
     async start() {
@@ -216,7 +245,7 @@ export function leasedRights<Right extends Permit>(
     async stop(reason) {
       stopped ??= reason
       // Who could not open it has nothing to close.
-      await (await opening?.catch(() => undefined))?.close(reason)
+      await (await opened.settled())?.close(reason)
     },
   }
 }

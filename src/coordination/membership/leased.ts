@@ -2,9 +2,12 @@
  * Failure detector by lease: a member is alive while its session in the registry is. Everybody sees the same truth, at
  * the price of a registry, and of `ttlMs` until a death is noticed.
  */
+
 import { ClosedError } from '../../errors.ts'
-import { drainMsOf, requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { requireGiven, requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import {
   type MembershipList,
@@ -13,9 +16,12 @@ import {
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { Followed } from '../../primitives/registration/observed-part.ts'
 import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Detector, Member, MemberGroup } from './membership.ts'
+
+const names = optionNames<LeasedOptions>({ ttlMs: true })
 
 export interface LeasedOptions {
   /**
@@ -33,7 +39,7 @@ export function leased(options: LeasedOptions): Detector {
   const { ttlMs } = options
   requireInteger('ttlMs of leased()', ttlMs, 100, 3_600_000)
   const detector: LeasedDetector = { detector: 'leased', ttlMs, group }
-  return detector
+  return keepUnknownOptions('leased()', options, names, detector)
 }
 
 // One function for all, so that the same detector, named twice, is the same option.
@@ -53,23 +59,16 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
   return {
     async join(metadata) {
       const value = JSON.stringify({ format: formatVersion, metadata })
-      const over = new AbortController()
       const entry = session.keep({ prefix, name: process, value })
-      const member: Running = {
-        signal: over.signal,
-        async stop(options) {
-          const drainMs = drainMsOf(options)
+      const { running: member } = lifecycle(`the member ${process} of "${name}"`, {
+        close(_, drainMs) {
           joined.delete(member)
-          over.abort(new ClosedError(`${process} has left "${name}"`))
-          await settledWithin(runtime.timers, drainMs, entry.leave())
+          return settledWithin(runtime.timers, drainMs, entry.leave())
         },
-        async [Symbol.asyncDispose]() {
-          await member.stop()
-        },
-      }
+      })
       joined.add(member)
       try {
-        await entry.registered(over.signal)
+        await entry.registered(member.signal)
       } catch (error) {
         await member.stop()
         throw error
@@ -90,14 +89,17 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       }
       const watch = watchedRegistry(runtime, registry, {
         prefix,
+        report: {
+          observer,
+          task: `the membership "${name}"`,
+          fields: { name },
+          failedEvent: 'membersUnknown',
+        },
         heard(news) {
           for (const doubt of known.apply(news, 0)) observer.event(doubt, { service: name })
           publish('alive')
         },
-        silent(error) {
-          observer.event('membersUnknown', { name, error })
-          publish('suspect')
-        },
+        silent: () => publish('suspect'),
       })
       return {
         state: () => members,
@@ -123,7 +125,7 @@ function memberOf(text: string, process: string): Omit<Member, 'state'> | undefi
       metadata: Member['metadata']
     }
     if (format !== formatVersion || typeof metadata !== 'object') return undefined
-    return { process, metadata }
+    return { process, metadata: Object.freeze(metadata) }
   } catch {
     return undefined
   }

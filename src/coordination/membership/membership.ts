@@ -4,11 +4,16 @@
  *
  * Not promised: that a member is alive because the list says so. Never use it as a lock.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireNode, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
 import { requireMetadata } from './metadata.ts'
+
+const names = optionNames<MembershipOptions>({ detector: true })
 
 export interface Member {
   /** The name of the process, stable over restarts. */
@@ -64,6 +69,8 @@ export function membership(
       `detector of the membership "${name}" is ${shown}; expected leased({ ttlMs: … }), swim() or phiAccrual()`,
     )
   }
+  checkOptionNames(node, `the membership "${name}"`, options, names)
+  reportKeptOptions(node, detector)
   return node.part('membership', name, options, () => membershipPart(node, name, detector))
 }
 

@@ -2,13 +2,31 @@
  * Failure detectors by which the members watch each other: SWIM and phi accrual. The registry only introduces them.
  * Both are weakly consistent: two members can have different lists.
  */
+
 import { ClosedError } from '../../errors.ts'
-import { drainMsOf, requireInteger, requireNumber, requireOptions } from '../../ports/arguments.ts'
+import { requireInteger, requireNumber, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { PhiTuning } from '../../protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import type { HostedDetector } from './detector-host.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Detector, MemberGroup } from './membership.ts'
+
+const swimNames = optionNames<SwimOptions>({ everyMs: true }, { interval: 'everyMs' })
+
+const phiNames = optionNames<PhiAccrualOptions>(
+  {
+    everyMs: true,
+    threshold: true,
+    pauseMs: true,
+    samplesMax: true,
+    deviationMinMs: true,
+    firstIntervalMs: true,
+  },
+  { interval: 'everyMs' },
+)
 
 export interface SwimOptions {
   /**
@@ -31,7 +49,7 @@ const loadHost = lazyModule(() => import('./detector-host.ts'))
 
 /** Members probe each other over UDP, with Lifeguard. The load on a member does not grow with the group. */
 export function swim(options: SwimOptions = {}): Detector {
-  return peerDetector('swim', options)
+  return keepUnknownOptions('swim()', options, swimNames, peerDetector('swim', options))
 }
 
 /** All send heartbeats to all, and judge them by how regular they were. For groups of up to about a hundred. */
@@ -45,7 +63,7 @@ export function phiAccrual(options: PhiAccrualOptions = {}): Detector {
   check('samplesMax', 2, 10_000)
   check('deviationMinMs', 1, 60_000)
   check('firstIntervalMs', 1, 600_000)
-  return { ...options, ...detector }
+  return keepUnknownOptions('phiAccrual()', options, phiNames, { ...options, ...detector })
 }
 
 function peerDetector(detector: string, options: SwimOptions): PeerDetector {
@@ -59,18 +77,9 @@ function group(this: PeerDetector, node: HoldfastNode, name: string): MemberGrou
   /** With the metadata of each. The latest counts. */
   const joined = new Map<Running, string>()
   const left = () => new ClosedError(`${node.runtime.identity.process} has left "${name}"`)
-  let opening: Promise<HostedDetector> | undefined
   let hasLeft = false
 
-  const follow = (): Promise<HostedDetector> => {
-    opening ??= loadHost()
-      .then(({ hostDetector }) => hostDetector(node, name, this))
-      .catch((error: unknown) => {
-        opening = undefined
-        throw error
-      })
-    return opening
-  }
+  const follow = openOnce(async () => (await loadHost()).hostDetector(node, name, this))
 
   return {
     follow,
@@ -79,23 +88,21 @@ function group(this: PeerDetector, node: HoldfastNode, name: string): MemberGrou
       const hosted = await follow()
       await hosted.ready()
       if (hasLeft) throw left()
-      const over = new AbortController()
-      const member: Running = {
-        signal: over.signal,
-        async stop(options) {
-          drainMsOf(options)
-          over.abort(left())
-          if (joined.delete(member)) hosted.announce([...joined.values()].at(-1) ?? null)
+      const { running: member } = lifecycle(
+        `the member ${node.runtime.identity.process} of "${name}"`,
+        {
+          close() {
+            if (joined.delete(member)) hosted.announce([...joined.values()].at(-1) ?? null)
+          },
         },
-        [Symbol.asyncDispose]: () => member.stop(),
-      }
+      )
       joined.set(member, text)
       hosted.announce(text)
       return member
     },
     async leave() {
       hasLeft = true
-      const hosted = await opening?.catch(() => undefined)
+      const hosted = await follow.settled()
       await Promise.all([hosted?.close(), ...[...joined.keys()].map((member) => member.stop())])
     },
   }

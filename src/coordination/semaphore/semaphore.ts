@@ -6,17 +6,25 @@
  * that its permit is gone; then there is one more for a moment. All processes must name the same number: while they do
  * not, as during a release, the smallest holds.
  */
+
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { livingPart } from '../lock/lock.ts'
 import {
   type LockOptions,
   leasedRights,
+  lockAliases,
   type Permit,
   permitOf,
   type Rights,
   requireRights,
 } from '../lock/rights.ts'
+
+const names = optionNames<SemaphoreOptions>(
+  { ttlMs: true, holdMaxMs: true, fair: true, permits: true },
+  { ...lockAliases, limit: 'permits', concurrency: 'permits', count: 'permits' },
+)
 
 export interface SemaphoreOptions extends Omit<LockOptions, 'fence'> {
   /** How many at a time in all processes? 1 to 1_000; engines may have less. */
@@ -29,7 +37,7 @@ export function semaphore(
   name: string,
   options: SemaphoreOptions,
 ): Rights<Permit> {
-  requireRights('semaphore', node, name, options)
+  requireRights('semaphore', node, name, options, names)
   const { permits } = options
   requireInteger(`permits of the semaphore "${name}"`, permits, 1, 1_000)
   return node.part('semaphore', name, options, () => {

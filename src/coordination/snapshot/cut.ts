@@ -1,8 +1,11 @@
 /**
  * A consistent cut as users see it, and its translation to and from the texts of the protocol.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkJson } from '../../ports/values/stored-values.ts'
 import type { GlobalSnapshot } from '../../protocols/chandy-lamport/messages.ts'
 import { localCharactersMax } from '../../protocols/chandy-lamport/snapshot-machine.ts'
 
@@ -19,11 +22,17 @@ export interface Cut<State, Message = unknown> {
 
 const messageCharactersMax = 65_536
 
-export const messageText = (message: unknown): string =>
-  jsonOf('message', message, messageCharactersMax)
-export const stateText = (state: unknown): string => jsonOf('state', state, localCharactersMax)
+export const messageText = (node: MisuseContext, message: unknown): string =>
+  jsonOf(node, 'message', message, messageCharactersMax)
+export const stateText = (node: MisuseContext, state: unknown): string =>
+  jsonOf(node, 'state', state, localCharactersMax)
 
-function jsonOf(subject: string, value: unknown, charactersMax: number): string {
+function jsonOf(
+  node: MisuseContext,
+  subject: string,
+  value: unknown,
+  charactersMax: number,
+): string {
   let text: string | undefined
   try {
     // These would silently become `{}`.
@@ -32,7 +41,10 @@ function jsonOf(subject: string, value: unknown, charactersMax: number): string 
   } catch {
     // A cycle or a bigint: refused below.
   }
-  if (text !== undefined && text.length <= charactersMax) return text
+  if (text !== undefined && text.length <= charactersMax) {
+    checkJson(node, `a ${subject} of a distributed snapshot`, value, text)
+    return text
+  }
   const found = text === undefined ? `is ${shownValue(value)}` : `has ${text.length} characters`
   throw new InvalidArgumentError(
     `${subject} ${found}; expected JSON of at most ${charactersMax} characters`,
@@ -50,7 +62,11 @@ export function cutOf<State, Message>(snapshot: GlobalSnapshot): Cut<State, Mess
 }
 
 /** @throws {InvalidArgumentError} it is no cut of these members. */
-export function snapshotOf(cut: Cut<unknown>, members: readonly string[]): GlobalSnapshot {
+export function snapshotOf(
+  node: MisuseContext,
+  cut: Cut<unknown>,
+  members: readonly string[],
+): GlobalSnapshot {
   if (!(cut?.states instanceof Map) || !Array.isArray(cut.inFlight)) {
     throw new InvalidArgumentError(
       `cut is ${shownValue(cut)}; expected { states: Map, inFlight: [] }, as take() gives`,
@@ -67,10 +83,10 @@ export function snapshotOf(cut: Cut<unknown>, members: readonly string[]): Globa
     requireOneOf('to of a message in the cut', sent.to, members)
   }
   const localOf = (member: string) => ({
-    state: stateText(states.get(member)),
+    state: stateText(node, states.get(member)),
     inFlight: inFlight
       .filter(({ to }) => to === member)
-      .map(({ from, message }) => [from, messageText(message)] as const),
+      .map(({ from, message }) => [from, messageText(node, message)] as const),
   })
   return new Map(members.map((member) => [member, localOf(member)]))
 }

@@ -4,6 +4,7 @@
  * Promised: messages of `send` arrive once and in order; a cut is whole, and has each of them either in a state or in
  * flight. Not promised: anything about calls, queues or databases; that state outlives its process, unless you keep a cut.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -15,11 +16,19 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   type DistributedSnapshot,
   type DistributedSnapshotOptions,
   snapshotPart,
 } from './snapshot-part.ts'
+
+const names = optionNames<DistributedSnapshotOptions<unknown, unknown>>({
+  members: true,
+  record: true,
+  receive: true,
+  restore: true,
+})
 
 const membersMax = 64
 
@@ -45,5 +54,6 @@ export function distributedSnapshot<State, Message = unknown>(
   requireFunction(`record ${subject}`, record)
   requireFunction(`receive ${subject}`, receive)
   if (restore !== undefined) requireFunction(`restore ${subject}`, restore)
+  checkOptionNames(node, `the snapshot "${name}"`, options, names)
   return node.part('snapshot', name, options, () => snapshotPart(node, name, options))
 }

@@ -1,22 +1,24 @@
 /**
  * The snapshot as a part of a node: hosts the machine, and turns its events into answers and deadlines.
  */
+
+import { errorFields } from '../../errors/describe-error.ts'
 import {
   CancelledError,
-  ClosedError,
   ConfigurationError,
   DeadlineExceededError,
+  isHoldfastError,
   LimitExceededError,
   OutcomeUnknownError,
 } from '../../errors.ts'
 import {
-  drainMsOf,
   requireGiven,
   requireInteger,
   requireOneOf,
   requireOptions,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Running, StopOptions, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { hostMachine, type MachineHost } from '../../primitives/peers/machine-host.ts'
 import type {
   Application,
@@ -28,9 +30,17 @@ import {
   SnapshotMachine,
   type Unconfirmed,
 } from '../../protocols/chandy-lamport/snapshot-machine.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type Cut, cutOf, messageText, snapshotOf, stateText } from './cut.ts'
+
+const requestNames = optionNames<Parameters<DistributedSnapshot<unknown>['take']>[0]>({
+  timeoutMs: true,
+  signal: true,
+})
 
 /** The three functions are synchronous: a snapshot may be recorded at any `await`. */
 export interface DistributedSnapshotOptions<State, Message> {
@@ -90,7 +100,7 @@ export function snapshotPart<State, Message>(
     send(to, message) {
       requireOneOf('to', to, others)
       part.signal.throwIfAborted()
-      if (!machine.send(to, messageText(message))) {
+      if (!machine.send(to, messageText(node, message))) {
         throw new LimitExceededError(
           `too many messages of "${name}" wait for ${to}; this one was not sent`,
         )
@@ -99,12 +109,14 @@ export function snapshotPart<State, Message>(
     },
     async take(given) {
       requireGiven('options of take', given)
+      checkOptionNames(node, `take() of the snapshot "${name}"`, given, requestNames)
       return cutOf(await request(undefined, given.timeoutMs, given.signal))
     },
     async restore(cut, given) {
       requireOptions('options of restore', given)
+      checkOptionNames(node, `restore() of the snapshot "${name}"`, given, requestNames)
       const { timeoutMs = 30_000, signal } = given ?? {}
-      const snapshot = snapshotOf(cut, members)
+      const snapshot = snapshotOf(node, cut, members)
       if (options.restore === undefined) {
         throw new ConfigurationError(
           `the snapshot "${name}" has no option restore; expected a function`,
@@ -112,33 +124,30 @@ export function snapshotPart<State, Message>(
       }
       await request(snapshot, timeoutMs, signal)
     },
-    [Symbol.asyncDispose]: () => part.stop(),
   }
 }
 
 function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
   const { timers } = node.runtime
-  const over = new AbortController()
   const answers: Answers = new Map()
-  let opening: Promise<Host> | undefined
-  let host: Host | undefined
-  let stopping: Promise<void> | undefined
+  const host = openOnce(() => open(node, name, machine, answers))
+  const life = lifecycle(`the snapshot "${name}"`, {
+    async close(_, drainMs) {
+      const begun = await host.settled()
+      if (begun !== undefined) await drain(node, begun, drainMs)
+    },
+  })
   let requests = 0
   let isFlushDue = false
 
   async function opened(): Promise<Host> {
-    over.signal.throwIfAborted()
-    opening ??= open(node, name, machine, answers).catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    host = await opening
-    return host
+    life.signal.throwIfAborted()
+    return host()
   }
 
   function flush(): void {
     isFlushDue = false
-    host?.run((_, nowMs) => machine.tick(nowMs))
+    host.current?.run((_, nowMs) => machine.tick(nowMs))
   }
 
   /** Takes a cut, or restores the given one. */
@@ -146,7 +155,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
     requireInteger('timeoutMs', timeoutMs, 1, 3_600_000)
     const { run } = await opened()
     const subject = `the ${cut ? 'restore' : 'snapshot'} of "${name}"`
-    const ends = AbortSignal.any(signal ? [signal, over.signal] : [over.signal])
+    const ends = AbortSignal.any(signal ? [signal, life.signal] : [life.signal])
     const cancelled = () => new CancelledError(`${subject} was given up`, { cause: ends.reason })
     if (ends.aborted) throw cancelled()
     if (answers.size >= requestsMax)
@@ -177,17 +186,8 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
       if (!isFlushDue) timers.defer(flush)
       isFlushDue = true
     },
-    signal: over.signal,
+    ...life.running,
     start: async (): Promise<void> => void (await opened()),
-    async stop(options?: StopOptions): Promise<void> {
-      const drainMs = drainMsOf(options)
-      over.abort(new ClosedError(`the snapshot "${name}" was stopped`))
-      stopping ??= opening?.then(
-        (begun) => drain(node, begun, drainMs),
-        () => {},
-      )
-      await stopping
-    },
   }
 }
 
@@ -222,28 +222,40 @@ function open(
 }
 
 function applicationOf<State, Message>(
-  { observer }: HoldfastNode,
+  node: HoldfastNode,
   name: string,
   { record, receive, restore }: DistributedSnapshotOptions<State, Message>,
   isStopping: () => boolean,
 ): Application {
+  /** @returns `undefined` if it failed. */
   function guarded<Result>(callback: string, work: () => Result): Result | undefined {
     try {
       return work()
     } catch (error) {
-      if (isStopping() && error instanceof ClosedError) return undefined
-      observer.event('snapshotCallbackFailed', { name, callback, error: String(error) })
+      failed(callback, error)
       return undefined
     }
   }
+  function failed(callback: string, error: unknown): void {
+    if (isStopping() && isHoldfastError(error) && error.code === 'closed') return
+    node.observer.event('snapshotCallbackFailed', { name, callback, ...errorFields(error) })
+  }
+  function watched<Result>(callback: string, result: Result): Result {
+    catchRejection(result, (error) => failed(callback, error))
+    return result
+  }
   function restored(state: string): boolean {
-    restore?.(JSON.parse(state))
+    watched('restore', restore?.(JSON.parse(state)))
     return restore !== undefined
   }
   // A member that stops still receives, but cannot send. So its state may be half changed, and is part of no cut.
   return {
-    record: () => (isStopping() ? undefined : guarded('record', () => stateText(record()))),
-    receive: (text, from) => guarded('receive', () => receive(JSON.parse(text), from)),
+    record: () =>
+      isStopping()
+        ? undefined
+        : guarded('record', () => stateText(node, watched('record', record()))),
+    receive: (text, from) =>
+      guarded('receive', () => watched('receive', receive(JSON.parse(text), from))),
     restore: (state) => !isStopping() && guarded('restore', () => restored(state)) === true,
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The events of protocols that run between the processes themselves: a part of the event catalogue.
  */
-import { debug, error, info, type Section, warn } from './description.ts'
+import { debug, error, info, recovery, type Section, warn } from './description.ts'
 
 const raft: Section = {
   raftRoleChanged: info('member {id} is {role}[ in term {term}][; leader: {leader}]'),
@@ -20,6 +20,7 @@ const raft: Section = {
 }
 
 const peers: Section = {
+  peerReachable: recovery('{group}: {address} can be reached again'),
   peerUnreachable: {
     ...debug('{group}: no connection to {address}[: {error}]; its messages are dropped'),
     except: { field: 'cause', value: 'tls', level: 'warn' },

@@ -7,6 +7,7 @@ export const services: Section = {
   callFailed: warn(
     '{service}[.{procedure}]: call[ {id}] failed[ on attempt {attempt}[ of {attemptsMax}]][: {error}][; {next}]',
   ),
+  gatewayRequestFailed: warn('{gateway}: a request[ to {route}] failed in the gateway[: {error}]'),
   callsAbandoned: warn(
     '{service}: {calls} calls were not finished when the service stopped; their callers get an error',
   ),

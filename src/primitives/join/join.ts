@@ -7,6 +7,7 @@
  * whole transaction must run again. On SQLite begin with BEGIN IMMEDIATE, or a transaction that has read may fail with
  * SQLITE_BUSY when it first writes.
  */
+import { describeError } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { statementRunner } from './statement-runner.ts'
@@ -54,16 +55,16 @@ const missingTable =
 
 /** Drizzle puts the client's error into `cause`. */
 function withMissingTable(error: unknown, dialect: SqlDialect): unknown {
-  const { message, cause } = (error ?? {}) as {
-    readonly message?: unknown
-    readonly cause?: unknown
-  }
-  const text = `${message} ${(cause as { readonly message?: unknown } | undefined)?.message}`
-  const found = missingTable.exec(text)
+  const found = missingTable.exec(messagesOf(error))
   if (found === null) return error
   const name = dialect === 'mysql' ? 'mariadb' : dialect
   return new ConfigurationError(
     `your database says: ${found[0]}; "npx holdfast tables ${name}" prints the tables that it needs`,
     { cause: error },
   )
+}
+
+function messagesOf(error: unknown): string {
+  const { message, cause } = describeError(error)
+  return `${message} ${cause?.message}`
 }

@@ -12,6 +12,7 @@
  *
  * A class, and a signal only if somebody looks at it: a lock that is held for a moment must cost next to nothing.
  */
+import { errorFields, errorReport } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
 import type { Lease } from '../../ports/lease-store.ts'
 import { releaseLease } from './lease-attempt.ts'
@@ -152,12 +153,13 @@ export class KeptLease implements HeldLease {
   }
 
   private renew(nowMs: number): void {
-    const { store, renewals, observer, runtime, ttlMs } = this.terms
+    const { store, renewals, observer, outage, runtime, ttlMs } = this.terms
     const { clock, random } = runtime
     // Should no answer come, the next try does not wait for it: renewing twice does no harm.
     this.renewAtMs = nowMs + ttlMs / 4
-    store.renew(this.lease, ttlMs).then(
+    outage.watch(store.renew(this.lease, ttlMs)).then(
       (renewed) => {
+        outage.recovered()
         observer.measure('leaseRenewalMs', clock.monotonicMs() - nowMs)
         if (this.over !== undefined || !this.heldAt(clock.monotonicMs())) return
         if (renewed.validUntilMs > this.lease.validUntilMs) this.lease = renewed
@@ -165,11 +167,12 @@ export class KeptLease implements HeldLease {
         renewals.lookBy(this.nextLookMs())
       },
       (error: unknown) => {
+        const isRefused = isHoldfastError(error) && error.code === 'lease-lost'
+        if (isRefused) outage.recovered()
         if (this.over !== undefined || !this.heldAt(clock.monotonicMs())) return
         observer.count('leaseRenewalsFailed')
-        if (isHoldfastError(error) && error.code === 'lease-lost') {
-          return this.lose('was refused renewal', error)
-        }
+        if (isRefused) return this.lose('was refused renewal', error)
+        outage.failed(error)
         const pauseMs = ttlMs * (0.02 + 0.06 * random.fraction('lease-renew'))
         this.renewAtMs = clock.monotonicMs() + pauseMs
         renewals.lookBy(this.nextLookMs())
@@ -186,7 +189,11 @@ export class KeptLease implements HeldLease {
     })
     this.end(reason)
     this.terms.renewals.forget(this)
-    observer.event('leaseLost', { ...this.facts, error: reason.message })
+    observer.event('leaseLost', {
+      ...this.facts,
+      error: reason.message,
+      ...(cause !== undefined && { errorStack: errorReport(cause) }),
+    })
     observer.count('leasesLost')
     lost(name, reason)
     this.line.lost()
@@ -221,7 +228,7 @@ export class KeptLease implements HeldLease {
       },
       (error: unknown) => {
         renewals.forget(this)
-        observer.event('leaseReleaseFailed', { ...this.facts, error: String(error) })
+        observer.event('leaseReleaseFailed', { ...this.facts, ...errorFields(error) })
         throw error
       },
     )

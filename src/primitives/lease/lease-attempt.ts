@@ -64,6 +64,7 @@ export class LeaseAttempt implements PlaceInLine {
       try {
         return await store.withdraw(name, this.id)
       } catch (error) {
+        // Not reported: the place or lease expires, and the holder's next call reports an outage.
         if (!isTransient(error)) return
       }
       const pauseMs = backoffMs(withdrawBackoff, random, 'lease-withdraw', tries)

@@ -13,6 +13,7 @@
  * Reading order: this file; `lease-line.ts` (who waits here, and the one place that the process has in the store's
  * line), `lease-attempt.ts` (asking, and cleaning up), `held-lease.ts` (keeping it), `lease-renewals.ts` (one timer).
  */
+
 import {
   CancelledError,
   type ClosedError,
@@ -23,6 +24,7 @@ import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger, requireLength, requireNumber, requireText } from '../../ports/arguments.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { KeptLease } from './held-lease.ts'
 import { isTransient } from './lease-attempt.ts'
 import { LeaseLine, type LeaseTerms } from './lease-line.ts'
@@ -50,6 +52,8 @@ export interface LeaseHolderOptions {
   /** Who holds it, for people; at most 200 characters. Default `machine/process`. */
   readonly holder?: string
   readonly observer?: Observer
+  /** What the leases are for, in reports of an outage: `the lock "invoice"`. */
+  readonly subject?: string
   /** Hears of each lease that ended before it was released. */
   readonly lost?: (name: string, reason: LeaseLostError) => void
 }
@@ -245,6 +249,10 @@ function termsOf(runtime: Runtime, store: LeaseStore, options: LeaseHolderOption
     store,
     observer,
     renewals: renewalsOf(runtime, store, observer),
+    outage: outage(
+      { runtime, observer },
+      { task: `the lease store${options.subject === undefined ? '' : ` of ${options.subject}`}` },
+    ),
     ttlMs,
     holdMaxMs: holdMaxMs ?? Number.POSITIVE_INFINITY,
     holder,

@@ -5,11 +5,13 @@
  *
  * The order is first come, first served within the process, and between processes as the store keeps it.
  */
+
 import { type LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { Lease, LeaseAnswer, LeaseRequest, LeaseStore } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { KeptLease } from './held-lease.ts'
 import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
 import type { LeaseRenewals } from './lease-renewals.ts'
@@ -21,6 +23,8 @@ export interface LeaseTerms {
   readonly store: LeaseStore
   readonly observer: Observer
   readonly renewals: LeaseRenewals
+  /** Of the store, as acquisitions and renewals find it. */
+  readonly outage: Outage
   readonly ttlMs: number
   /** `Infinity`: no such limit. */
   readonly holdMaxMs: number
@@ -163,7 +167,7 @@ export class LeaseLine {
       attempt.asked = question
       let answer: LeaseAnswer | { readonly error: unknown }
       try {
-        answer = await question
+        answer = await this.terms.outage.watch(question)
       } catch (error) {
         answer = { error }
       }
@@ -178,6 +182,7 @@ export class LeaseLine {
       }
       attempt.doubtSinceMs = undefined
       this.failingSinceMs = undefined
+      this.terms.outage.recovered()
       if (answer.lease !== undefined) return this.granted(attempt, answer.lease)
       this.settle(isLate, refuse)
       if (this.attempt === attempt) await attempt.turn(answer.askAgainInMs)
@@ -223,6 +228,8 @@ export class LeaseLine {
     if (outcomeOf(error) === 'unknown') attempt.doubtSinceMs ??= sentMs
     this.failingSinceMs ??= sentMs
     attempt.failures += 1
+    // Any other error goes to all who wait, at once.
+    if (isTransient(error)) this.terms.outage.failed(error)
     const fail = (waiter: LeaseWaiter): void => waiter.fail(verdict(attempt, error))
     const { doubtSinceMs = Number.NEGATIVE_INFINITY } = attempt
     if (!isTransient(error) || nowMs - this.failingSinceMs >= outageMsMax) {

@@ -13,6 +13,7 @@ export interface LinkOptions {
   readonly security: Pick<StreamOptions, 'tls' | 'serverName'>
   readonly receive: (body: Uint8Array, remote: string) => void
   readonly unreachable: (address: string, error: unknown) => void
+  readonly connected: (address: string) => void
   readonly refused: (remote: string, error: unknown) => void
 }
 
@@ -145,6 +146,7 @@ export class Links {
       const { security } = this.#options
       const stream = await network.connect(address, { ...security, timeoutMs: answerMs, signal })
       link.stream = stream
+      this.#options.connected(address)
       if (isWanted()) await this.#carry(link, stream)
       this.#drop(address, link)
     } catch (error) {

@@ -4,6 +4,7 @@
  * With the node's `tls`, every peer's certificate must have the name `peers.NAMESPACE`. Peers trust each other: whoever is
  * let in can speak in any name.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { DatagramSocket, Listener } from '../../runtime/network.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -29,6 +30,8 @@ const leaveMs = 2_000
 /** Messages that came before the caller could take them. Further ones are dropped. */
 const earlyMax = 256
 const bindAttemptsMax = 10
+/** Unreachable addresses that are remembered, to report their recovery. */
+const failingMax = 10_000
 
 export async function openPeers<Message>(
   node: HoldfastNode,
@@ -54,7 +57,7 @@ export async function openPeers<Message>(
         directory.book.heard(opened.from, clock.monotonicMs())
         options.receive(opened.from, opened.message)
       } catch (error) {
-        node.observer.event('peerMessageRefused', { group, remote, error: String(error) })
+        node.observer.event('peerMessageRefused', { group, remote, ...errorFields(error) })
       }
     })
 
@@ -112,6 +115,7 @@ async function register(node: HoldfastNode, group: string, self: Peer, changed: 
   let isStarted = false
   const watch = watchedRegistry(node.runtime, registry, {
     prefix,
+    report: { observer: node.observer, task: `the watch of the peers of ${group}` },
     heard(news) {
       if (book.apply(news) && isStarted) changed()
       heard.notify()
@@ -134,13 +138,20 @@ async function openPort(
   const { network } = runtime
   const { tls, listen, advertise } = endpoint
   const refused = (remote: string, error: unknown): void =>
-    observer.event('peerMessageRefused', { group, remote, error: String(error) })
+    observer.event('peerMessageRefused', { group, remote, ...errorFields(error) })
+  const failing = new Set<string>()
   function unreachable(address: string, error: unknown): void {
-    const cause = /certificate|TLS/.test(String(error)) ? 'tls' : 'network'
-    observer.event('peerUnreachable', { group, address, cause, error: String(error) })
+    const fields = errorFields(error)
+    const cause = /certificate|TLS/.test(fields.error) ? 'tls' : 'network'
+    // Peers come and go, so only a TLS failure is a warning that needs a recovery.
+    if (cause === 'tls' && failing.size < failingMax) failing.add(address)
+    observer.event('peerUnreachable', { group, address, cause, ...fields })
+  }
+  function connected(address: string): void {
+    if (failing.delete(address)) observer.event('peerReachable', { group, address })
   }
   const security = { tls, serverName: `peers.${namespace}` }
-  const links = new Links(runtime, { security, receive, refused, unreachable })
+  const links = new Links(runtime, { security, receive, refused, unreachable, connected })
 
   async function bind(attempt: number): Promise<[Listener, DatagramSocket?]> {
     const listener = await network.listen(anyPort(listen), (stream) => links.accept(stream), {

@@ -1,11 +1,16 @@
 /**
  * Observed state as a part of a node: opened when first needed, followed until the node stops, readable without waiting.
  */
-import { ClosedError } from '../../errors.ts'
+
 import { requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
+import { checkOptionNames } from '../../ports/options/option-names.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { waitingNames } from '../waiting-names.ts'
 
 /** What is followed: a list of endpoints, of members. */
 export interface Followed<State> {
@@ -35,42 +40,35 @@ export interface ObservedPart<State, Source> extends Observed<State>, Part {
 const firstStateMs = 5_000
 
 export function observedPart<State, Source extends Followed<State>>(
-  { runtime: { timers } }: HoldfastNode,
+  node: HoldfastNode,
   { subject, unknown, open }: ObservedOptions<State, Source>,
 ): ObservedPart<State, Source> {
-  const over = new AbortController()
-  let opening: Promise<Source> | undefined
-  let source: Source | undefined
+  const { timers } = node.runtime
+  const opened = openOnce(begin)
+  const life = lifecycle(`the ${subject}`, { close: async () => (await opened.settled())?.close() })
+  const opening = outage(node, { task: `opening the ${subject}`, signal: life.signal })
 
   async function begin(): Promise<Source> {
     const begun = await open()
-    source = begun
-    if (over.signal.aborted) await begun.close()
+    opening.recovered()
+    if (life.signal.aborted) await begun.close()
     return begun
-  }
-
-  /** Once; but what could not be opened is tried again by the next who asks. */
-  function opened(): Promise<Source> {
-    opening ??= begin().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
   }
 
   return {
     get source() {
-      return source
+      return opened.current
     },
     current() {
-      // Who only looks, and never starts the node, gets a state the next time. Others hear why there is none.
-      if (source === undefined && !over.signal.aborted) opened().catch(() => {})
-      return source?.state() ?? unknown
+      // Who only looks, and never starts the node, gets a state the next time.
+      if (opened.attempt === undefined && !life.signal.aborted) void opening.track(opened())
+      return opened.current?.state() ?? unknown
     },
     async *watch(options) {
       requireOptions('options', options)
+      checkOptionNames(node, `watch() of the ${subject}`, options, waitingNames)
       const { signal } = options ?? {}
-      const ends = signal === undefined ? over.signal : AbortSignal.any([signal, over.signal])
+      const ends = signal === undefined ? life.signal : AbortSignal.any([signal, life.signal])
       if (ends.aborted) return
       const followed = await opened()
       const changes = notifier(timers)
@@ -86,20 +84,12 @@ export function observedPart<State, Source extends Followed<State>>(
         unsubscribe()
       }
     },
-    signal: over.signal,
+    ...life.running,
     async start() {
       const followed = await opened()
       const known = new AbortController()
       await settledWithin(timers, firstStateMs, followed.ready(known.signal))
       known.abort()
-    },
-    async stop() {
-      over.abort(new ClosedError(`the ${subject} was stopped`))
-      await opening?.catch(() => {})
-      await source?.close()
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }

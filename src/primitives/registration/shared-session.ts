@@ -2,10 +2,13 @@
  * Shared registry session: one session keeps all entries of a process. When it is lost another is opened, after a random
  * pause, so that a thousand processes do not return in one instant, and every entry is registered again under its old key.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { Registry, Session } from '../../ports/registry.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type DesiredState, desiredState } from './desired-state.ts'
@@ -73,8 +76,23 @@ const spreadMs = 200
 export function sharedSession(runtime: Runtime, options: SharedSessionOptions): SharedSession {
   const { clock, timers, tasks, random } = runtime
   const { registry, ttlMs, owner, observer } = options
-  const closing = new AbortController()
+  const closing = sharedAbortController()
   const sessions = desiredState<Session | undefined>(undefined)
+  const reporting = { fields: { owner }, signal: closing.signal }
+  const outages = {
+    session: outage(
+      { runtime, observer },
+      { ...reporting, task: 'the registry session', failedEvent: 'registrySessionLost' },
+    ),
+    opening: outage(
+      { runtime, observer },
+      { ...reporting, task: 'opening a registry session', failedEvent: 'registrySessionFailed' },
+    ),
+    writing: outage(
+      { runtime, observer },
+      { ...reporting, task: 'writing to the registry', failedEvent: 'registrationFailed' },
+    ),
+  }
   let keeping: Promise<void> | undefined
   let turns = 0
   let noticeMs = 0
@@ -90,19 +108,19 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
     for (let failures = 0; !closing.signal.aborted; ) {
       let session: Session | undefined
       try {
-        const opened = await registry()
+        const opened = await outages.opening.watch(registry())
         noticeMs = opened.capabilities.noticeMs
-        session = await opened.openSession({ ttlMs, owner })
+        session = await outages.opening.watch(opened.openSession({ ttlMs, owner }))
+        outages.opening.recovered()
+        outages.session.recovered()
         failures = 0
         sessions.change(session)
         await aborted(AbortSignal.any([session.lost, closing.signal]))
-        if (!closing.signal.aborted) {
-          observer.event('registrySessionLost', { owner, error: String(session.lost.reason) })
-        }
+        outages.session.failed(session.lost.reason)
       } catch (error) {
         const isOver = isHoldfastError(error) && error.code === 'closed'
+        if (!isOver) outages.opening.failed(error)
         if (isOver || outcomeOf(error) === 'invalid') closing.abort(error)
-        else observer.event('registrySessionFailed', { owner, error: String(error) })
       }
       sessions.change(undefined)
       // Of a lost one something may be left, which would stand in the way of the next.
@@ -123,12 +141,14 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
   ): Promise<boolean> {
     for (let failures = 1; !over.aborted; failures++) {
       try {
-        if (await write()) return true
-        throw new UnavailableError('an earlier session still has the entry')
+        const isWritten = await outages.writing.watch(write())
+        if (!isWritten) throw new UnavailableError('an earlier session still has the entry')
+        outages.writing.recovered()
+        return true
       } catch (error) {
         if (outcomeOf(error) === 'invalid') throw error
         if (session.lost.aborted) return false
-        observer.event('registrationFailed', { entry: prefix + name, error: String(error) })
+        outages.writing.failed(error, { entry: prefix + name })
         await pause(failures, over)
       }
     }
@@ -162,6 +182,11 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
       }
       wanted.close(closing.signal.reason ?? new ClosedError(`"${entry.name}" has left`))
     } catch (error) {
+      // Nobody may be waiting for the entry.
+      observer.event('registrationFailed', {
+        entry: entry.prefix + entry.name,
+        ...errorFields(error),
+      })
       wanted.close(error as Error)
     }
   }

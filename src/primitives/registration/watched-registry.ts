@@ -2,15 +2,21 @@
  * Registry watch for features: follows a prefix for as long as it is wanted, knows whether the registry is heard, and how
  * old the last news is.
  */
+
+import { errorText } from '../../errors/describe-error.ts'
 import { ClosedError } from '../../errors.ts'
+import { silentObserver } from '../../observability/observer.ts'
 import type { Registry } from '../../ports/registry.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { type OutageContext, type OutageOptions, outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { HeardNews } from './membership-list.ts'
 
 export interface WatchedRegistryOptions {
   readonly prefix: string
+  /** Who is told of an outage and of its end, and under which names. */
+  readonly report?: Pick<OutageContext, 'observer'> & Omit<OutageOptions, 'signal'>
   heard(news: HeardNews): void
   /** The registry is out of reach: what was heard last is all there is. Told once for each silence. */
   silent?(why: string): void
@@ -28,19 +34,30 @@ export interface WatchedRegistry {
 const retryBackoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 
 export function watchedRegistry(
-  { clock, timers, random, tasks }: Runtime,
+  runtime: Runtime,
   registry: Registry,
-  { prefix, heard, silent }: WatchedRegistryOptions,
+  { prefix, report, heard, silent }: WatchedRegistryOptions,
 ): WatchedRegistry {
+  const { clock, timers, random, tasks } = runtime
   const closing = new AbortController()
+  const observer = report?.observer ?? silentObserver
+  const health = outage({ runtime, observer }, { task: prefix, ...report, signal: closing.signal })
+  let answered = (): void => {}
+  void health.watch(
+    new Promise<void>((resolve) => {
+      answered = resolve
+    }),
+  )
   let state: WatchedRegistry['state'] = 'starting'
   let heardAtMs = Number.NEGATIVE_INFINITY
 
-  function lost(why: string): void {
+  function lost(why: unknown): void {
+    answered()
+    health.failed(why)
     if (state !== 'live' || closing.signal.aborted) return
     heardAtMs = clock.monotonicMs()
     state = 'silent'
-    silent?.(why)
+    silent?.(errorText(why))
   }
 
   /** A watch ends only when it is told to; should one end all the same, it is begun again. */
@@ -55,11 +72,13 @@ export function watchedRegistry(
           }
           failures = 1
           state = 'live'
+          answered()
           heard(news)
+          health.recovered()
         }
         lost('the watch ended')
       } catch (error) {
-        lost(String(error))
+        lost(error)
       }
       const pauseMs = backoffMs(retryBackoff, random, 'registry-watch-backoff', failures)
       await sleep(timers, pauseMs, { signal: closing.signal, background: true }).catch(() => {})

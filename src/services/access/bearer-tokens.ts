@@ -4,9 +4,19 @@
  * Not promised: anybody who has a token can use it until it expires. jose works by Web Crypto, outside the simulator's
  * order of events, so tokens need real time.
  */
+
 import type { JSONWebKeySet, JWTPayload, JWTVerifyGetKey } from 'jose'
+import { describeError } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireGiven, requireNumber, requireText } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+
+const names = optionNames<BearerTokensOptions>(
+  { issuer: true, audience: true, keys: true },
+  { jwks: 'keys', jwksUri: 'keys', secret: 'keys' },
+)
 
 export interface BearerTokensOptions {
   /** The `iss` that a token must have. */
@@ -44,7 +54,7 @@ const headerLengthMax = 8_000
 const bearer = /^Bearer ([\w-]+\.[\w-]+\.[\w-]+)$/i
 /** Faults of the token. Any other failure to find a key is one of the key set. */
 const noSuchKey = /^ERR_(JWKS_(NO|MULTIPLE)_MATCHING_KEY|JOSE_NOT_SUPPORTED)/
-const codeOf = (error: unknown): string => String((error as { code?: unknown } | undefined)?.code)
+const codeOf = (error: unknown): string => describeError(error).code ?? ''
 
 /** For `tokens` of `serve` and of a gateway's service route. */
 export function bearerTokens(options: BearerTokensOptions): BearerTokens {
@@ -53,16 +63,15 @@ export function bearerTokens(options: BearerTokensOptions): BearerTokens {
   requireText('issuer of bearerTokens', issuer, 1_000)
   requireText('audience of bearerTokens', audience, 1_000)
   requirePublicKeys(keys)
-  let loading: Promise<typeof import('jose')> | undefined
+  const jose = openOnce(() => import('jose'))
   let find = typeof keys === 'function' ? (keys as JWTVerifyGetKey) : undefined
 
-  return {
+  return keepUnknownOptions<BearerTokens>('bearerTokens()', options, names, {
     async verify(authorization, wallMs) {
       requireNumber('wallMs', wallMs, 0, 8.64e15)
       const token = authorization?.length <= headerLengthMax && bearer.exec(authorization)?.[1]
       if (!token) return { reason: 'no bearer token' }
-      loading ??= import('jose')
-      const { createLocalJWKSet, jwtVerify } = await loading
+      const { createLocalJWKSet, jwtVerify } = await jose()
       const keyOf: JWTVerifyGetKey = async (...asked) => {
         try {
           find ??= createLocalJWKSet(keys as JSONWebKeySet)
@@ -84,7 +93,7 @@ export function bearerTokens(options: BearerTokensOptions): BearerTokens {
         return { reason: claim === undefined ? code : `${code}: ${claim}` }
       }
     },
-  }
+  })
 }
 
 function identityOf({ sub, scope }: JWTPayload): TokenIdentity | { readonly reason: string } {

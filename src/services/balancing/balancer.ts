@@ -2,7 +2,10 @@
  * Load balancers as values: a client is told by one word who gets its next call. They take no node, so the client that
  * uses one gives it chance, a clock and its endpoints.
  */
+
 import { requireNumber, requireOptions } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { fewestCallsPicker } from './fewest-calls.ts'
 import { keyedPicker, networkOf } from './keyed.ts'
@@ -13,6 +16,8 @@ import { responseTime } from './response-time.ts'
 import { roundRobinPicker } from './round-robin.ts'
 import { smoothWeightedPicker } from './smooth-weighted.ts'
 import { weightedRandomPicker } from './weighted-random.ts'
+
+const hashNames = optionNames<ConsistentHashOptions>({ loadMax: true })
 
 export interface Balancer {
   /** For people: `power-of-two`. */
@@ -99,7 +104,8 @@ export function consistentHash(options: ConsistentHashOptions = {}): Balancer {
   const { loadMax } = options
   if (loadMax !== undefined) requireNumber('loadMax of consistentHash()', loadMax, 1.05, 10)
   const bound = loadMax === undefined ? {} : { loadMax }
-  return { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
+  const made = { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
+  return keepUnknownOptions('consistentHash()', options, hashNames, made)
 }
 
 /** The same for addresses as keys: a client's address, of IPv6 its network. Many clients behind one router are one. */

@@ -6,11 +6,14 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireNode, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { FollowedEndpoints } from './followed-endpoints.ts'
 import { requireSegment } from './service-entry.ts'
 import { serviceView } from './service-view.ts'
+
+const names = optionNames<DiscoveryOptions>({ from: true, file: true })
 
 /** An empty list means that nobody is there. A list is news, and news is old: who is on it may be dead. */
 export type Endpoints = Observed<readonly Endpoint[]>
@@ -51,6 +54,7 @@ export function discovery(
       `from of the discovery of "${name}" is ${shown}; expected dns(…)`,
     )
   }
+  checkOptionNames(node, `the discovery of "${name}"`, options, names)
   return node.part('discovery', name, options, () => discoveryPart(node, name, options))
 }
 

@@ -2,8 +2,10 @@
  * Writes the last known good list to its file without ever being in the way: one save at a time,
  * the newest list wins, at most one save a second, and a full disk is an event, not an error.
  */
+
 import type { Observer } from '../../observability/observer.ts'
 import type { RegistryEntry } from '../../ports/registry.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type KnownGood, lastKnownGood } from './last-known-good.ts'
@@ -26,6 +28,14 @@ export function lastKnownGoodWriter(
 ): LastKnownGoodWriter {
   const file = lastKnownGood(runtime, path, service)
   const hurry = new AbortController()
+  const saves = outage(
+    { runtime, observer },
+    {
+      task: `saving the endpoints of "${service}"`,
+      fields: { service, path },
+      failedEvent: 'lastKnownGoodNotSaved',
+    },
+  )
   let pending: readonly RegistryEntry[] | undefined
   let work: Promise<void> | undefined
 
@@ -33,9 +43,7 @@ export function lastKnownGoodWriter(
     while (pending !== undefined) {
       const entries = pending
       pending = undefined
-      await file.save(entries).catch((error: unknown) => {
-        observer.event('lastKnownGoodNotSaved', { service, path, error: String(error) })
-      })
+      await file.save(entries).then(saves.recovered, saves.failed)
       if (hurry.signal.aborted) continue
       await sleep(runtime.timers, restMs, { signal: hurry.signal, background: true }).catch(
         () => {},

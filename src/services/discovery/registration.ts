@@ -2,15 +2,23 @@
  * Registration of a service that somebody else answers: a program without Holdfast, or an HTTP server of this process.
  * `serve` registers itself.
  */
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
-import { drainMsOf, requireInteger, requireNode, requireOptions } from '../../ports/arguments.ts'
+
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireInteger, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { SharedSession } from '../../primitives/registration/shared-session.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type InstanceRegistration, registerInstance } from './instance-registration.ts'
 import { requireEndpoint, requireSegment } from './service-entry.ts'
+
+const names = optionNames<RegistrationOptions>(
+  { address: true, ttlMs: true, weight: true, metadata: true },
+  { tags: 'metadata', meta: 'metadata', host: 'address', port: 'address' },
+)
 
 export interface RegistrationOptions {
   /** `host:port`, as callers reach it. */
@@ -42,7 +50,8 @@ export function registration(
       `address of the ${subject} is "${address}"; expected host:port, as callers reach it`,
     )
   }
-  const entry = { service: name, address, ttlMs, weight, metadata }
+  checkOptionNames(node, `the ${subject}`, options, names)
+  const entry = { service: name, address, ttlMs, weight, metadata: { ...metadata } }
   return node.part('registration', name, options, () => registrationPart(node, entry))
 }
 
@@ -55,25 +64,23 @@ export interface RegisteredEntry {
 }
 
 function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
-  const over = new AbortController()
   const session = nodeSession(node, entry.ttlMs)
   let registered: Promise<InstanceRegistration> | undefined
 
-  return {
-    role: 'source',
-    signal: over.signal,
-    async start() {
-      registered = registerOn(node, session, entry, over.signal)
-      await registered
-    },
-    async stop(options) {
-      const drainMs = drainMsOf(options)
-      over.abort(new ClosedError(`the registration of "${entry.service}" was stopped`))
+  const life = lifecycle(`the registration of "${entry.service}"`, {
+    async close(_, drainMs) {
+      // A failure has gone to the caller of `start`.
       const own = await registered?.catch(() => undefined)
       if (own !== undefined) await settledWithin(node.runtime.timers, drainMs, own.leave())
     },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
+  })
+
+  return {
+    role: 'source',
+    ...life.running,
+    async start() {
+      registered = registerOn(node, session, entry, life.signal)
+      await registered
     },
   }
 }

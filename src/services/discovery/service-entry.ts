@@ -64,6 +64,7 @@ export function readEndpoint(text: string, instance: string, life: string): Endp
     const id = endpointId(instance, life)
     const endpoint = { id, address, weight, instance, metadata: metadata as Endpoint['metadata'] }
     requireEndpoint(endpoint)
+    Object.freeze(metadata)
     return Object.freeze(endpoint)
   } catch {
     return undefined

@@ -102,7 +102,6 @@ export function serviceView(
 
   function heard(news: HeardNews): void {
     for (const doubt of known.apply(news, clock.monotonicMs())) observer.event(doubt, { service })
-    if (isSilent) observer.event('registryRegained', { service })
     isSilent = false
     publish()
     list.settle()
@@ -110,10 +109,16 @@ export function serviceView(
 
   const watch = watchedRegistry(runtime, registry, {
     prefix: servicePrefix(service),
+    report: {
+      observer,
+      task: `the discovery of "${service}"`,
+      fields: { service },
+      failedEvent: 'registryLost',
+      recoveredEvent: 'registryRegained',
+    },
     heard,
-    silent(error) {
+    silent() {
       isSilent = true
-      observer.event('registryLost', { service, error })
     },
   })
 

@@ -2,11 +2,13 @@
  * Endpoints from DNS, for services that are in no registry of ours. Asks again when an answer runs out, or when a call
  * found nobody there. "There is no such name" is believed; a name server that cannot say leaves the list as it was.
  */
+
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { isName } from '../../runtime/dns/name-resolver.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Network, ServiceRecord } from '../../runtime/network.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -54,6 +56,12 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
   const { runtime, observer } = node
   const { timers, random, tasks } = runtime
   const closing = new AbortController()
+  const lookups = outage(node, {
+    task: `the lookup of ${name.host}`,
+    fields: { service, name: name.host },
+    failedEvent: 'nameUnresolved',
+    signal: closing.signal,
+  })
   const list = endpointList()
   const asked = notifier(timers)
 
@@ -67,11 +75,10 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
         observer.event('endpointsChanged', { service, count: endpoints.length })
       }
       list.settle()
+      lookups.recovered()
       return { waitMs: spreadMs(ttlMs, 0.1, random, 'dns-endpoints'), failed: false }
     } catch (error) {
-      if (failures === 0 && !closing.signal.aborted) {
-        observer.event('nameUnresolved', { service, name: name.host, error: String(error) })
-      }
+      lookups.failed(error)
       const waitMs = backoffMs(retryBackoff, random, 'dns-endpoints', failures + 1)
       return { waitMs, failed: true }
     }

@@ -2,13 +2,16 @@
  * DNS server for the names in the registry, over UDP and TCP, so that programs without Holdfast find its services. It is
  * authoritative for one zone and refuses all other questions.
  */
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+
+import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
 import { framed, readMessage, unframer } from '../../runtime/dns/message.ts'
 import { isName } from '../../runtime/dns/name-resolver.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -16,6 +19,11 @@ import { servicesPrefix } from '../discovery/service-entry.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { serviceDirectory } from './service-directory.ts'
 import { answerTo, type Zone } from './zone.ts'
+
+const names = optionNames<DnsServerOptions>(
+  { listen: true, ttlMs: true },
+  { port: 'listen', address: 'listen' },
+)
 
 export interface DnsServerOptions {
   /** `host:port` for UDP and TCP. Port 53 needs rights; resolvers are pointed to any port by their configuration. */
@@ -53,6 +61,7 @@ export function dnsServer(node: HoldfastNode, zone: string, options: DnsServerOp
     )
   }
   requireInteger(`ttlMs of the DNS server of "${zone}"`, ttlMs, 1_000, 3_600_000)
+  checkOptionNames(node, `the DNS server of "${zone}"`, options, names)
   return node.part('DNS server', zone, options, () => serverPart(node, zone, { listen, ttlMs }))
 }
 
@@ -62,24 +71,28 @@ function serverPart(
   { listen, ttlMs }: Required<DnsServerOptions>,
 ): DnsServer & Part {
   const { runtime } = node
-  const over = new AbortController()
   const closers: (() => Promise<void>)[] = []
+  const subject = `the DNS server of "${name}"`
+  const life = lifecycle(subject, {
+    close: () => Promise.all(closers.splice(0).map((close) => close())),
+  })
   let address: string | undefined
 
   return {
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     get address() {
       return address
     },
     async start() {
       const registry = await node.port('registry')
-      over.signal.throwIfAborted()
+      life.signal.throwIfAborted()
       const directory = serviceDirectory()
       const { clock, network } = runtime
       const first = desiredState(undefined)
       const watch = watchedRegistry(runtime, registry, {
         prefix: servicesPrefix,
+        report: { observer: node.observer, task: subject },
         heard(news) {
           directory.apply(news, clock.monotonicMs())
           first.grant(first.version())
@@ -107,14 +120,7 @@ function serverPart(
       })
       closers.push(socket.close)
       // Without a registry it says so to whoever asks.
-      await settledWithin(runtime.timers, firstNewsMs, first.granted(over.signal))
-    },
-    async stop() {
-      over.abort(new ClosedError(`the DNS server of "${name}" was stopped`))
-      await Promise.all(closers.splice(0).map((close) => close()))
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
+      await settledWithin(runtime.timers, firstNewsMs, first.granted(life.signal))
     },
   }
 }

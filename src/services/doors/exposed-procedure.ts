@@ -4,6 +4,7 @@
 
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { errorFields } from '../../errors/describe-error.ts'
 import { ConfigurationError, isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -47,11 +48,19 @@ export class Rejected extends Error {
   constructor(reason: Problem) {
     super(reason.body.detail)
     this.problem = reason
+    rejections.add(this)
   }
 }
 
+/** `instanceof` throws for a revoked proxy. */
+const rejections = new WeakSet<object>()
+
+function isRejected(error: unknown): error is Rejected {
+  return rejections.has(error as object)
+}
+
 export function doorProblem(error: unknown): Problem {
-  if (error instanceof Rejected) return error.problem
+  if (isRejected(error)) return error.problem
   // The service's own refusal names certificates, which are nobody's business outside.
   const access = isHoldfastError(error) && error.code === 'refused' && error.details.access
   if (access === 'forbidden') return forbidden
@@ -108,30 +117,46 @@ export function exposedProcedure(
   if (method === undefined) {
     throw new ConfigurationError(`the client of "${service.name}" in this process lacks "${name}"`)
   }
+  const call: ExposedProcedure['call'] = async (
+    exchange,
+    read,
+    { signal, timeoutMs: askedMs = timeoutMs },
+  ) => {
+    // Browsers name the page in every POST, also one whose host was made to point here.
+    const origin = exchange.header('origin')
+    if (origin !== undefined && !origins.has(origin)) throw new Rejected(strangePage)
+    const admitted = admit && (await admit(name, exchange))
+    const key = exchange.header('idempotency-key')
+    if (key !== undefined) requireText('Idempotency-Key', key, 200)
+    const sent = await read()
+    const value = input === undefined ? undefined : sent
+    await parseWith(input, value, `input of ${name}`).catch((error: unknown) => {
+      throw new Rejected(problemOf(error))
+    })
+    return method(value, {
+      signal,
+      timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(askedMs))),
+      ...(key !== undefined && { id: idOf([key, admitted?.caller]) }),
+      ...(admitted && { headers: { authorization: admitted.authorization } }),
+    })
+  }
   return {
     ...{ route, name, doors, timeoutMs },
     input: input && jsonSchemaOf(input, 'input'),
     output: jsonSchemaOf(messageSchema(output), 'output'),
     isStream: isStream(output),
-    async call(exchange, read, { signal, timeoutMs: askedMs = timeoutMs }) {
-      // Browsers name the page in every POST, also one whose host was made to point here.
-      const origin = exchange.header('origin')
-      if (origin !== undefined && !origins.has(origin)) throw new Rejected(strangePage)
-      const admitted = admit && (await admit(name, exchange))
-      const key = exchange.header('idempotency-key')
-      if (key !== undefined) requireText('Idempotency-Key', key, 200)
-      const sent = await read()
-      const value = input === undefined ? undefined : sent
-      await parseWith(input, value, `input of ${name}`).catch((error: unknown) => {
-        throw new Rejected(problemOf(error))
-      })
-      return method(value, {
-        signal,
-        timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(askedMs))),
-        ...(key !== undefined && { id: idOf([key, admitted?.caller]) }),
-        ...(admitted && { headers: { authorization: admitted.authorization } }),
-      })
-    },
+    call: (exchange, read, within) =>
+      call(exchange, read, within).catch((error: unknown) => {
+        // The caller gets only a 500 for these, and no service has reported them.
+        if (!isRejected(error) && !isHoldfastError(error)) {
+          node.observer.event('callFailed', {
+            service: service.name,
+            procedure: name,
+            ...errorFields(error),
+          })
+        }
+        throw error
+      }),
   }
 }
 

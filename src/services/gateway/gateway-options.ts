@@ -13,12 +13,69 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { requireOrigins } from '../access/cross-site.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
 import { requireServiceRoute, type ServiceRoute } from '../doors/service-route.ts'
+import { reportServiceOptions } from '../rpc/service.ts'
 import { pathOf, routeTable } from './route-table.ts'
+
+const names = optionNames<GatewayOptions>(
+  {
+    listen: true,
+    routes: true,
+    health: true,
+    slowStartMs: true,
+    tls: true,
+    hosts: true,
+    proxyHops: true,
+    requestsMax: true,
+    connectionsMax: true,
+    idleMs: true,
+    bodyBytesMax: true,
+  },
+  { port: 'listen', trustProxy: 'proxyHops', bodyLimit: 'bodyBytesMax', https: 'tls' },
+)
+
+const routeNames = optionNames<Route>(
+  {
+    path: true,
+    to: true,
+    balancer: true,
+    sticky: true,
+    timeoutMs: true,
+    attemptsMax: true,
+    idempotent: true,
+    origins: true,
+    limiter: true,
+  },
+  { target: 'to', upstream: 'to', retries: 'attemptsMax', cors: 'origins', rateLimit: 'limiter' },
+)
+
+const serviceRouteNames = optionNames<ServiceRoute>(
+  {
+    service: true,
+    procedures: true,
+    doors: true,
+    tokens: true,
+    allow: true,
+    origins: true,
+    timeoutMs: true,
+    limiter: true,
+  },
+  { cors: 'origins', rateLimit: 'limiter' },
+)
+
+const healthNames = optionNames<NonNullable<GatewayOptions['health']>>(
+  { path: true, everyMs: true },
+  { interval: 'everyMs' },
+)
+
+const tlsNames = optionNames<NonNullable<GatewayOptions['tls']>>({ cert: true, key: true })
 
 export interface Route {
   /** `/login`, or `/images/*` for `/images` and all below it. The most specific route wins. The path goes on unchanged. */
@@ -105,6 +162,29 @@ export function requireGateway(name: string, options: GatewayOptions): void {
   requireInteger(`connectionsMax ${subject}`, connectionsMax, 1, 1_000_000)
   requireInteger(`idleMs ${subject}`, idleMs, 100, 86_400_000)
   requireInteger(`bodyBytesMax ${subject}`, bodyBytesMax, 1, 2 ** 40)
+}
+
+/** For options that have passed `requireGateway`. @throws {InvalidArgumentError} the node is strict. */
+export function checkGatewayNames(
+  node: MisuseContext,
+  name: string,
+  options: GatewayOptions,
+): void {
+  const subject = `the gateway "${name}"`
+  checkOptionNames(node, subject, options, names)
+  checkOptionNames(node, `health of ${subject}`, options.health, healthNames)
+  checkOptionNames(node, `tls of ${subject}`, options.tls, tlsNames)
+  for (const [index, route] of options.routes.entries()) {
+    const isService = 'service' in route
+    checkOptionNames(
+      node,
+      `route ${index} of ${subject}`,
+      route,
+      isService ? serviceRouteNames : routeNames,
+    )
+    reportKeptOptions(node, isService ? route.tokens : route.balancer)
+    if (isService) reportServiceOptions(node, route.service)
+  }
 }
 
 function requireRoute(subject: string, route: Route | ServiceRoute): void {

@@ -2,6 +2,7 @@
  * The server of a gateway: it admits each request, hands it to its route, and drains when it stops.
  */
 
+import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError } from '../../errors.ts'
 import { httpServerSpan } from '../../observability/tracing/conventions.ts'
 import { type TraceHeaders, traceHeaders } from '../../observability/tracing/propagation.ts'
@@ -10,6 +11,7 @@ import { inFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
+import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { isLoopback } from '../../runtime/tls/credentials.ts'
 import { isForged, isLocalName, strangePage } from '../access/cross-site.ts'
 import { networkOf } from '../balancing/keyed.ts'
@@ -49,7 +51,7 @@ export async function gatewayServer(
   if (serveHttp === undefined) {
     throw new CapabilityMissingError(`the gateway "${name}" needs a runtime with an HTTP server`)
   }
-  const over = new AbortController()
+  const over = sharedAbortController()
   const poolOf = discoveredPools(node, options, over.signal)
   const requests = inFlight(runtime.timers)
   const isServed = hostCheck(options)
@@ -138,6 +140,11 @@ export async function gatewayServer(
       const handling = exchange.isOver ? undefined : handle(exchange, origin)
       if (handling !== undefined) await handling
     } catch (error) {
+      observer.event('gatewayRequestFailed', {
+        gateway: name,
+        route: routed.path,
+        ...errorFields(error),
+      })
       fail(exchange, problemOf(error))
     }
   }

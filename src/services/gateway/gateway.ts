@@ -2,10 +2,11 @@
  * An API gateway: one port in front of many processes. It forwards HTTP and WebSocket to those that discovery finds, and
  * opens chosen procedures of services to clients of HTTP, Connect and gRPC.
  */
-import { ClosedError } from '../../errors.ts'
-import { drainMsOf, requireNode, requireText } from '../../ports/arguments.ts'
+
+import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
-import { type GatewayOptions, requireGateway } from './gateway-options.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { checkGatewayNames, type GatewayOptions, requireGateway } from './gateway-options.ts'
 import type { GatewayServer } from './gateway-server.ts'
 
 export interface Gateway extends Running {
@@ -18,41 +19,30 @@ export function gateway(node: HoldfastNode, name: string, options: GatewayOption
   requireNode(node)
   requireText('name of the gateway', name, 100)
   requireGateway(name, options)
+  checkGatewayNames(node, name, options)
   return node.part('gateway', name, options, () => gatewayPart(node, name, options))
 }
 
 function gatewayPart(node: HoldfastNode, name: string, options: GatewayOptions): Gateway & Part {
-  const over = new AbortController()
   let opening: Promise<GatewayServer> | undefined
-  let stopping: Promise<void> | undefined
   let address: string | undefined
-
-  async function stop(drainMs: number): Promise<void> {
-    const server = await opening?.catch(() => undefined)
-    await server?.stop(drainMs)
-    over.abort(new ClosedError(`the gateway "${name}" was stopped`))
-  }
+  const life = lifecycle(`the gateway "${name}"`, {
+    // A failure to open has gone to the caller of `start`.
+    drain: async (drainMs) => (await opening?.catch(() => undefined))?.stop(drainMs),
+  })
 
   return {
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     get address() {
       return address
     },
     async start() {
-      if (stopping !== undefined) return
+      if (life.stopping.aborted) return
       opening = import('./gateway-server.ts').then((code) =>
         code.gatewayServer(node, name, options),
       )
       address = (await opening).address
-    },
-    stop(stopOptions) {
-      const drainMs = drainMsOf(stopOptions)
-      stopping ??= stop(drainMs)
-      return stopping
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }

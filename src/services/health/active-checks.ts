@@ -1,6 +1,7 @@
 /**
  * Active health checks: asks one endpoint again and again whether it can serve, so that no user's call has to find out.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -38,7 +39,7 @@ export async function checkEndpoint(
   for (;;) {
     const failure = await sleep(timers, pauseMs, { signal, background: true })
       .then(() => timed.execute((attempt) => probe(endpoint, attempt.signal), { signal }))
-      .then((answer) => (answer === false ? 'it says that it cannot serve' : undefined), String)
+      .then((answer) => (answer === false ? 'it says that it cannot serve' : undefined), errorText)
     if (signal.aborted) return
     contrary = isHealthy === (failure === undefined) ? 0 : contrary + 1
     if (contrary === inARow) {

@@ -1,15 +1,19 @@
 /**
  * A rollout as a part of its node: the five verbs, its kind of decision, and what the console sees and asks.
  */
-import { ClosedError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
+
+import { KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
 import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
-import type { Durable, End } from '../../ports/durable.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { persist } from '../../primitives/decision/conditional-write.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { waitingNames } from '../../primitives/waiting-names.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { byRelease } from '../endpoint.ts'
 import type { AnalysisRules } from './canary-analysis.ts'
@@ -22,6 +26,8 @@ import {
   stepsOf,
 } from './rollout-state.ts'
 import { endCanary, readSplit } from './traffic-split.ts'
+
+const runNames = optionNames<BeginOptions & Waiting>({ id: true, signal: true })
 
 export interface RolloutDefinition {
   readonly name: string
@@ -40,7 +46,13 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   const { name, service, percents, rules } = definition
   const { runtime, observer } = node
   const prefix = `rollout/${name}/`
-  const over = new AbortController()
+  const subject = `the rollout "${name}"`
+  const life = lifecycle(subject, {
+    close() {
+      withdrawSnapshot()
+      waiters.close()
+    },
+  })
   const shared = decisionRunnerOf(node)
   const endpoints =
     (node.findPart('discovery', service) as Endpoints | undefined) ?? discovery(node, service)
@@ -50,10 +62,10 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     prefix,
     concurrency: 4,
     ttlMs: 5_000,
-    accepts: (state) => !over.signal.aborted && (state === null || state.format === 1),
+    accepts: (state) => !life.signal.aborted && (state === null || state.format === 1),
     async work(own) {
       const [records, runner] = [await node.port('records'), await shared.runner()]
-      const isLeaving = (): boolean => over.signal.aborted || runner.isDraining
+      const isLeaving = (): boolean => life.signal.aborted || runner.isDraining
       await controlRollout({ node, records, service, rules, releases, isLeaving }, own)
     },
     left: ({ key }) => waiters.left(key, undefined),
@@ -67,7 +79,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   }
 
   async function opened() {
-    if (over.signal.aborted) throw over.signal.reason
+    if (life.signal.aborted) throw life.signal.reason
     const records = await node.port('records')
     requireDueTimes(records, 'rollouts')
     return { records, stored: decisions(runtime, records) }
@@ -104,6 +116,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       requireGiven(`input of the rollout "${name}"`, input)
       requireText('release', input.release, 200)
       requireOptions('options', options)
+      checkOptionNames(node, `begin() or run() of ${subject}`, options, runNames)
       const { id = runtime.random.id('rollout') } = options ?? {}
       requireText('id', id, 200)
       const state = firstState(input.release, percents, runtime.random.id('rollout'))
@@ -116,7 +129,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     },
     async run(input, options) {
       const { id } = await verbs.begin(input, options)
-      return verbs.wait(id, options).catch((cause: unknown) => {
+      return waiters.wait(keyOf(id), options?.signal).catch((cause: unknown) => {
         throw new OutcomeUnknownError(`the wait has ended, and the rollout "${id}" goes on`, {
           cause,
           details: { id },
@@ -125,6 +138,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     },
     async wait(id, options) {
       requireOptions('options', options)
+      checkOptionNames(node, `wait() of ${subject}`, options, waitingNames)
       return waiters.wait(keyOf(id), options?.signal)
     },
     async find(id) {
@@ -167,15 +181,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       return (await (await opened()).stored.request(keyOf(id), request)) === 'stored'
     },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     start: async () => (await runner()).start(),
-    async stop() {
-      over.abort(new ClosedError(`the rollout "${name}" was stopped`))
-      withdrawSnapshot()
-      waiters.close()
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
-    },
   }
 }

@@ -4,6 +4,7 @@
  *
  * Not promised: that all callers switch at one instant. Each follows within a second, if it can reach the store.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -16,10 +17,17 @@ import {
 } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
 import { type Procedures, registeredName, requireService, type Service } from '../rpc/service.ts'
 import type { Health } from './canary-analysis.ts'
 import { rolloutPart } from './rollout-part.ts'
+
+const names = optionNames<RolloutOptions>(
+  { service: true, percents: true, everyMs: true, callsMin: true, healthy: true },
+  { steps: 'percents', interval: 'everyMs' },
+)
 
 export interface RolloutOptions {
   /** A service, or the name of a `registration`. */
@@ -57,11 +65,13 @@ export function rollout(node: HoldfastNode, name: string, options: RolloutOption
   function healthy(next: Health, present: Health): boolean {
     const answer = options.healthy(next, present)
     if (typeof answer === 'boolean') return answer
+    catchRejection(answer, () => {}) // the error below reports it
     throw new InvalidArgumentError(
       `healthy ${subject} returned ${shownValue(answer)}; expected true or false`,
     )
   }
 
+  checkOptionNames(node, `the rollout "${name}"`, options, names)
   const listedAs = typeof service === 'string' ? service : registeredName(service)
   const definition = { name, service: listedAs, percents, rules: { everyMs, callsMin, healthy } }
   return node.part('rollout', name, options, () => rolloutPart(node, definition)).verbs

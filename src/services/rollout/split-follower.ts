@@ -2,8 +2,10 @@
  * A caller's side of a rollout: follows the traffic split, and stores what its calls have shown. While the store is out of
  * reach the last split stays.
  */
+
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { emptySamples, type Samples, storeSamples } from './call-samples.ts'
 import { readSplit, type Split, splitSpace } from './traffic-split.ts'
@@ -32,7 +34,12 @@ export async function followSplit(
   let known: Split | undefined
   let samples = emptySamples()
   let reported = { calls: 0, atMs: Number.NEGATIVE_INFINITY }
-  let isFailing = false
+  const polls = outage(node, {
+    task: `the traffic split of "${service}"`,
+    fields: { service },
+    failedEvent: 'splitUnknown',
+    signal,
+  })
 
   async function exchange(records: RecordStore): Promise<void> {
     const { split } = await readSplit(records, service)
@@ -53,14 +60,12 @@ export async function followSplit(
   if (node.port === undefined) return changed({}, samples)
   while (!signal.aborted) {
     try {
-      const records = await node.port('records')
+      const records = await polls.watch(node.port('records'))
       unwatch ??= records.watch(splitSpace, changes.notify)
-      await exchange(records)
-      isFailing = false
+      await polls.watch(exchange(records))
+      polls.recovered()
     } catch (error) {
-      if (!isFailing && !signal.aborted)
-        node.observer.event('splitUnknown', { service, error: String(error) })
-      isFailing = true
+      polls.failed(error)
     }
     const timeoutMs = Math.min(readMs, known?.canary?.reportMs ?? readMs)
     await changes.wait({ timeoutMs, signal, background: true })

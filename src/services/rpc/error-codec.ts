@@ -25,6 +25,9 @@ function describe(error: unknown, vouched: boolean): Record<string, unknown> {
     return { code: 'outcome-unknown', outcome: 'unknown', message: 'the procedure failed' }
   }
   const words = { message: error.message.slice(0, messageLengthMax), ...boundedDetails(error) }
+  if (error.code === 'refused' && error.outcome === 'unknown') {
+    return { code: 'refused', outcome: 'unknown', inner: 'not-applied', ...words }
+  }
   // Callers of version 0.1 would try again what is `not-applied`, and a refusal is final.
   if (error.code === 'refused')
     return { code: 'refused', outcome: 'invalid', application: true, ...words }

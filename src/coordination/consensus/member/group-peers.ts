@@ -2,6 +2,7 @@
  * What the members of a group say to each other beside the protocol: requests with a reply, and the packets of a protocol
  * that has no connections of its own.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   HoldfastError,
   isHoldfastError,
@@ -93,7 +94,7 @@ export async function groupPeers(
       peers.send(to, {
         kind: 'reply',
         id,
-        failure: [code, outcomeOf(error), (error as Error).message],
+        failure: [code, outcomeOf(error), errorMessage(error)],
       })
     }
   }

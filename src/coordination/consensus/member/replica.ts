@@ -4,8 +4,11 @@
  *
  * A replica throws where it could only go on differently from the others. Its host then stops, and the log stays.
  */
+
+import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError, FormatTooNewError, isRefusal } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import { exactJson, written } from '../json.ts'
 import type { Protocol } from '../protocol.ts'
 import { Answers, type StoredAnswers } from './answers.ts'
@@ -124,7 +127,7 @@ export class Replica {
     try {
       return exactJson('its result', this.outcomeOf(command))
     } catch (error) {
-      return JSON.stringify(['failed', String(error)])
+      return JSON.stringify(['failed', errorText(error)])
     }
   }
 
@@ -136,6 +139,8 @@ export class Replica {
       if (!isRefusal(error)) throw error
       result = error
     }
+    // The answer says that a promise is no JSON.
+    catchRejection(result, () => {})
     if (isRefusal(result)) return ['refused', result.message, result.details]
     return result === undefined ? ['done'] : ['done', result]
   }
