@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { InvalidArgumentError, refuse, UnavailableError } from '../errors.ts'
+import { UnavailableError } from '../errors/application-errors.ts'
+import { InvalidArgumentError, refuse } from '../errors.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { withNode } from '../testing/with-node.ts'
 import { bulkhead } from './concurrency/bulkhead.ts'
@@ -117,7 +118,7 @@ describe('policy', () => {
       const bank = policy(node, 'bank', [retry({ attemptsMax: 2 })])
       const failing = bank.run(async () => Promise.reject(new UnavailableError('away')))
       await expect(failing).rejects.toThrow('away')
-      const policyName = { policy: 'bank', error: 'away' }
+      const policyName = { policy: 'bank', error: 'UnavailableError: away' }
       expect(events).toMatchObject([
         { name: 'attemptFailed', ...policyName, attempt: 1, attemptsMax: 2 },
         { name: 'retriesStopped', ...policyName, attempts: 2, stoppedBy: 'attempts' },

@@ -49,6 +49,8 @@ export type {
   Procedure,
   ProcedureOptions,
   Procedures,
+  ReturnedOf,
+  SentOf,
   Service,
   ServiceOptions,
 } from './rpc/service.ts'

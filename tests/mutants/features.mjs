@@ -400,8 +400,8 @@ export const features = [
     'lost-session-not-reopened',
     'discovery',
     `${registration}/shared-session.ts`,
-    'error: String(session.lost.reason) })\n',
-    'error: String(session.lost.reason) })\n          return\n',
+    'outages.session.failed(session.lost.reason)\n',
+    'outages.session.failed(session.lost.reason)\n        return\n',
     'a process that lost its session does not register again',
   ),
   mutant(
@@ -448,8 +448,8 @@ export const features = [
     'breaker-hears-old-results',
     'breaker',
     'src/resilience/circuit-breaker/circuit-breaker.ts',
-    "if (state !== this.#state || state.kind === 'open') return",
-    "if (this.#state.kind === 'open') return\n    state = this.#state",
+    "if (state.kind === 'open') return\n    if (state.kind === 'closed' ?",
+    "state = this.#state\n    if (state.kind === 'open') return\n    if (state.kind === 'closed' ?",
     'a result from before the circuit opened counts after it',
   ),
   mutant(

@@ -5,6 +5,7 @@
  * Promised: each time is later than all that this process gave out, also before a restart under the same name, and than all
  * that it has received; it is at most `skewMaxMs` ahead of the wall clock. Not promised: that two processes never give the same.
  */
+
 import { InvalidArgumentError, outcomeOf, UnavailableError } from '../../errors.ts'
 import {
   requireInteger,
@@ -14,8 +15,15 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { keyBelow, tool } from '../ids/tool.ts'
+
+const names = optionNames<HybridClockOptions>(
+  { skewMaxMs: true },
+  { maxDrift: 'skewMaxMs', maxOffset: 'skewMaxMs' },
+)
 
 export interface HybridClock {
   /**
@@ -51,6 +59,7 @@ export function hybridClock(
   requireOptions(`options of the ${title}`, options)
   const { skewMaxMs = 500 } = options ?? {}
   requireInteger(`skewMaxMs of the ${title}`, skewMaxMs, 1, 86_400_000)
+  checkOptionNames(node, `the ${title}`, options, names)
   const make = (requireOpen: () => void) => clockOf(node, name, skewMaxMs, requireOpen)
   return node.part('hybrid clock', name, { skewMaxMs }, () =>
     tool(title, make, () => node.port('records')),
@@ -70,6 +79,8 @@ function clockOf(
   let next = { ms: 0, count: 0 }
   let boundMs = 0
   let hasLoaded = false
+  const task = `the reservation of the hybrid clock "${name}"`
+  const reservations = outage(node, { task, signal: node.signal })
   let reserving: Promise<void> | undefined
 
   function pass(ms: number, count: number): void {
@@ -87,6 +98,7 @@ function clockOf(
     const write = { space, key, value: String(raisedMs), expiresInMs: retainMs }
     const version = await records.put({ ...write, expected: stored?.version ?? 'absent' })
     if (version !== undefined) boundMs = raisedMs
+    reservations.recovered()
   }
 
   function reserve(wantedMs: number): Promise<void> {
@@ -118,7 +130,9 @@ function clockOf(
         else if (ms >= boundMs) await reserve(ms + reserveMs)
         else {
           // There is time left, and the next call tries again.
-          if (!reserving && ms > boundMs - reserveMs / 2) reserve(ms + reserveMs).catch(() => {})
+          if (!reserving && ms > boundMs - reserveMs / 2) {
+            void reservations.track(reserve(ms + reserveMs))
+          }
           const count = ms === next.ms ? next.count : 0
           pass(ms, count)
           return `${new Date(ms).toISOString()}-${String(count).padStart(4, '0')}`

@@ -18,11 +18,11 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { waitingNames } from '../../primitives/waiting-names.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
-import { processWide } from '../../runtime/modules/process-wide.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import {
   type ConfigurationRecord,

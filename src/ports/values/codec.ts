@@ -25,10 +25,10 @@ type JsonValue =
   | { readonly [key: string]: JsonValue }
 
 /** The type of a value after `JSON.stringify` and `JSON.parse`: a `Date` is a `string`, a `Map` is empty, methods are gone. */
-export type AsJson<Value> = unknown extends Value
+export type AsJson<Value, Kept = never> = unknown extends Value
   ? Value
   : // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing still does
-    Value extends JsonValue | void
+    Value extends JsonValue | Kept | void
     ? Value
     : Value extends { toJSON(): infer Json }
       ? Json
@@ -39,8 +39,8 @@ export type AsJson<Value> = unknown extends Value
           : Value extends Dropped
             ? undefined
             : Value extends readonly unknown[]
-              ? { [Index in keyof Value]: AsJson<Value[Index]> }
-              : { [Key in keyof Value as KeptKey<Value, Key>]: AsJson<Value[Key]> }
+              ? { [Index in keyof Value]: AsJson<Value[Index], Kept> }
+              : { [Key in keyof Value as KeptKey<Value, Key>]: AsJson<Value[Key], Kept> }
 
 type KeptKey<Value, Key extends keyof Value> = Key extends symbol
   ? never

@@ -27,7 +27,7 @@ describe('keeping', () => {
   )
 
   it(
-    'G-11: a hundred leases of a process have one timer, and none when they are given back',
+    'G-11: a hundred leases of a process share one renewal timer, and none when they are given back',
     withLeases(async ({ runtime, store, passMs }) => {
       let timers = 0
       const schedule: typeof runtime.timers.schedule = (...given) => {
@@ -38,7 +38,7 @@ describe('keeping', () => {
       const holder = leaseHolder(counting, { ...store }, { ttlMs })
       const names = Array.from({ length: 100 }, (_, index) => `name-${index}`)
       const held = await Promise.all(names.map((one) => holder.acquire(one)))
-      expect(timers).toBe(1)
+      expect(timers).toBe(2) // the other one notices a store that does not answer
       await passMs(10 * ttlMs)
       expect(held.every((lease) => lease.isHeld())).toBe(true)
       await Promise.all(held.map((lease) => lease.release()))

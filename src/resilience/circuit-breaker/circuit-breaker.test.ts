@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { refuse, UnavailableError } from '../../errors.ts'
+import { UnavailableError } from '../../errors/application-errors.ts'
+import { refuse } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { withNode } from '../../testing/with-node.ts'
@@ -111,6 +112,21 @@ describe('circuit breaker', () => {
       await sleep(timers, 4_500)
       expect(await codeOf(bank.run(works))).toBe('ok')
       hanging.end()
+    }),
+  )
+
+  it(
+    'CB-2: probes that succeed after more than openMs close it under steady traffic',
+    withNode(async ({ node }) => {
+      const { timers } = node.runtime
+      const bank = bankOf(node)
+      await open(bank)
+      const ends: Promise<unknown>[] = []
+      for (let call = 0; call < 100; call += 1) {
+        ends.push(codeOf(bank.run(() => sleep(timers, 3_000).then(works))))
+        await sleep(timers, 100)
+      }
+      expect(new Set((await Promise.all(ends)).slice(50))).toEqual(new Set(['ok']))
     }),
   )
 

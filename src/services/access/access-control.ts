@@ -2,6 +2,7 @@
  * Authorization of calls, for services and for the doors of a gateway: by a token if the call has one, else by the
  * certificate of its connection.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -76,13 +77,22 @@ export function accessControl(node: HoldfastNode, options: AccessOptions): Autho
     return { status: 'unauthenticated' }
   }
 
+  async function verified(by: BearerTokens, procedure: string, authorization: string) {
+    try {
+      return await by.verify(authorization, node.runtime.clock.wallMs())
+    } catch (error) {
+      node.observer.event('callFailed', { service, procedure, ...errorFields(error) })
+      throw error
+    }
+  }
+
   return (procedure, peer, authorization) => {
     if (tokens === undefined || authorization === undefined) {
       if (peer.caller === undefined) return unauthenticated(procedure, peer, 'no token')
       return decide(procedure, peer.caller, isTokenEntry(peer.caller) ? [] : [peer.caller])
     }
     // The certificate adds nothing: a gateway must not lend its own rights to a user.
-    return tokens.verify(authorization, node.runtime.clock.wallMs()).then((found) => {
+    return verified(tokens, procedure, authorization).then((found) => {
       if ('reason' in found) return unauthenticated(procedure, peer, found.reason)
       const caller = `token:${found.subject}`
       const scopes = found.scopes.map((scope) => `scope:${scope}`)

@@ -5,6 +5,7 @@
  * Not promised: that all callers switch at one instant. Each follows within a second, if it can reach the store.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -63,7 +64,12 @@ export function rollout(node: HoldfastNode, name: string, options: RolloutOption
 
   // The promise of an async rule would count as a yes.
   function healthy(next: Health, present: Health): boolean {
-    const answer = options.healthy(next, present)
+    let answer: boolean
+    try {
+      answer = options.healthy(next, present)
+    } catch (cause) {
+      throw new InvalidArgumentError(`healthy ${subject} threw: ${errorMessage(cause)}`, { cause })
+    }
     if (typeof answer === 'boolean') return answer
     catchRejection(answer, () => {}) // the error below reports it
     throw new InvalidArgumentError(

@@ -40,7 +40,9 @@ describe('a call', () => {
         expect(lie).toBeInstanceOf(SchemaMismatchError)
         expect(lie.message).toContain('output of inventory/read')
         expect(observer.counted('rpcCalls', { outcome: 'ok' })).toBe(1)
-        expect(observer.counted('rpcCalls', { outcome: 'invalid' })).toBe(2)
+        expect(observer.counted('rpcCalls', { outcome: 'invalid' })).toBe(1)
+        // The handler has run, although its output is wrong.
+        expect(lie).toMatchObject({ code: 'schema-mismatch', outcome: 'unknown' })
       },
       { handlers: { read: () => 7 as unknown as string } },
     ))

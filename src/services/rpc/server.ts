@@ -32,13 +32,13 @@ import { type ServedGroup, servedGroup } from './server/served-group.ts'
 import { mismatchOf, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
 import { abortCall, type RpcCall, type Served, type ServerCall } from './server/server-call.ts'
 import { type ServerSession, serverSession } from './server/server-session.ts'
-import type { InputOf, OutputOf, Procedures, Service } from './service.ts'
+import type { InputOf, Procedures, ReturnedOf, Service } from './service.ts'
 
 export type Handlers<P extends Procedures> = {
   readonly [Name in keyof P]: (
     input: InputOf<P[Name]>,
     call: RpcCall,
-  ) => OutputOf<P[Name]> | Refusal | Promise<OutputOf<P[Name]> | Refusal>
+  ) => ReturnedOf<P[Name]> | Refusal | Promise<ReturnedOf<P[Name]> | Refusal>
 }
 
 export interface RpcServer {

@@ -14,8 +14,8 @@ import {
 import { keepUnknownOptions, reportKeptOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import type { Schema } from '../../ports/schema.ts'
-import { requireSchema } from '../../ports/schema.ts'
+import { requireSchema, type Schema, type SchemaOption } from '../../ports/schema.ts'
+import type { AsJson } from '../../ports/values/codec.ts'
 import type { Codec } from './codec.ts'
 import type { Compression } from './compression.ts'
 import { msgpackName } from './msgpack.ts'
@@ -31,7 +31,8 @@ const serviceNames = optionNames<ServiceOptions<Procedures>>(
   { methods: 'procedures' },
 )
 
-export interface Procedure<Input, Output> {
+/** `Input` and `Output` are what arrives. `Sent` and `Returned` are what callers and handlers give, where that differs. */
+export interface Procedure<Input, Output, Sent = unknown, Returned = unknown> {
   /** Checked by the server on arrival. Without one the value comes as it was sent. */
   readonly input?: Schema<Input> | undefined
   /** Checked by the client on arrival. */
@@ -39,21 +40,41 @@ export interface Procedure<Input, Output> {
   /** Executing it twice is as good as once, so that a retry is allowed when the outcome is unknown. */
   readonly idempotent: boolean
   readonly oneWay?: boolean
+  /** Only for type inference; absent at run time. */
+  readonly '~types'?: {
+    readonly input: Input
+    readonly output: Output
+    readonly sent: Sent
+    readonly returned: Returned
+  }
 }
 
-export interface ProcedureOptions<Input, Output> {
-  readonly input?: Schema<Input>
-  readonly output?: Schema<Output>
+export interface ProcedureOptions<Input, Output, Sent = unknown, Returned = unknown> {
+  readonly input?: SchemaOption<Input, Sent>
+  readonly output?: SchemaOption<Output, Returned>
   /** Default `false`: at most once. */
   readonly idempotent?: boolean
   /** The call resolves when the handler begins. How it ends, the caller never learns. Default `false`. */
   readonly oneWay?: boolean
 }
 
-/** What goes in and comes out is checked by `input` and `output`; their types are inferred. Without them: nothing. */
+/** Defines a procedure without schemas whose types JSON changes. In a service without a `codec`, a `Date` arrives as a string. */
 export function procedure<Input = void, Output = void>(
-  options: ProcedureOptions<Input, Output> = {},
-): Procedure<Input, Output> {
+  ...options: IfChanged<
+    [Input, Output],
+    [options?: Pick<ProcedureOptions<Input, Output>, 'idempotent' | 'oneWay'> & Unchecked]
+  >
+): Procedure<Input, Output> & Unchecked
+/**
+ * Defines a procedure. `input` and `output` validate what goes in and comes out: the sender gives a schema's input type, and
+ * the receiver gets its output type.
+ */
+export function procedure<Input = void, Output = void, Sent = unknown, Returned = unknown>(
+  options?: ProcedureOptions<Input, Output, Sent, Returned>,
+): Procedure<Input, Output, Sent, Returned>
+export function procedure(
+  options: ProcedureOptions<unknown, unknown> = {},
+): Procedure<unknown, unknown> {
   requireOptions('options of a procedure', options)
   const { input, output, idempotent = false, oneWay = false } = options
   requireSchema('input of a procedure', input)
@@ -95,19 +116,61 @@ export interface ServiceOptions<P extends Procedures> {
 export type InputOf<P> = P extends Procedure<infer Input, unknown> ? Input : never
 export type OutputOf<P> = P extends Procedure<unknown, infer Output> ? Output : never
 
+/** What a caller passes. */
+export type SentOf<P> =
+  P extends Procedure<infer Input, unknown, infer Sent> ? Given<Sent, Input> : never
+/** What a handler returns. */
+export type ReturnedOf<P> =
+  P extends Procedure<unknown, infer Output, unknown, infer Returned>
+    ? Given<Returned, Output>
+    : never
+
+type Given<Declared, Arrived> = unknown extends Declared ? Arrived : Declared
+type Unchecked = { readonly input?: undefined; readonly output?: undefined }
+
+/** The JSON of calls carries `bigint`. */
+type OverJson<Value> = AsJson<Value, bigint>
+
+/** Selects an overload. Types that JSON keeps and unresolved type parameters do not match it, and get the next one. */
+type IfChanged<Value, Parameters extends unknown[]> = [Value, OverJson<Value>] extends [
+  OverJson<Value>,
+  Value,
+]
+  ? [never]
+  : Parameters
+type IfAnyUnchecked<P> = [Extract<P[keyof P], Unchecked>] extends [never] ? never : unknown
+
+type ProceduresOverJson<P extends Procedures> = {
+  readonly [Name in keyof P]: P[Name] extends Unchecked
+    ? Procedure<
+        OverJson<InputOf<P[Name]>>,
+        OverJson<OutputOf<P[Name]>>,
+        InputOf<P[Name]> | OverJson<InputOf<P[Name]>>,
+        OutputOf<P[Name]> | OverJson<OutputOf<P[Name]>>
+      >
+    : P[Name]
+}
+
 const nameLengthMax = 100
 const namePattern = /^[A-Za-z][A-Za-z0-9._-]*$/
 /** A client is an object with one method for each procedure, so these names are taken. */
 const reserved: ReadonlySet<string> = new Set(['close', 'then', 'constructor', 'toJSON'])
 
+/** Defines a service over JSON, which changes the types of some procedures: a `Date` arrives as a string. */
+export function service<P extends Procedures>(
+  name: string & IfAnyUnchecked<NoInfer<P>>,
+  options: Omit<ServiceOptions<P>, 'codec'> & { readonly codec?: undefined },
+): Service<ProceduresOverJson<P>>
 /**
+ * Defines a service, which both its clients and its servers import.
  * @param name 1 to 100 letters, digits, `.`, `_` or `-`, beginning with a letter.
  * @throws {InvalidArgumentError} a name or the version is outside its range.
  */
-export function service<P extends Procedures>(
+export function service<P extends Procedures>(name: string, options: ServiceOptions<P>): Service<P>
+export function service(
   name: string,
-  options: ServiceOptions<P>,
-): Service<P> {
+  options: Omit<Service<Procedures>, 'name' | 'version'> & { readonly version?: number },
+): Service<Procedures> {
   requireName('name of the service', name)
   const { version = 1, procedures, codec, compression } = options ?? {}
   requireInteger(`version of the service "${name}"`, version, 1, 65_535)

@@ -26,12 +26,12 @@ import { rpcClient } from '../rpc/client.ts'
 import { type Interceptor, interceptCall, requireInterceptors } from '../rpc/interceptors.ts'
 import { type Headers, requireHeaders } from '../rpc/request.ts'
 import {
-  type InputOf,
   type OutputOf,
   type Procedures,
   registeredName,
   reportServiceOptions,
   requireService,
+  type SentOf,
   type Service,
 } from '../rpc/service.ts'
 import { clientPicker, type HealthOptions, requireHealth } from './client-picker.ts'
@@ -82,7 +82,7 @@ export interface CallOptions extends Waiting {
 }
 
 export type Client<P extends Procedures> = {
-  readonly [Name in keyof P]: Method<InputOf<P[Name]>, OutputOf<P[Name]>>
+  readonly [Name in keyof P]: Method<SentOf<P[Name]>, OutputOf<P[Name]>>
 }
 
 /** A procedure without an input is called without one: `stock.ping()`. */

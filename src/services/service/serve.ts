@@ -30,8 +30,8 @@ import type { RpcCall } from '../rpc/server/server-call.ts'
 import type { ServedService } from '../rpc/server.ts'
 import {
   type InputOf,
-  type OutputOf,
   type Procedures,
+  type ReturnedOf,
   registeredName,
   reportServiceOptions,
   requireService,
@@ -67,7 +67,7 @@ export type Handlers<P extends Procedures> = {
   readonly [Name in keyof P]: (
     input: InputOf<P[Name]>,
     call: Call,
-  ) => OutputOf<P[Name]> | Refusal | Promise<OutputOf<P[Name]> | Refusal>
+  ) => ReturnedOf<P[Name]> | Refusal | Promise<ReturnedOf<P[Name]> | Refusal>
 }
 
 export interface ServeOptions<P extends Procedures = Procedures> {

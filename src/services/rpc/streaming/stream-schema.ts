@@ -1,5 +1,10 @@
 /** The schema of a stream: it marks the input or the output of a procedure as many values. */
-import { requireSchema, type Schema } from '../../../ports/schema.ts'
+import {
+  requireSchema,
+  type Schema,
+  type SchemaOption,
+  type TypedSchema,
+} from '../../../ports/schema.ts'
 
 export interface StreamSchema<Item> extends Schema<AsyncIterable<Item>> {
   /** Checks each item on arrival. */
@@ -7,7 +12,9 @@ export interface StreamSchema<Item> extends Schema<AsyncIterable<Item>> {
 }
 
 /** Many values, one after the other: as input, as output, or both. Without a schema they come as they were sent. */
-export function streamOf<Item>(schema?: Schema<Item>): Schema<AsyncIterable<Item>> {
+export function streamOf<Item, Sent = Item>(
+  schema?: SchemaOption<Item, Sent>,
+): TypedSchema<AsyncIterable<Item>, AsyncIterable<Sent>> {
   requireSchema('schema of streamOf()', schema)
   const stream: StreamSchema<Item> = {
     streamOf: schema,

@@ -1,0 +1,90 @@
+import { setTimeout as pause } from 'node:timers/promises'
+import {
+  barrier,
+  configuration,
+  election,
+  hybridClock,
+  latch,
+  leased,
+  lock,
+  membership,
+  sequence,
+  swim,
+} from '../../../src/coordination/index.ts'
+import type { HoldfastNode } from '../../../src/index.ts'
+import { limiter, tokenBucket } from '../../../src/resilience/index.ts'
+import {
+  client,
+  discovery,
+  dnsServer,
+  gateway,
+  procedure,
+  registration,
+  serve,
+  service,
+} from '../../../src/services/index.ts'
+import { followSplit } from '../../../src/services/rollout/split-follower.ts'
+import type { BackgroundRow } from '../background-row.ts'
+
+const stock = service('stock', { procedures: { read: procedure() } })
+const ttl = { ttlMs: 6_000 }
+const aborted = ({ signal }: { readonly signal: AbortSignal }) =>
+  new Promise((resolve) => signal.addEventListener('abort', resolve))
+
+/** As an application does: calls again and again, and handles its own errors without a word to the node. */
+function repeat(node: HoldfastNode, call: () => Promise<unknown>): void {
+  void (async () => {
+    while (!node.signal.aborted)
+      await call()
+        .catch(() => {})
+        .then(() => pause(200))
+  })()
+}
+
+export const rows: Record<string, BackgroundRow> = {
+  'held lock': {
+    start: ({ node }) => repeat(node, async () => lock(node, 'own', ttl).run('1', aborted)),
+  },
+  leader: { start: ({ node }) => election(node, 'own', ttl).lead(aborted) },
+  'election observer': { start: ({ node }) => election(node, 'own', ttl) },
+  'leased membership': {
+    start: ({ node }) => membership(node, 'own', { detector: leased(ttl) }).join(),
+  },
+  'swim membership': { start: ({ node }) => membership(node, 'own', { detector: swim() }).join() },
+  configuration: { start: ({ node }) => configuration(node, 'own', { initial: 1 }) },
+  'latch wait': {
+    start: ({ node }) => repeat(node, async () => latch(node, 'own', { parties: 2 }).wait('1')),
+  },
+  'barrier wait': {
+    start: ({ node }) =>
+      repeat(node, async () => barrier(node, 'own', { ...ttl, parties: 2 }).enter('1')),
+  },
+  'sequence prefetch': {
+    only: 'postgres',
+    start: ({ node }) => repeat(node, async () => sequence(node, 'own', { step: 12 }).next()),
+  },
+  'hybrid clock': { start: ({ node }) => repeat(node, async () => hybridClock(node, 'own').now()) },
+  limiter: {
+    start({ node }) {
+      const rate = tokenBucket({ count: 100, everyMs: 1_000 })
+      const limit = limiter(node, 'own', { rate, outage: 'allow' })
+      repeat(node, () => limit.take('1'))
+    },
+  },
+  'served service': {
+    start: ({ node }) => serve(node, stock, { read() {} }, { reportLoad: true }),
+  },
+  registration: { start: ({ node }) => registration(node, 'own', { address: '127.0.0.1:9' }) },
+  discovery: { start: ({ node }) => discovery(node, 'own') },
+  'service client': {
+    start: ({ node }) => repeat(node, async () => client(node, stock, { timeoutMs: 500 }).read()),
+  },
+  gateway: {
+    start: ({ node }) =>
+      gateway(node, 'own', { listen: '127.0.0.1:0', routes: [{ path: '/*', to: 'own' }] }),
+  },
+  'DNS server': {
+    start: ({ node }) => dnsServer(node, 'shop.internal', { listen: '127.0.0.1:0' }),
+  },
+  'traffic split': { start: ({ node }) => void followSplit(node, 'own', node.signal, () => {}) },
+}
