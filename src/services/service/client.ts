@@ -1,3 +1,7 @@
+/**
+ * The client of a service: an object with a method for each procedure. It finds the service through the registry, spreads
+ * its calls, and tries again what may be tried again.
+ */
 import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import {
