@@ -95,6 +95,8 @@ export interface StreamOptions extends ConnectOptions {
   readonly tls?: NetworkTls | undefined
   /** Must be among the names in the listener's certificate. Default: the host of the address. */
   readonly serverName?: string
+  /** The open stream does not keep the process alive. Default `false`. */
+  readonly background?: boolean
 }
 
 export interface ListenOptions {

@@ -180,7 +180,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
 }
 
 /** Nobody has decided anything: another try, or another member, may help. */
-function passes(error: Error & { readonly code: string }): boolean {
+export function passes(error: Error & { readonly code: string }): boolean {
   return ['unavailable', 'outcome-unknown', 'busy'].includes(error.code)
 }
 

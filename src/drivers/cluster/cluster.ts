@@ -2,16 +2,20 @@
  * The driver: leases, registry, records and rates in a small group of members that run inside your own processes
  * (`member.ts`), with no server to install.
  */
+import { isHoldfastError } from '../../errors.ts'
 import { requireGiven, requireInteger, requireRuntime, requireText } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RateCapabilities, RateStore } from '../../ports/rate-store.ts'
 import type { RecordCapabilities, RecordStore } from '../../ports/record-store.ts'
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
 import { rateStore } from '../shared/rates/rate-store.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
-import { clusterLink } from './cluster-connection.ts'
+import { clusterLink, passes } from './cluster-connection.ts'
 import type { Link } from './connection/client-connection.ts'
 import { remoteLeases } from './connection/remote-leases.ts'
 import { remoteRecords } from './connection/remote-records.ts'
@@ -49,6 +53,20 @@ export interface ClusterStores extends AsyncDisposable {
   close(): Promise<void>
 }
 
+const names = optionNames<ClusterOptions>(
+  {
+    members: true,
+    secret: true,
+    tls: true,
+    clusterId: true,
+    callTimeoutMs: true,
+    connectTimeoutMs: true,
+    answerTimeoutMs: true,
+    readFrom: true,
+  },
+  { servers: 'members', hosts: 'members', peers: 'members', password: 'secret' },
+)
+
 /** For `holdfast({ leases: cluster({ members, secret }) })`. */
 export function cluster(
   options: ClusterOptions,
@@ -57,7 +75,41 @@ export function cluster(
   return {
     name: 'cluster',
     offers: { leases: true, registry: true, records: true, rates: true },
-    open: async ({ runtime, namespace }) => clusterStores(runtime, { ...options, namespace }),
+    async open(context) {
+      checkOptionNames(context, 'cluster()', options, names)
+      const { runtime, namespace } = context
+      const { outages, close: endReports } = driverOutages(context)
+      const outage = outages('the connection to the cluster')
+      const stores = openStores(runtime, { ...options, namespace }, (link) =>
+        reported(link, outage),
+      )
+      return {
+        ...stores,
+        close() {
+          endReports()
+          return stores.close()
+        },
+      }
+    },
+  }
+}
+
+/** Heartbeats and polls are calls, and a call goes on asking for seconds before it fails. */
+function reported(link: Link, outage: Outage): Link {
+  const ended = (error: unknown): void => {
+    if (isHoldfastError(error) && passes(error)) outage.failed(error)
+  }
+  return {
+    call<Answer>(method: string, ...values: readonly unknown[]) {
+      const answer = outage.watch(link.call<Answer>(method, ...values))
+      answer.then(outage.recovered, ended)
+      return answer
+    },
+    follow: link.follow,
+    close: link.close,
+    get closed() {
+      return link.closed
+    },
   }
 }
 

@@ -3,8 +3,10 @@
  * others, and serves clients at one port.
  */
 
+import { silentObserver } from '../../observability/observer.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { requireGiven, requireRuntime, requireText } from '../../ports/arguments.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RaftHost, RaftHostStatus, StopReason } from '../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../protocol-hosts/raft/options.ts'
 import { type RaftHostParts, raftHostOf } from '../../protocol-hosts/raft/raft-host.ts'
@@ -59,6 +61,28 @@ export interface ClusterMemberOptions extends MemberCredentials {
   readonly observer?: Observer
 }
 
+const names = optionNames<ClusterMemberOptions>(
+  {
+    id: true,
+    listen: true,
+    advertise: true,
+    peers: true,
+    folder: true,
+    electionMs: true,
+    heartbeatMs: true,
+    readBy: true,
+    snapshotEveryEntries: true,
+    observer: true,
+    secret: true,
+    tls: true,
+    clusterId: true,
+    clientSecret: true,
+    operatorSecret: true,
+    allow: true,
+  },
+  { members: 'peers', directory: 'folder' },
+)
+
 export interface ClusterMember extends AsyncDisposable {
   readonly id: MemberId
   /** With the real port. */
@@ -98,6 +122,12 @@ export async function startMember(
 ): Promise<ClusterMember> {
   requireRuntime(runtime)
   requireGiven('options of the member', options)
+  checkOptionNames(
+    { observer: options.observer ?? silentObserver },
+    'clusterMember()',
+    options,
+    names,
+  )
   requireText('listen', options.listen, 300)
   requireText('folder', options.folder, 4_096)
   const folder = await raftFolder(runtime, options.folder)

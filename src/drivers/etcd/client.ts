@@ -2,10 +2,18 @@
  * etcd client over the JSON gateway: transactions, leases and watches, with no package and no code generation. It moves
  * to another server when one does not answer, and logs in again when its token is too old.
  */
+
 import { type HoldfastError, InvalidArgumentError } from '../../errors.ts'
-import { requireRuntime, shownValue } from '../../ports/arguments.ts'
+import { requireRuntime } from '../../ports/arguments.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
+import { unreported } from '../shared/connection/outages.ts'
+import {
+  type Credentials,
+  requireCredentials,
+  requireServers,
+  shownServer,
+} from '../shared/credentials.ts'
 import { answerWithinMs, failover } from './protocol/failover.ts'
 import { gateway } from './protocol/gateway.ts'
 import {
@@ -53,10 +61,23 @@ export function etcdClient(
   requireRuntime(runtime)
   requireServers('etcd', servers)
   requireCredentials('etcd', credentials)
+  return reportingClient(runtime, servers, credentials, unreported(''))
+}
+
+/** Every watch and heartbeat goes through the client, so its one outage stands for all of them. */
+export function reportingClient(
+  runtime: Runtime,
+  servers: readonly string[],
+  credentials: Credentials,
+  outage: Outage,
+): EtcdClient {
   const { timers, random } = runtime
   const first = Math.floor(random.fraction('etcd-server') * servers.length)
   const http = gateway(timers, credentials)
-  const asking = failover(timers, first, http, requireUrls(servers, credentials), credentials)
+  const asking = failover(timers, first, http, requireUrls(servers, credentials), {
+    ...credentials,
+    outage,
+  })
   const { ask, close } = asking
 
   const client: EtcdClient = {
@@ -99,7 +120,7 @@ export function requireUrls(servers: readonly string[], { tls }: Credentials = {
   return servers.map((server) => {
     if (URL.canParse(server) && scheme.test(server)) return new URL(server)
     throw new InvalidArgumentError(
-      `a server of etcd() is ${shownValue(server)}; expected ${expected}`,
+      `a server of etcd() is ${shownServer(server)}; expected ${expected}`,
     )
   })
 }

@@ -1,36 +1,67 @@
 /**
  * etcd as a driver for `holdfast()`: `leases: etcd(['https://etcd-1:2379', …])`.
  */
+
 import type { Driver } from '../../ports/driver.ts'
+import { checkOptionNames } from '../../ports/options/option-names.ts'
 import { withCleanup } from '../shared/agreement/lease-cleanup.ts'
-import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
-import { etcdClient, requireUrls } from './client.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { serversOf } from '../shared/connection/servers.ts'
+import {
+  type Credentials,
+  credentialNames,
+  requireCredentials,
+  requireServers,
+} from '../shared/credentials.ts'
+import { reportingClient, requireUrls } from './client.ts'
 import { etcdLeases } from './leases.ts'
 import { etcdRecords } from './records.ts'
 import { etcdRegistry } from './registry.ts'
 
 /**
  * Leases, registry and records in etcd. Records have no due times: what needs them refuses it by name, at start.
- * @param servers URLs of its servers; with `https:` connections use TLS. A few are enough.
+ * @param servers URLs of its servers; with `https:` connections use TLS. A few are enough. One string may name
+ * several, and a login: `https://user:password@etcd-1:2379,etcd-2:2379`.
  */
 export function etcd(
-  servers: readonly string[],
+  servers: string | readonly string[],
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
+  if (typeof servers === 'string') {
+    const named = serversOf(servers, credentials, {
+      driver: 'etcd()',
+      schemes: ['http', 'https'],
+      example: 'https://host-1:2379,host-2:2379',
+      portDefault: 2379,
+    })
+    return etcd(
+      named.addresses.map((address) => `${named.url.scheme}://${address}`),
+      named.credentials,
+    )
+  }
   requireServers('etcd', servers)
   requireCredentials('etcd', credentials)
   requireUrls(servers, credentials)
   return {
     name: 'etcd',
     offers: { leases: true, registry: true, records: true },
-    async open({ runtime, namespace }) {
-      const client = etcdClient(runtime, servers, credentials)
+    async open(context) {
+      checkOptionNames(context, 'etcd()', credentials, credentialNames)
+      const { runtime, namespace } = context
+      const { outages, close: endReports } = driverOutages(context)
+      const client = reportingClient(
+        runtime,
+        servers,
+        credentials,
+        outages('the connection to etcd'),
+      )
       const leases = etcdLeases(client, { runtime, namespace })
       return {
         leases: withCleanup(runtime, leases),
         registry: etcdRegistry(client, { runtime, namespace }),
         records: etcdRecords(client, { runtime, namespace }),
         async close() {
+          endReports()
           await leases.close()
           client.close()
         },

@@ -195,7 +195,7 @@ export function etcdRecords(
       requireRecordName(space, key)
       requireAddition(addition)
       // So that the first addition with an id is one round trip, too. Without it that one asks again.
-      ends.leaseFor(retainMsDefault).catch(() => {})
+      ends.leaseFor(retainMsDefault).catch(() => {}) // the write that needs it asks again
       return inTurn(`${space}\0${key}`, () => add(space, key, addition))
     },
 
@@ -235,6 +235,7 @@ export function etcdRecords(
             for await (const _ of client.watch(keys, { revision: revision + 1n }, signal)) wake()
           } catch (error) {
             if ((error as { code?: string }).code === 'closed') return
+            // The client has reported it.
             await sleep(timers, 500, { signal, background: true }).catch(() => {})
           }
         }

@@ -2,9 +2,11 @@
  * Request routing: finds the leaders of partitions, and gives each request a time limit. After a failure the next request
  * gets a new client, since neither library leaves a paused broker by itself.
  */
+
 import { ClosedError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { answerWithin } from '../shared/answer-within.ts'
+import { processHold } from '../shared/connection/process-hold.ts'
 import {
   brokerTimeoutMs,
   isKafkaError,
@@ -52,6 +54,7 @@ export function kafkaCluster(newClient: () => KafkaClient, timers: Timers): Kafk
   const sessions = new Set<Session>()
   let current: Session | undefined
   let isClosed = false
+  const hold = processHold(timers)
 
   /** A client that is replaced first finishes its other requests: their brokers may be healthy. */
   async function inSession<Answer>(work: (session: Session) => Promise<Answer>): Promise<Answer> {
@@ -60,6 +63,7 @@ export function kafkaCluster(newClient: () => KafkaClient, timers: Timers): Kafk
     const session = current
     sessions.add(session)
     session.requests += 1
+    hold.begin()
     try {
       return await work(session)
     } catch (error) {
@@ -67,6 +71,7 @@ export function kafkaCluster(newClient: () => KafkaClient, timers: Timers): Kafk
       throw error
     } finally {
       session.requests -= 1
+      hold.end()
       if (session !== current && session.requests === 0) {
         sessions.delete(session)
         session.client.close()

@@ -1,21 +1,31 @@
 /**
- * Apache Kafka as a driver for `holdfast()`: `logs: kafka(['kafka-1:9092'])`.
+ * Apache Kafka as a driver for `holdfast()`: `logs: kafka('kafka://kafka-1:9092')`.
  */
+
+import { rootCertificates } from 'node:tls'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { serversOf } from '../shared/connection/servers.ts'
 import { offsetLogStore } from '../shared/logs/offset-log.ts'
 import type { KafkaClient } from './client.ts'
 import { type KafkaJs, kafkaJsClient } from './kafkajs-client.ts'
 import { kafkaLogs } from './logs.ts'
 import { type KafkaCredentials, platformaticClients } from './platformatic-client.ts'
 
+const names = optionNames<KafkaCredentials>(
+  { tls: true, user: true, password: true, mechanism: true },
+  { ssl: 'tls', sasl: 'user', username: 'user' },
+)
+
 /**
  * Logs on Kafka. It opens connections of its own, and closes them with the node.
- * @param brokers addresses, for the `@platformatic/kafka` that is installed beside this package; or your `new Kafka(…)`
- * of KafkaJS, which brings its own credentials.
+ * @param brokers a `kafka://` or `kafka+ssl://` URL or a list of `host:port`, which need the package
+ * `@platformatic/kafka`; or your `new Kafka(…)` of KafkaJS, which brings its own credentials.
  */
 export function kafka(
-  brokers: readonly string[] | KafkaJs,
+  brokers: string | readonly string[] | KafkaJs,
   credentials?: KafkaCredentials,
 ): Driver<'logs'> {
   const load = clientsOf(brokers, credentials)
@@ -23,9 +33,13 @@ export function kafka(
     name: 'kafka',
     offers: { logs: true },
     async open(context) {
-      const broker = kafkaLogs(await load(), context)
+      checkOptionNames(context, 'kafka()', credentials, names)
+      const newClient = await load()
+      const { outages, close: endReports } = driverOutages(context)
+      const broker = kafkaLogs(newClient, context, outages)
       const logs = offsetLogStore(broker, context)
       async function close(): Promise<void> {
+        endReports()
         broker.close() // first, so that no member waits for a silent broker
         await logs.close()
       }
@@ -38,12 +52,33 @@ const isKafkaJs = (given: unknown): given is KafkaJs =>
   typeof (given as KafkaJs | undefined)?.consumer === 'function'
 
 function clientsOf(
-  brokers: readonly string[] | KafkaJs,
+  brokers: string | readonly string[] | KafkaJs,
   credentials: KafkaCredentials | undefined,
 ): () => Promise<() => KafkaClient> {
+  if (typeof brokers === 'string') return clientsOfUrl(brokers, credentials)
   if (!isKafkaJs(brokers)) return platformaticClients(brokers, credentials)
   if (credentials === undefined) return async () => () => kafkaJsClient(brokers)
   throw new InvalidArgumentError(
     'kafka() got a client and credentials; expected them in new Kafka({ ssl, sasl })',
   )
+}
+
+function clientsOfUrl(
+  given: string,
+  extra: KafkaCredentials = {},
+): () => Promise<() => KafkaClient> {
+  const { url, addresses, credentials } = serversOf(given, extra, {
+    driver: 'kafka()',
+    schemes: ['kafka', 'kafka+ssl'],
+    example: 'kafka://host-1:9092,host-2:9092, or kafka+ssl:// for TLS',
+    parameters: ['mechanism'],
+    portDefault: 9092,
+  })
+  const mechanism = url.query.get('mechanism')?.toUpperCase() as KafkaCredentials['mechanism']
+  return platformaticClients(addresses, {
+    ...(url.scheme === 'kafka+ssl' && { tls: () => ({ ca: rootCertificates.join('\n') }) }),
+    ...(mechanism && { mechanism }),
+    // An `undefined` must not turn off what the URL asks for.
+    ...Object.fromEntries(Object.entries(credentials).filter(([, value]) => value !== undefined)),
+  })
 }

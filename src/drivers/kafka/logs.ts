@@ -2,6 +2,7 @@
  * Logs in Kafka: the log `orders` of the namespace `shop` is the topic `shop.orders`. Appends wait for all replicas in
  * sync, and only one request for a partition is under way, which keeps the order of a key.
  */
+
 import {
   CapabilityMissingError,
   InvalidArgumentError,
@@ -12,6 +13,7 @@ import {
 import type { DriverContext } from '../../ports/driver.ts'
 import type { LogShape } from '../../ports/log-store.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import type { Outages } from '../shared/connection/outages.ts'
 import { logDefaults } from '../shared/logs/log-arguments.ts'
 import type { PlacedEntry } from '../shared/logs/log-engine.ts'
 import { allAppended, type OffsetLog } from '../shared/logs/offset-log.ts'
@@ -108,6 +110,7 @@ async function produce(
 export function kafkaLogs(
   newClient: () => KafkaClient,
   { runtime, namespace }: DriverContext,
+  outages: Outages,
 ): OffsetLog & { close(): void } {
   const { clock, timers } = runtime
   const writing = kafkaCluster(newClient, timers)
@@ -216,7 +219,14 @@ export function kafkaLogs(
       const found = await at(timeMs)
       return found < 0 ? end : found
     },
-    listen: (log, listener) => watchEnds(newClient, runtime, named(log), listener),
+    listen: (log, listener) =>
+      watchEnds(
+        newClient,
+        runtime,
+        named(log),
+        listener,
+        outages(`the watch of the Kafka topic ${named(log)}`),
+      ),
     close() {
       writing.close()
       reading.close()

@@ -1,9 +1,11 @@
 /**
  * Kafka client over `@platformatic/kafka`, which does the wire format, compression, TLS and SASL.
  */
+
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireOneOf } from '../../ports/arguments.ts'
 import { loadTls } from '../../runtime/tls/credentials.ts'
+import { unref } from '../shared/connection/process-hold.ts'
 import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
 import {
   allReplicas,
@@ -89,6 +91,7 @@ function platformaticClient(
     })
     kept.connection.on('error', () => {}) // its requests fail, too
     await kept.connection.connect(host, port)
+    unref(Reflect.get(kept.connection, 'socket')) // `kafkaCluster` keeps the process alive during a request
     return kept.connection
   }
 

@@ -1,7 +1,9 @@
 /**
  * Reading from Kafka: pages at any offset, the bounds of partitions, and a long poll that notifies of new records.
  */
+
 import { backoffMs } from '../../runtime/backoff.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { LogListener } from '../shared/logs/log-engine.ts'
@@ -147,6 +149,7 @@ export function watchEnds(
   { timers, random }: Runtime,
   topic: string,
   listener: LogListener,
+  outage: Outage,
 ): () => void {
   const stopped = new AbortController()
   const { signal } = stopped
@@ -162,6 +165,7 @@ export function watchEnds(
         ends.set(partition, end)
       }
       failures = 0
+      outage.recovered()
     }
   }
 
@@ -171,8 +175,10 @@ export function watchEnds(
       cluster = own
       try {
         await Promise.all((await own.byLeader(topic)).map((list) => pollLeader(own, list)))
-      } catch {
-        failures += 1 // the readers report it
+      } catch (error) {
+        failures += 1
+        // The first failure may be a change of leader.
+        if (failures > 1 && !signal.aborted) outage.failed(error)
       }
       own.close()
       const pauseMs = backoffMs(backoff, random, 'kafka-watch', failures)

@@ -1,6 +1,7 @@
 /**
  * LeaseStore in MariaDB. There is no line and there are no wake-ups: who waits asks again, less and less often.
  */
+
 import type {
   LeaseAnswer,
   LeaseCapabilities,
@@ -8,6 +9,7 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { swept } from '../shared/connection/outages.ts'
 import { answerOf, renewedLease } from '../shared/lease-answers.ts'
 import {
   requireAttempt,
@@ -81,7 +83,11 @@ export function mariadbLeases(
   }
   async function sweep(): Promise<void> {
     // Nothing is lost if it fails: the next one looks at the same names.
-    const [rows = []] = await connection.call('holdfast_lease_sweep', [sweptTo]).catch(() => [])
+    const [rows = []] =
+      (await swept(
+        connection.outages('the sweep of expired leases in MariaDB'),
+        connection.call('holdfast_lease_sweep', [sweptTo]),
+      )) ?? []
     const [page] = rows as readonly { readonly last: string | null }[]
     if (page) sweptTo = page.last ?? ''
   }

@@ -1,6 +1,7 @@
 /**
  * RecordStore in MariaDB: each write is one call of a procedure, and `SKIP LOCKED` hands out records whose time has come.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type {
@@ -10,6 +11,7 @@ import type {
   Taken,
 } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { swept } from '../shared/connection/outages.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { polledChanges } from '../shared/polling/polled-changes.ts'
 import {
@@ -54,10 +56,14 @@ export function mariadbRecords(
   { namespace, timers }: MariadbRecordsOptions,
 ): RecordStore & { close(): void } {
   const scope = (space: string): string => scopeOf(namespace, space)
-  const changes = polledChanges(timers, async (topic) => {
-    const [row] = await connection.query<{ woke: string | null }>(wokeStatement, [topic])
-    return row?.woke ?? null
-  })
+  const changes = polledChanges(
+    timers,
+    connection.outages('polling for changed records in MariaDB'),
+    async (topic) => {
+      const [row] = await connection.query<{ woke: string | null }>(wokeStatement, [topic])
+      return row?.woke ?? null
+    },
+  )
   let sweepPlanned = false
 
   /** Only who writes leaves something to remove, so an idle process asks nothing. */
@@ -65,10 +71,13 @@ export function mariadbRecords(
     if (sweepPlanned) return
     sweepPlanned = true
     const sweep = async (): Promise<void> => {
-      const [rows = []] = await connection.call('holdfast_record_sweep', []).catch(() => [])
+      const sweeping = connection.outages('the sweep of expired records in MariaDB')
+      const [rows = []] =
+        (await swept(sweeping, connection.call('holdfast_record_sweep', []))) ?? []
       sweepPlanned = false
       const [found] = rows as readonly { readonly more: number }[]
       if (Number(found?.more) === 1) planSweep(0)
+      else if (sweeping.isFailing) planSweep()
     }
     timers.schedule(delayMs, () => void sweep(), { background: true })
   }

@@ -3,6 +3,7 @@
  * item in its place; a second item, which only one can add, keeps the other loaders away. The log of changed keys is a
  * counter and an item for each of its numbers.
  */
+
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { ConfigurationError, UnavailableError } from '../../errors.ts'
@@ -20,6 +21,7 @@ import {
   valueMaxBytes,
 } from '../shared/cache/cache-store.ts'
 import { type Changes, changesMax } from '../shared/cache/change-log.ts'
+import type { Outages } from '../shared/connection/outages.ts'
 import { scopeOf } from '../shared/names.ts'
 import { flagOf, type MemcachedConnection, type Reply } from './client.ts'
 
@@ -32,7 +34,11 @@ const capabilities: CacheCapabilities = {
 
 export function memcachedCache(
   { ask }: Pick<MemcachedConnection, 'ask'>,
-  { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
+  {
+    runtime,
+    namespace,
+    outages,
+  }: { readonly runtime: Runtime; readonly namespace: string; readonly outages?: Outages },
 ): CacheStore {
   function itemOf({ space, key }: CacheKey): string {
     const name = scopeOf(namespace, scopeOf(space, key))
@@ -118,7 +124,7 @@ export function memcachedCache(
       change(space, [key], (item) => stored(item, value, retainMs)),
     drop: (space, keys) => change(space, keys, (item) => `md ${item}`),
   }
-  return cacheStore(engine, runtime.timers)
+  return cacheStore(engine, runtime.timers, outages)
 }
 
 const secondsOf = (durationMs: number): number => Math.ceil(durationMs / 1_000)

@@ -5,17 +5,23 @@
  * Ours, because no client on npm can serve a lock: `memjs` has no compare-and-set, `memcache` drops the ids that it needs,
  * and `memcached` runs the program `ping` when a server is away, which ends the process where there is none.
  */
+
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ClosedError,
   type HoldfastError,
   InvalidArgumentError,
+  isHoldfastError,
   OutcomeUnknownError,
   UnavailableError,
 } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { answerWithin } from '../shared/answer-within.ts'
+import { processHold } from '../shared/connection/process-hold.ts'
+import { addressesOf, connectionUrl, noClientError } from '../shared/connection/url.ts'
+import { shownServer } from '../shared/credentials.ts'
 
 export interface Reply {
   /** `HD`: done. `VA`: a value. `EN`, `NF`: no such item. `NS`: not stored. `EX`: it has changed. */
@@ -55,38 +61,33 @@ export function memcachedConnection(
   address: string,
   { network, timers }: Pick<Runtime, 'network' | 'timers'>,
 ): MemcachedConnection {
-  let connected: Promise<Session> | undefined
+  const hold = processHold(timers)
+  const connected = openOnce(connect)
   let closed = false
   let sessions = 0
 
   async function connect(): Promise<Session> {
-    const stream = await network.connect(address, { timeoutMs: connectWithinMs })
+    const stream = await network.connect(address, { timeoutMs: connectWithinMs, background: true })
     sessions += 1
-    return openSession(stream, sessions, () => {
-      connected = undefined
-    })
+    return openSession(stream, sessions, () => connected.forget())
   }
 
   return {
     async ask(commands, session) {
       if (closed) throw new ClosedError('the connection to memcached was closed')
-      connected ??= connect().catch((error: unknown) => {
-        connected = undefined
-        throw error
-      })
-      const current = await connected
+      const current = await connected()
       if (session !== undefined && session !== current.number) return []
       const giveUp = (): void => current.end('it is silent')
       const asked = current.ask(commands)
-      return answerWithin(timers, answerWithinMs, asked, giveUp).catch((cause) => {
-        throw cause instanceof Error && 'outcome' in cause
+      return answerWithin(timers, answerWithinMs, hold.during(asked), giveUp).catch((cause) => {
+        throw isHoldfastError(cause)
           ? cause
           : new OutcomeUnknownError('memcached did not answer', { cause })
       })
     },
     close() {
       closed = true
-      connected?.then((current) => current.end('it was closed')).catch(() => {}) // there was none
+      void connected.settled().then((current) => current?.end('it was closed'))
     },
   }
 }
@@ -135,7 +136,7 @@ function openSession(stream: ByteStream, number: number, over: () => void): Sess
       }
     },
     ended: () => end('by the server'),
-    failed: (error) => end(error.message),
+    failed: (error) => end(errorMessage(error)),
   })
 
   return {
@@ -174,11 +175,21 @@ function nextReply(
   return { reply: { code, flags, value: received.slice(start, end) }, length: end + 2 }
 }
 
-/** @throws {InvalidArgumentError} no `host:port`. */
-export function requireAddress(address: string): void {
-  if (typeof address === 'string' && /^[^\s/]{1,255}:\d{1,5}$/.test(address)) return
-  const expected = 'host:port, such as "cache-1:11211"'
+/** @returns `host:port`. @throws {InvalidArgumentError} */
+export function addressOf(given: string): string {
+  const example = 'host:port, such as "cache-1:11211", or memcached://cache-1:11211'
+  if (typeof given !== 'string') throw noClientError('address of memcached()', given, example)
+  const text = given.trim()
+  if (/^[^\s/@]{1,255}:\d{1,5}$/.test(text)) return text
+  if (!text.includes('://')) {
+    throw new InvalidArgumentError(
+      `address of memcached() is ${shownServer(given)}; expected ${example}`,
+    )
+  }
+  const rules = { schemes: ['memcached', 'memcache'], path: /^\/?$/, parameters: [] }
+  const url = connectionUrl(text, { driver: 'memcached()', example, ...rules })
+  if (url.user === undefined && url.password === undefined) return addressesOf(url, 11211).join()
   throw new InvalidArgumentError(
-    `address of memcached() is ${shownValue(address)}; expected ${expected}`,
+    'the URL of memcached() has a login; expected none: this driver does not speak SASL',
   )
 }

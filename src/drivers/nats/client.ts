@@ -2,14 +2,18 @@
  * NATS client: the part of the user's connection that the driver needs, and its failures sorted by outcome. JetStream is
  * JSON over requests, so the driver needs no second package.
  */
+
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ConfigurationError,
   InvalidArgumentError,
   OutcomeUnknownError,
   UnavailableError,
 } from '../../errors.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
 
 export interface NatsMessage {
   readonly data: Uint8Array
@@ -45,6 +49,7 @@ export interface NatsClient {
   inbox(): string
   /** Calls back when the connection breaks and when it is back. @returns unsubscribes. */
   onChange(callback: () => void): () => void
+  readonly outages: Outages
 }
 
 export const answerWithinMs = 5_000
@@ -73,16 +78,21 @@ function stateOf(connection: NatsConnection): ConnectionState {
   return state
 }
 
-export function natsClient(connection: NatsConnection, { random }: Runtime): NatsClient {
+export function natsClient(
+  connection: NatsConnection,
+  { random }: Runtime,
+  outages: Outages = unreported,
+): NatsClient {
   const state = stateOf(connection)
   const inbox = `_INBOX.${random.id('nats-inbox')}`
   let inboxes = 0
   return {
     connection,
+    outages,
     async request(subject, data) {
       if (connection.isClosed()) {
         const cause = await connection.closed()
-        const why = cause instanceof Error ? ` (${cause.message})` : ''
+        const why = cause ? ` (${errorMessage(cause)})` : ''
         throw new UnavailableError(`the connection to NATS is closed for good${why}`, { cause })
       }
       if (state.isDown) throw new UnavailableError('the connection to NATS is down')
@@ -101,8 +111,17 @@ export function natsClient(connection: NatsConnection, { random }: Runtime): Nat
   }
 }
 
+/** @returns ends the reports. */
+export function reportConnection({ connection, onChange }: NatsClient, outage: Outage): () => void {
+  const state = stateOf(connection)
+  return onChange(() => {
+    if (state.isDown) outage.failed(new UnavailableError('the client is reconnecting'))
+    else outage.recovered()
+  })
+}
+
 function natsError(subject: string, cause: unknown): Error {
-  const text = cause instanceof Error ? cause.message : String(cause)
+  const text = errorMessage(cause)
   // Not so for a refused subscription: there the request has arrived, and only its answer cannot.
   if (/permissions violation for publish/i.test(text)) {
     return new ConfigurationError(`NATS refuses this user: ${text}`, { cause })

@@ -1,6 +1,7 @@
 /**
  * OpenSearch client port: REST requests over the user's client, and what their failures mean.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ConfigurationError,
   InvalidArgumentError,
@@ -41,7 +42,10 @@ export function opensearchRequests(client: OpensearchClient): Send {
       )
       return body as Answer
     } catch (cause) {
-      const { statusCode, message } = cause as Error & { readonly statusCode?: number }
+      const { statusCode, meta } = Object(cause)
+      // The error holds the connection and the request, and with them the `authorization` header.
+      if (meta?.meta) meta.meta = { attempts: meta.meta.attempts }
+      const message = errorMessage(cause)
       const options = { cause }
       const text = `OpenSearch: ${message}`
       if (statusCode === 401 || statusCode === 403) throw new ConfigurationError(text, options)

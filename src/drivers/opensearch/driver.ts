@@ -1,29 +1,38 @@
 /**
- * OpenSearch as a driver for `holdfast()`: `search: opensearch(client)`.
+ * OpenSearch as a driver for `holdfast()`: `search: opensearch('https://localhost:9200')`.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+
 import type { Driver } from '../../ports/driver.ts'
+import { noClientError } from '../shared/connection/url.ts'
 import { type OpensearchClient, opensearchRequests } from './client.ts'
 import { opensearchStore } from './search.ts'
+import { type OpenClient, urlClient } from './url-client.ts'
 
 /**
  * Search on your OpenSearch cluster, which keeps the shards and their copies itself.
- * @param client of `@opensearch-project/opensearch`. Its `requestTimeout` bounds a write. It stays open when the node stops.
+ * @param server an `https://` or `http://` URL, which needs the package `@opensearch-project/opensearch`: the driver makes
+ * a client and closes it when the node stops. Or your client, which stays open. Its `requestTimeout` bounds a write.
  * @experimental
  */
-export function opensearch(client: OpensearchClient): Driver<'search'> {
-  if (typeof client?.transport?.request !== 'function') {
-    throw new InvalidArgumentError(
-      `client of opensearch() is ${shownValue(client)}; expected a Client of @opensearch-project/opensearch`,
-    )
-  }
+export function opensearch(server: string | OpensearchClient): Driver<'search'> {
+  const openClient = typeof server === 'string' ? urlClient(server) : borrowed(server)
   return {
     name: 'opensearch',
     offers: { search: true },
-    open: async (context) => ({
-      search: opensearchStore(opensearchRequests(client), context),
-      async close() {},
-    }),
+    async open(context) {
+      const { client, close } = await openClient()
+      return { search: opensearchStore(opensearchRequests(client), context), close }
+    },
   }
+}
+
+function borrowed(client: OpensearchClient): OpenClient {
+  if (typeof client?.transport?.request === 'function') {
+    return async () => ({ client, close: async () => {} })
+  }
+  throw noClientError(
+    'client of opensearch()',
+    client,
+    'a Client of @opensearch-project/opensearch, or an https:// URL',
+  )
 }

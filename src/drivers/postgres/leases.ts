@@ -2,6 +2,7 @@
  * LeaseStore in Postgres. Locks that nobody waits for travel many in one statement, with one commit; all else is a
  * function for each question.
  */
+
 import type {
   Lease,
   LeaseAnswer,
@@ -10,6 +11,7 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { swept } from '../shared/connection/outages.ts'
 import { answerOf, renewedLease } from '../shared/lease-answers.ts'
 import {
   isShared,
@@ -135,10 +137,11 @@ export function postgresLeases(
   }
   async function sweep(): Promise<void> {
     // Nothing is lost if it fails: the next one looks at the same names.
-    const rows = await connection
-      .query<{ last: string | null }>(sweepStatement, [sweptTo])
-      .catch(() => [])
-    if (rows[0]) sweptTo = rows[0].last ?? ''
+    const rows = await swept(
+      connection.outages('the sweep of expired leases in Postgres'),
+      connection.query<{ last: string | null }>(sweepStatement, [sweptTo]),
+    )
+    if (rows?.[0]) sweptTo = rows[0].last ?? ''
   }
 
   return {

@@ -2,6 +2,7 @@
  * RecordStore in Postgres: what is written in one turn of the event loop shares one statement and one commit, and
  * `SKIP LOCKED` hands out records whose time has come.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type {
@@ -11,6 +12,7 @@ import type {
   Taken,
 } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { swept } from '../shared/connection/outages.ts'
 import { keptSubscription } from '../shared/kept-subscription.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import {
@@ -63,9 +65,11 @@ export function postgresRecords(
     if (sweepPlanned) return
     sweepPlanned = true
     const sweep = async (): Promise<void> => {
-      const rows = await connection.query<{ more: boolean }>(sweepStatement).catch(() => [])
+      const sweeping = connection.outages('the sweep of expired records in Postgres')
+      const rows = await swept(sweeping, connection.query<{ more: boolean }>(sweepStatement))
       sweepPlanned = false
-      if (rows[0]?.more) planSweep(0)
+      if (rows?.[0]?.more) planSweep(0)
+      else if (sweeping.isFailing) planSweep()
     }
     timers.schedule(delayMs, () => void sweep(), { background: true })
   }

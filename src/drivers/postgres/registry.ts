@@ -79,7 +79,7 @@ export function postgresRegistry(
         return connection.listen(registryChannel, { message, missed: notify })
       }),
   }
-  return registryOfCalls(runtime, calls, capabilities, lookEveryMs)
+  return registryOfCalls(runtime, calls, capabilities, lookEveryMs, connection.outages)
 }
 
 interface EntryRow {

@@ -2,6 +2,7 @@
  * AMQP 0-9-1 client port: the part of amqplib that is used here, and connections and channels that are opened anew
  * after they were lost.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
@@ -11,6 +12,7 @@ import {
 } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { unref } from '../shared/connection/process-hold.ts'
 
 export interface AmqpMessage {
   readonly content: Uint8Array
@@ -88,6 +90,7 @@ export function keptConnection(
     const connection = await within(timers, connect(heartbeat))
     connection.on('error', () => {}) // 'close' follows
     requireHeartbeat(connection, heartbeat)
+    unrefConnection(connection)
     last = connection
     return connection
   })
@@ -98,6 +101,12 @@ export function keptConnection(
       if (last !== undefined) cut(last)
     },
   }
+}
+
+/** amqplib has no `unref`, so this reaches into it. The store keeps the process alive while a call or a consumer runs. */
+function unrefConnection(connection: AmqpConnection): void {
+  const { stream, heartbeater } = Object(Reflect.get(connection, 'connection'))
+  for (const handle of [stream, heartbeater?.sendTimer, heartbeater?.recvTimer]) unref(handle)
 }
 
 /** Ends what is left of it. Else it would keep the process alive until its heartbeats are missed. */
@@ -116,7 +125,7 @@ export function keptChannel(connection: Kept<AmqpConnection>): Kept<AmqpChannel>
 export function keptConfirmChannel(connection: Kept<AmqpConnection>): Kept<AmqpConfirmChannel> {
   return kept(async () => {
     const channel = (await (await connection.get()).createConfirmChannel()) as AmqpConfirmChannel
-    channel.on('error', () => {})
+    channel.on('error', () => {}) // 'close' follows
     return channel
   })
 }
@@ -185,7 +194,7 @@ function within(timers: Timers, opening: Promise<AmqpConnection>): Promise<AmqpC
         resolve(connection)
         if (!isLate) return
         connection.on('error', () => {})
-        connection.close().catch(() => {})
+        connection.close().catch(() => {}) // gone already
       },
       (error: unknown) => {
         timer.cancel()
@@ -200,7 +209,7 @@ function requireHeartbeat(connection: AmqpConnection, asked: number): void {
   const inner: unknown = Reflect.get(connection, 'connection')
   const agreed: unknown = typeof inner === 'object' && inner && Reflect.get(inner, 'heartbeat')
   if (typeof agreed !== 'number' || (agreed > 0 && agreed <= asked)) return
-  connection.close().catch(() => {})
+  connection.close().catch(() => {}) // gone already
   throw new ConfigurationError(
     `the connection for rabbitmq() has a heartbeat of ${agreed} s; expected ${asked} s: pass on what your function is given`,
   )
@@ -211,16 +220,16 @@ const refusals = new Set<unknown>([403, 405, 406, 530, 540])
 
 export function amqpError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause)) return cause as HoldfastError
-  const { code, message } = Object(cause) as { code?: unknown; message?: unknown }
-  // amqplib gives no code for a refused login.
+  const { code } = Object(cause) as { code?: unknown }
+  const message = errorMessage(cause)
   // A refused login has its code in the text only.
-  if (/^Handshake terminated by server: 403/.test(String(message))) {
+  if (/^Handshake terminated by server: 403/.test(message)) {
     const remedy = 'check the user and the password that rabbitmq() gets'
     return new ConfigurationError(`RabbitMQ refuses: ${message}; ${remedy}`, { cause })
   }
-  return refusals.has(code) || String(message).includes('403 (ACCESS-REFUSED)')
+  return refusals.has(code) || message.includes('403 (ACCESS-REFUSED)')
     ? new ConfigurationError(`RabbitMQ refuses: ${message}`, { cause })
-    : new UnavailableError(`RabbitMQ cannot be used: ${message ?? cause}`, { cause })
+    : new UnavailableError(`RabbitMQ cannot be used: ${message}`, { cause })
 }
 
 export const isMissingQueue = (error: unknown): boolean =>

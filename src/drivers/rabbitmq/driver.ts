@@ -1,9 +1,11 @@
 /**
  * RabbitMQ as a driver for `holdfast()`: `queues: rabbitmq('amqp://localhost')`.
  */
-import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
-import { requireText, shownValue } from '../../ports/arguments.ts'
+
+import { ConfigurationError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { connectionUrl, noClientError } from '../shared/connection/url.ts'
 import type { ConnectAmqp } from './client.ts'
 import { rabbitmqQueues } from './queues.ts'
 
@@ -16,31 +18,37 @@ import { rabbitmqQueues } from './queues.ts'
 export function rabbitmq(connect: string | ConnectAmqp): Driver<'queues'> {
   const open = typeof connect === 'string' ? connectTo(connect) : connect
   if (typeof open !== 'function') {
-    throw new InvalidArgumentError(
-      `rabbitmq() got ${shownValue(connect)}; expected 'amqp://…' or (heartbeat) => amqplib.connect({ hostname, heartbeat })`,
-    )
+    const expected = `'amqp://…' or (heartbeat) => amqplib.connect({ hostname, heartbeat })`
+    throw noClientError('the argument of rabbitmq()', connect, expected)
   }
   return {
     name: 'rabbitmq',
     offers: { queues: true },
-    async open({ runtime, namespace }) {
-      const queues = rabbitmqQueues(open, { runtime, namespace })
-      return { queues, close: queues.close }
+    async open(context) {
+      const { runtime, namespace } = context
+      const { outages, close: endReports } = driverOutages(context)
+      const queues = rabbitmqQueues(open, { runtime, namespace, outages })
+      return {
+        queues,
+        close() {
+          endReports()
+          return queues.close()
+        },
+      }
     },
   }
 }
 
 function connectTo(address: string): ConnectAmqp {
-  requireText('address of rabbitmq()', address, 2_048)
-  const url = URL.canParse(address) ? new URL(address) : undefined
-  if (url === undefined || !/^amqps?:$/.test(url.protocol)) {
-    // Not shown: it may have a password.
-    throw new InvalidArgumentError(
-      'the address of rabbitmq() is no URL of RabbitMQ; expected amqp://…',
-    )
-  }
+  const { href } = connectionUrl(address, {
+    driver: 'rabbitmq()',
+    schemes: ['amqp', 'amqps'],
+    example: 'amqp://user@host:5672/vhost, or amqps:// for TLS',
+    isHostOptional: true,
+    isAtInPath: true,
+  })
   return async (heartbeat) => {
-    const withHeartbeat = new URL(url)
+    const withHeartbeat = new URL(href)
     withHeartbeat.searchParams.set('heartbeat', String(heartbeat))
     return (await loadAmqplib()).connect(withHeartbeat.href)
   }

@@ -6,10 +6,13 @@
  * back. What can be added from outside is added by `messaging/composed`. `stats` tells what this process has in flight,
  * and an age that it has seen itself.
  */
+
 import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { QueueCapabilities, QueueStore, Settlement } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
+import { processHold } from '../shared/connection/process-hold.ts'
 import {
   requireMessage,
   requireQueue,
@@ -39,6 +42,7 @@ export interface RabbitmqQueuesOptions {
   readonly runtime: Runtime
   /** Begins the name of every queue. */
   readonly namespace: string
+  readonly outages?: Outages
 }
 
 export interface ClosableQueueStore extends QueueStore {
@@ -76,7 +80,7 @@ interface OpenedQueue {
 
 export function rabbitmqQueues(
   connect: ConnectAmqp,
-  { runtime, namespace }: RabbitmqQueuesOptions,
+  { runtime, namespace, outages = unreported }: RabbitmqQueuesOptions,
 ): ClosableQueueStore {
   const { clock, timers, random } = runtime
   const sending = keptConnection(connect, senderHeartbeat, timers)
@@ -88,6 +92,7 @@ export function rabbitmqQueues(
   const queues = new Map<string, OpenedQueue>()
   const inflows = new Set<Promise<void>>()
   const closed = new AbortController()
+  const hold = processHold(timers)
   let deaths = 0
 
   /** The last three digits keep those of several processes apart. */
@@ -182,7 +187,7 @@ export function rabbitmqQueues(
     return known
   }
 
-  return {
+  const stores: ClosableQueueStore = {
     capabilities,
     async declare(queue, wanted) {
       requireSettings(wanted)
@@ -221,7 +226,7 @@ export function rabbitmqQueues(
       const connection = connectionFor(wanted.ttlMs)
       const inflow = rabbitmqConsumer({
         ...wanted,
-        ...{ runtime, capabilities, receiver, closed: closed.signal, queue: names.ready },
+        ...{ runtime, capabilities, receiver, outages, closed: closed.signal, queue: names.ready },
         async connect() {
           await commands.make(names.ready)
           return openChannel(await connection.get())
@@ -232,7 +237,7 @@ export function rabbitmqQueues(
           own.inFlight += by
         },
       })
-      inflows.add(inflow.ended)
+      inflows.add(hold.during(inflow.ended))
       void inflow.ended.then(() => inflows.delete(inflow.ended))
       return inflow
     },
@@ -257,5 +262,11 @@ export function rabbitmqQueues(
       await settledWithin(timers, closeWithinMs, Promise.all(inflows))
       await Promise.all([...receiving.values(), sending].map((connection) => connection.close()))
     },
+  }
+  return {
+    ...stores,
+    declare: (...call) => hold.during(stores.declare(...call)),
+    publish: (...call) => hold.during(stores.publish(...call)),
+    stats: (...call) => hold.during(stores.stats(...call)),
   }
 }

@@ -78,6 +78,8 @@ export interface RedisConnection {
   ): Promise<unknown>
   /** Uses a second connection, opened by the first call, which reports its own outages. @returns ends it. */
   subscribe(channel: string, listener: RedisListener): Promise<() => void>
+  /** For the background work of the stores. */
+  readonly outages: Outages
   close(): void
 }
 
@@ -138,6 +140,7 @@ export function redisConnection(
 
   return {
     command,
+    outages,
     async script(source, keys, values) {
       currentLink()
       const digest = digests.get(source)

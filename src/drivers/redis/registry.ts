@@ -63,5 +63,5 @@ export function redisRegistry(
         connection.subscribe(slot, { message: notify, missed: notify }),
       ),
   }
-  return registryOfCalls(runtime, calls, capabilities, lookEveryMs)
+  return registryOfCalls(runtime, calls, capabilities, lookEveryMs, connection.outages)
 }

@@ -1,42 +1,79 @@
 /**
- * S3 as a driver for `holdfast()`: `leases: s3(client, { bucket })`.
+ * S3 as a driver for `holdfast()`: `leases: s3('s3://bucket')`.
  */
-import { ConfigurationError } from '../../errors.ts'
-import { requireGiven, requireText } from '../../ports/arguments.ts'
+
+import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { FileStorage, ObjectStorage } from '../../ports/data/object-store.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { noClientError } from '../shared/connection/url.ts'
 import { requireS3Client, type S3Client, type S3Objects, s3Objects } from './client.ts'
 import { s3Leases } from './leases.ts'
+import { type BucketSource, urlSource } from './url-client.ts'
 
 export interface S3Options {
   /** It must exist. Locks are objects under `holdfast/leases/`, backups under `holdfast/backups/`. */
   readonly bucket: string
 }
 
+type S3Driver = Driver<'leases'> & ObjectStorage & FileStorage
+
+const names = optionNames<S3Options>({ bucket: true })
+
 /**
  * Locks as objects, for few and long leases: each call costs a request to S3, and takes as long.
- * @param client `new S3(…)` of `@aws-sdk/client-s3`. The store must obey `If-Match` and `If-None-Match` on writes.
+ * The store must obey `If-Match` and `If-None-Match` on writes.
+ * @param url `s3://bucket?region=eu-west-1` or `https://key:secret@host/bucket`. Needs the package `@aws-sdk/client-s3`.
  */
-export function s3(
-  client: S3Client,
-  options: S3Options,
-): Driver<'leases'> & ObjectStorage & FileStorage {
-  requireS3Client('client of s3()', client)
-  requireGiven('options of s3()', options)
-  requireText('bucket', options.bucket, 255)
-  const bucket = async () =>
-    (await import('./object-store.ts')).s3ObjectStore(client, options.bucket)
+export function s3(url: string, options?: Partial<S3Options>): S3Driver
+/** @param client `new S3(…)` of `@aws-sdk/client-s3`. It stays open when the node stops. */
+export function s3(client: S3Client, options: S3Options): S3Driver
+export function s3(server: string | S3Client, options?: Partial<S3Options>): S3Driver {
+  const source = typeof server === 'string' ? urlSource(server) : borrowed(server, options)
+  requireOptions('options of s3()', options)
+  const bucket = (options?.bucket ?? source.bucket) as string
+  requireText('bucket', bucket, 255)
+  if ((source.bucket ?? bucket) !== bucket) {
+    throw new InvalidArgumentError(
+      's3() has one bucket in its URL and another in its options; expected one',
+    )
+  }
+  // An object store is never closed. Its idle connections do not keep the process alive.
+  const objectStore = openOnce(async () => {
+    const { client } = await source.open()
+    return (await import('./object-store.ts')).s3ObjectStore(client, bucket)
+  })
   return {
     name: 's3',
     offers: { leases: true },
-    objectStore: bucket,
-    fileSource: bucket,
-    async open({ runtime, namespace }) {
-      const objects = s3Objects(client, options.bucket)
-      await checkPreconditions(objects, options.bucket)
-      return { leases: s3Leases(objects, { namespace, runtime }), close: async () => {} }
+    objectStore: () => objectStore(),
+    fileSource: () => objectStore(),
+    async open(context) {
+      checkOptionNames(context, 's3()', options, names)
+      const { runtime, namespace } = context
+      const { client, close } = await source.open()
+      const objects = s3Objects(client, bucket)
+      await checkPreconditions(objects, bucket).catch((error: unknown) => {
+        close()
+        throw error
+      })
+      return { leases: s3Leases(objects, { namespace, runtime }), close: async () => close() }
     },
   }
+}
+
+function borrowed(client: S3Client, options: Partial<S3Options> | undefined): BucketSource {
+  if (client === undefined)
+    throw noClientError(
+      'client of s3()',
+      client,
+      '`new S3(…)` of @aws-sdk/client-s3, or an s3:// URL',
+    )
+  requireS3Client('client of s3()', client)
+  requireGiven('options of s3()', options as object)
+  return { bucket: undefined, open: async () => ({ client, close() {} }) }
 }
 
 /** Some stores that speak S3 accept every write, and would give a lock to all who ask. */

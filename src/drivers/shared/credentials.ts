@@ -1,9 +1,12 @@
 /**
  * Servers and credentials of drivers that open their own connections: `etcd(servers, { tls, user, password })`.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireList, requireOptions, requireText } from '../../ports/arguments.ts'
+import { requireList, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
+import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Reloadable, requireTls, type Tls } from '../../runtime/tls/credentials.ts'
+import { noClientError } from './connection/url.ts'
 
 export type { Tls } from '../../runtime/tls/credentials.ts'
 
@@ -14,8 +17,21 @@ export interface Credentials {
   readonly password?: string
 }
 
+export const credentialNames: OptionNames = optionNames<Credentials>(
+  { tls: true, user: true, password: true },
+  { ssl: 'tls', username: 'user', auth: 'user' },
+)
+
+const isPassword = (value: unknown): boolean =>
+  typeof value === 'string' && value.trim() !== '' && value.length <= 1_000 && value.isWellFormed()
+
+/** An entry of a list of servers for an error message, without a login. */
+export const shownServer = (server: string): string => shownValue(server.replace(/.*@/s, '…@'))
+
 /** @throws {InvalidArgumentError} */
 export function requireServers(driver: string, servers: readonly string[]): void {
+  if (servers === undefined)
+    throw noClientError(`servers of ${driver}()`, servers, 'a list of 1 to 100, or a URL')
   requireList(`servers of ${driver}()`, servers, 100)
   for (const server of servers) requireText(`a server of ${driver}()`, server, 1_000)
 }
@@ -26,7 +42,12 @@ export function requireCredentials(driver: string, credentials: Credentials | un
   const { tls, user, password } = credentials ?? {}
   if (tls !== undefined) requireTls(`tls of ${driver}()`, tls, 'server')
   if (user !== undefined) requireText(`user of ${driver}()`, user, 200)
-  if (password !== undefined) requireText(`password of ${driver}()`, password, 1_000)
+  // Not `requireText`, which shows the value: a configuration file can turn a password into a number.
+  if (password !== undefined && !isPassword(password)) {
+    throw new InvalidArgumentError(
+      `password of ${driver}() is not usable; expected a string of 1 to 1000 characters, not only white space`,
+    )
+  }
   if ((user === undefined) === (password === undefined)) return
   throw new InvalidArgumentError(`${driver}() has a user or a password; expected both or none`)
 }

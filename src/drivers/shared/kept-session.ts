@@ -3,10 +3,12 @@
  * live that it is there, and counts the time from before each request left; when that time is over it stops
  * believing in itself, a little before anybody else may.
  */
+
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
 import type { Session } from '../../ports/registry.ts'
 import type { Timer } from '../../runtime/clock.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface SessionStart {
@@ -23,6 +25,8 @@ export interface SessionStart {
   keepAlive(): Promise<boolean>
   /** The owner has closed it: removes it from the registry. */
   close(): Promise<void>
+  /** Hears of renewals that fail. */
+  readonly outage?: Outage | undefined
   /** It ended without the owner's wish. */
   lost?(why: string): void
   /** It is over, for whatever reason; told once, before `lost` aborts. */
@@ -69,12 +73,15 @@ export function keptSession(runtime: Runtime, start: SessionStart): KeptSession 
   async function renew(): Promise<void> {
     const askedMs = clock.monotonicMs()
     try {
-      if (!(await start.keepAlive())) return lose('the registry ended it')
+      const isAlive = await start.keepAlive()
+      start.outage?.recovered()
+      if (!isAlive) return lose('the registry ended it')
       validUntilMs = Math.max(validUntilMs, validFrom(askedMs))
       checkDeadline()
       renewIn(ttlMs / 3)
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') return lose('the registry is closed')
+      if (!over.signal.aborted) start.outage?.failed(error)
       // Anything else may pass: try again soon, until the deadline says that it is too late.
       renewIn(ttlMs / 12)
       // A bug: the runtime tells whoever looks after this process, too.

@@ -44,7 +44,8 @@ export function leaseWakes(
     async placeFor({ line, attemptId, shared }) {
       if (!line) return ''
       wakes.set(attemptId, () => line.wake())
-      // Without a channel the place is worth taking all the same: who stands in it also asks by itself.
+      // Without a channel the place is worth taking all the same: who stands in it also asks by itself. The connection
+      // reports the failure.
       subscription ??= subscribe(channel, listener).catch(() => {
         subscription = undefined
       })

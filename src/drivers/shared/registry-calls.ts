@@ -2,9 +2,11 @@
  * Registry out of the few calls that an engine answers: sessions that keep themselves alive, and watches that look when
  * something changed.
  */
+
 import { requireLength } from '../../ports/arguments.ts'
 import type { Registry, RegistryCapabilities, RegistryEntry } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { type Outages, unreported } from './connection/outages.ts'
 import { requireNoNul } from './names.ts'
 import { registrySession, requireSession } from './registry-session.ts'
 import { watchStates } from './watch-states.ts'
@@ -28,6 +30,7 @@ export function registryOfCalls(
   calls: RegistryCalls,
   capabilities: RegistryCapabilities,
   lookEveryMs: number,
+  outages: Outages = unreported,
 ): Registry {
   async function list(prefix: string): Promise<readonly RegistryEntry[]> {
     requireLength('prefix', prefix, 512)
@@ -41,9 +44,11 @@ export function registryOfCalls(
       const { ttlMs, owner } = options
       const askedMs = runtime.clock.monotonicMs()
       const incarnation = await calls.open(ttlMs, owner)
+      const outage = outages('the heartbeat of the registry session')
+      outage.recovered()
       return registrySession(
         runtime,
-        { incarnation, ttlMs, askedMs },
+        { incarnation, ttlMs, askedMs, outage },
         {
           keepAlive: () => calls.keepAlive(incarnation, ttlMs),
           register: (key, value) => calls.register(incarnation, key, value),

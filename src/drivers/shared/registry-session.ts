@@ -2,9 +2,11 @@
  * Registry session over an engine's own calls: checks arguments, keeps the session alive, and lets its calls take
  * effect in the order in which they were made, which pools of connections do not.
  */
+
 import { LeaseLostError } from '../../errors.ts'
 import { requireInteger, requireLength } from '../../ports/arguments.ts'
 import type { Session, SessionOptions } from '../../ports/registry.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { keptSession } from './kept-session.ts'
 import { requireName, requireNoNul } from './names.ts'
@@ -22,6 +24,7 @@ export interface OpenedSession {
   readonly ttlMs: number
   /** Read before the session was asked for. */
   readonly askedMs: number
+  readonly outage?: Outage | undefined
 }
 
 export function registrySession(

@@ -51,9 +51,9 @@ export async function* watchStates(
   }
 }
 
-/** Out of reach may pass; a mistake comes again each time. */
+/** An outage reaches the reader as `silence`, and the reader reports it. A mistake would come again each time. */
 function unlessInvalid(error: unknown): undefined {
-  const { code } = error as { code?: string }
+  const { code } = Object(error) as { code?: string }
   if (outcomeOf(error) === 'invalid' || code === 'closed') throw error
 }
 

@@ -8,10 +8,14 @@ import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SyncSqlite } from '../../runtime/sqlite.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { noClientError } from '../shared/connection/url.ts'
 import { databaseOfConnection } from './database.ts'
+import { pathOf } from './file-url.ts'
 import { sqliteLastResource } from './last-resource.ts'
 import { openSqliteStores, type SqlitePort } from './stores.ts'
 import { sqliteTransactions } from './transactions.ts'
@@ -24,9 +28,15 @@ export interface SqliteOptions {
   readonly durability?: 'full' | 'relaxed'
 }
 
+const names = optionNames<SqliteOptions & MigrateOption>(
+  { durability: true, migrate: true },
+  { synchronous: 'durability' },
+)
+const connectionNames = optionNames<MigrateOption>({ migrate: true })
+
 /**
  * Every port on one file, for the processes of one machine.
- * @param path created if absent; its folder must exist and must not be on a network file system.
+ * @param path or a `file:` URL. The file is created if absent; its folder must exist and must not be on a network file system.
  */
 export function sqlite(path: string, options?: SqliteOptions): Driver<SqlitePort> & BackupSource
 /**
@@ -41,13 +51,14 @@ export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions & MigrateOption = {},
 ): (Driver<SqlitePort> | Driver<'database'>) & BackupSource {
-  const backupEngine: BackupSource['backupEngine'] = async (context) =>
-    (await import('./backup/engine.ts')).sqliteBackup(file, context)
   if (typeof (file as SyncSqlite | null)?.prepare === 'function') {
-    return { ...connectionDriver(file as SyncSqlite, migrateOption(options ?? {})), backupEngine }
+    const backupEngine: BackupSource['backupEngine'] = async (context) =>
+      (await import('./backup/engine.ts')).sqliteBackup(file, context)
+    return { ...connectionDriver(file as SyncSqlite, options ?? {}), backupEngine }
   }
-  const path = file as string
-  requireText('path', path, 4_096)
+  if (file === undefined) throw noClientError('path', file, 'a path or a file: URL')
+  requireText('path', file as string, 4_096)
+  const findPath = pathOf(file as string)
   requireOptions('options of sqlite()', options)
   const { durability = 'full' } = options
   requireOneOf('durability', durability, ['full', 'relaxed'])
@@ -69,23 +80,39 @@ export function sqlite(
       search: true,
       database: true,
     },
-    backupEngine,
-    open: (context) => openSqliteStores({ ...context, path, durability }),
+    backupEngine: async (context) =>
+      (await import('./backup/engine.ts')).sqliteBackup(await findPath(context.runtime), context),
+    async open(context) {
+      checkOptionNames(context, 'sqlite()', options, names)
+      const { outages, close: endReports } = driverOutages(context)
+      const path = await findPath(context.runtime)
+      const stores = await openSqliteStores({ ...context, path, durability, outages })
+      return {
+        ...stores,
+        close() {
+          endReports()
+          return stores.close()
+        },
+      }
+    },
   }
 }
 
 function connectionDriver(
   connection: SyncSqlite,
-  migrate: boolean,
+  options: MigrateOption,
 ): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
   const topics = topicSubscribers()
+  const migrate = migrateOption(options)
   return {
     ...sqliteTransactions(connection),
     migrate,
     name: 'sqlite',
     offers: { database: true },
     branches: (runtime) => sqliteLastResource(connection, runtime, migrate),
-    async open({ runtime }) {
+    async open(context) {
+      checkOptionNames(context, 'sqlite() with a connection', options, connectionNames)
+      const { runtime } = context
       const database = databaseOfConnection(connection, topics, runtime.timers)
       return { database: { ...database, migrate }, close: database.close }
     },

@@ -5,6 +5,7 @@
 
 import type { DriverContext, DriverStores } from '../../ports/driver.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import type { Outages } from '../shared/connection/outages.ts'
 import { sqliteCache } from './cache/cache.ts'
 import { databaseOfFile } from './database.ts'
 import { sqliteLeases } from './leases/leases.ts'
@@ -20,6 +21,7 @@ import { sqliteSearch } from './search/search.ts'
 export interface SqliteStoresOptions
   extends Pick<DriverContext, 'runtime' | 'namespace' | 'ports'> {
   readonly path: string
+  readonly outages?: Outages
   readonly durability: 'full' | 'relaxed'
 }
 

@@ -2,16 +2,22 @@
  * ZooKeeper client: its wire protocol over one session, with no package. Reads are asked again when an answer was lost;
  * writes never are.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
   requireGiven,
   requireInteger,
   requireRuntime,
-  shownValue,
 } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
+import { unreported } from '../shared/connection/outages.ts'
+import {
+  type Credentials,
+  requireCredentials,
+  requireServers,
+  shownServer,
+} from '../shared/credentials.ts'
 import type { Server } from './protocol/connection.ts'
 import { unless } from './protocol/refusals.ts'
 import {
@@ -28,7 +34,7 @@ import {
   writeAll,
   writeChange,
 } from './protocol/requests.ts'
-import { ZookeeperSession } from './protocol/session.ts'
+import { type SessionSettings, ZookeeperSession } from './protocol/session.ts'
 import type { WatchKind } from './protocol/watches.ts'
 
 /**
@@ -79,6 +85,11 @@ export function zookeeperClient(
   requireCredentials('zookeeper', credentials)
   requireInteger('sessionMs', sessionMs, 1_000, 115_200_000)
   const settings = { servers: requireHosts(servers), sessionMs, orLess, credentials }
+  return sessionClient(runtime, { ...settings, outage: unreported(''), isBackground: false })
+}
+
+export function sessionClient(runtime: Runtime, settings: SessionSettings): ZookeeperClient {
+  const { credentials } = settings
   const session = new ZookeeperSession(runtime, settings)
   const access: Access = credentials.user === undefined ? 'anybody' : 'creator'
 
@@ -146,10 +157,10 @@ function watchKindOf(type: number, error: number): WatchKind | undefined {
 /** @throws {InvalidArgumentError} */
 export function requireHosts(servers: readonly string[]): readonly Server[] {
   return servers.map((server) => {
-    const [, host = '', port = ''] = /^\[?([^\s/]+?)\]?:(\d{1,5})$/.exec(server) ?? []
+    const [, host = '', port = ''] = /^\[?([^\s/@]+?)\]?:(\d{1,5})$/.exec(server) ?? []
     if (host !== '' && Number(port) > 0 && Number(port) < 65_536)
       return { host, port: Number(port) }
-    const shown = shownValue(server)
+    const shown = shownServer(server)
     throw new InvalidArgumentError(`a server of zookeeper() is ${shown}; expected host:port`)
   })
 }

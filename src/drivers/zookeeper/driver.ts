@@ -1,9 +1,18 @@
 /**
  * ZooKeeper as a driver for `holdfast()`: `leases: zookeeper(['zk-1:2181', 'zk-2:2181', 'zk-3:2181'])`.
  */
+
 import type { Driver } from '../../ports/driver.ts'
+import { checkOptionNames } from '../../ports/options/option-names.ts'
 import { withCleanup } from '../shared/agreement/lease-cleanup.ts'
-import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
+import { driverOutages } from '../shared/connection/outages.ts'
+import { serversOf } from '../shared/connection/servers.ts'
+import {
+  type Credentials,
+  credentialNames,
+  requireCredentials,
+  requireServers,
+} from '../shared/credentials.ts'
 import { requireHosts } from './client.ts'
 import { zookeeperLeases } from './leases.ts'
 import { zookeeperRecords } from './records.ts'
@@ -12,25 +21,42 @@ import { zookeeperSessions } from './sessions.ts'
 
 /**
  * Leases, registry and records in ZooKeeper. Records have no due times: what needs them refuses it by name, at start.
- * @param servers `host:port` of its servers. With a user, all nodes are for that user alone.
+ * @param servers `host:port` of its servers, or a URL: `zookeeper://user:password@zk-1:2181,zk-2:2181`. With a user,
+ * all nodes are for that user alone.
  */
 export function zookeeper(
-  servers: readonly string[],
+  servers: string | readonly string[],
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
+  if (typeof servers === 'string') {
+    const named = serversOf(servers, credentials, {
+      driver: 'zookeeper()',
+      schemes: ['zookeeper', 'zk'],
+      example:
+        'zookeeper://host-1:2181,host-2:2181, without a chroot: the namespace separates applications',
+      portDefault: 2181,
+    })
+    return zookeeper(named.addresses, named.credentials)
+  }
   requireServers('zookeeper', servers)
   requireHosts(servers)
   requireCredentials('zookeeper', credentials)
   return {
     name: 'zookeeper',
     offers: { leases: true, registry: true, records: true },
-    async open({ runtime, namespace }) {
-      const sessions = zookeeperSessions({ runtime, namespace, servers, credentials })
+    async open(context) {
+      checkOptionNames(context, 'zookeeper()', credentials, credentialNames)
+      const { runtime, namespace } = context
+      const { outages, close: endReports } = driverOutages(context)
+      const sessions = zookeeperSessions({ runtime, namespace, servers, credentials, outages })
       return {
         leases: withCleanup(runtime, zookeeperLeases(sessions, namespace)),
         registry: zookeeperRegistry(sessions, { runtime, namespace }),
         records: zookeeperRecords(sessions, { runtime, namespace }),
-        close: sessions.close,
+        close() {
+          endReports()
+          return sessions.close()
+        },
       }
     },
   }

@@ -2,6 +2,8 @@
  * Nodes of records in ZooKeeper: read, written together with their ends, and remembered, so that who wrote a record last
  * writes it again without reading.
  */
+import { type Outage } from '../../runtime/lifecycle/outage.ts'
+import { swept } from '../shared/connection/outages.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
@@ -35,6 +37,7 @@ const knownMsMax = 1_800_000
 export function recordNodes(
   ends: RecordEnds,
   { clock, tasks }: Pick<Runtime, 'clock' | 'tasks'>,
+  sweeping: Outage,
 ): RecordNodes {
   const known = new Map<string, KnownNode & { readonly atMs: number }>()
 
@@ -70,7 +73,7 @@ export function recordNodes(
       nodes.remember(path, { stat, endsMs })
       if (endsMs !== 0 && ends.isSweepDue()) {
         tasks.spawn('zookeeper-sweep', async () => {
-          await ends.sweep(client).catch(() => {}) // the next one goes on
+          await swept(sweeping, ends.sweep(client))
         })
       }
       return stat

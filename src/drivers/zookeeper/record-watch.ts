@@ -14,6 +14,7 @@ export function recordWatch(
 ): () => void {
   const stopped = new AbortController()
   const { signal } = stopped
+  const outage = sessions.outages('the watch of records in ZooKeeper')
   let seen: bigint | undefined
 
   const changed = (): void => {
@@ -24,12 +25,14 @@ export function recordWatch(
     while (!signal.aborted) {
       try {
         const stat = await sessions.lasting().exists(path, changed)
+        outage.recovered()
         const isNews = seen !== (stat?.modified ?? 0n)
         seen = stat?.modified ?? 0n
         if (isNews && !signal.aborted) wake()
         return
       } catch (error) {
         if ((error as { code?: string }).code === 'closed') return
+        if (!signal.aborted) outage.failed(error)
         await sleep(timers, retryMs, { signal, background: true }).catch(() => {})
       }
     }

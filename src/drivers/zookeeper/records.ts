@@ -54,7 +54,7 @@ export function zookeeperRecords(
   const root = rootOf(namespace)
   const ends = recordEnds(root, clock)
   const inTurn = turnsByKey()
-  const nodes = recordNodes(ends, runtime)
+  const nodes = recordNodes(ends, runtime, sessions.outages('the sweep of expired records in ZooKeeper'))
   const { read, write, remember } = nodes
   let additions: Promise<void> | undefined
   const folderOf = (space: string): string => `${root}/records/${encoded(space)}`

@@ -2,10 +2,12 @@
  * Sessions of a process in ZooKeeper: one for each time to live of its leases, and one for everything that lasts. They are
  * opened when needed, and again after they were lost.
  */
+
 import { ClosedError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
 import type { Credentials } from '../shared/credentials.ts'
-import { type ZookeeperClient, zookeeperClient } from './client.ts'
+import { requireHosts, sessionClient, type ZookeeperClient } from './client.ts'
 import { numberBase } from './names.ts'
 import { sureShare } from './protocol/session.ts'
 
@@ -18,6 +20,7 @@ export interface ZookeeperSessions {
   enter(ttlMs: number): SharedSession
   /** On which tokens, versions and incarnations stand. @param through asks this one, the first time. */
   base(through?: ZookeeperClient): Promise<bigint>
+  readonly outages: Outages
   close(): Promise<void>
 }
 
@@ -34,10 +37,11 @@ export interface ZookeeperPlace {
   readonly namespace: string
   readonly servers: readonly string[]
   readonly credentials: Credentials
+  readonly outages?: Outages
 }
 
 export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
-  const { runtime, namespace, servers, credentials } = place
+  const { runtime, namespace, servers, credentials, outages = unreported } = place
   const shared = new Map<number, SharedSession & { enter(): void }>()
   let lasting: ZookeeperClient | undefined
   let base: Promise<bigint> | undefined
@@ -45,7 +49,14 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
 
   function openClient(sessionMs: number, orLess: boolean): ZookeeperClient {
     if (isClosed) throw new ClosedError('the driver of ZooKeeper was closed')
-    return zookeeperClient(runtime, servers, { ...credentials, sessionMs, orLess })
+    return sessionClient(runtime, {
+      servers: requireHosts(servers),
+      credentials,
+      sessionMs,
+      orLess,
+      outage: outages('the connection to ZooKeeper'),
+      isBackground: true,
+    })
   }
   const open = (ttlMs: number): ZookeeperClient => openClient(Math.ceil(ttlMs / sureShare), false)
 
@@ -75,6 +86,7 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
 
   const sessions: ZookeeperSessions = {
     open,
+    outages,
     lasting() {
       if (lasting === undefined || lasting.lost.aborted)
         lasting = openClient(lastingSessionMs, true)

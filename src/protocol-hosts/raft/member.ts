@@ -210,7 +210,7 @@ function roadOptions({
   observer,
 }: MemberGround) {
   return {
-    ...{ self, listen, advertise, requireAddress },
+    ...{ self, listen, advertise, requireAddress, observer },
     queueBytesMax: limits.queueBytesMax,
     pulseMs: 2 * state.settings.electionMs,
     connected: (peer: MemberId): void => observer.count('raftLinksOpened', { peer }),

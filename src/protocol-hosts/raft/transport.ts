@@ -3,8 +3,10 @@
  * each is to be found. Where a member said it is, last time it was here, counts before what the
  * configuration says: it may have moved.
  */
+
 import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import type { Message } from '../../protocols/raft/message.ts'
+import { type OutageContext, outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Channel } from './channel.ts'
 import { type PeerLink, peerLink } from './peer-connection.ts'
@@ -27,6 +29,7 @@ export interface TransportOptions {
   connected(peer: MemberId): void
   snapshot(peer: MemberId, open: Channel): void
   turnedAway(remote: string, error: PeerError): void
+  readonly observer: OutageContext['observer']
 }
 
 export interface Transport {
@@ -43,6 +46,8 @@ export interface Transport {
 
 /** Addresses learnt from greetings of members that no configuration names yet. */
 const strangersMax = 1_024
+/** Members do not start at the same moment, and a restart is no outage. */
+const graceMs = 3_000
 
 export async function transport(runtime: Runtime, options: TransportOptions): Promise<Transport> {
   const { self, pulseMs } = options
@@ -78,6 +83,12 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
   function linkTo(peer: MemberId): PeerLink {
     const known = links.get(peer)
     if (known !== undefined) return known
+    const task = `the connection from Raft member "${self.id}" to "${peer}"`
+    const link = outage(
+      { runtime, observer: options.observer },
+      { task, fields: { id: self.id, peer } },
+    )
+    let lostMs: number | undefined
     const made = peerLink(runtime, {
       peer,
       self,
@@ -85,8 +96,17 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
       address: () => address,
       queueBytesMax: options.queueBytesMax,
       restMsMax: Math.max(100, pulseMs),
-      unreachable: (error) => options.unreachable(peer, error),
-      connected: () => options.connected(peer),
+      unreachable(error) {
+        const nowMs = runtime.clock.monotonicMs()
+        lostMs ??= nowMs
+        if (nowMs - lostMs >= graceMs && !retired.has(peer)) link.failed(error)
+        options.unreachable(peer, error)
+      },
+      connected() {
+        lostMs = undefined
+        link.recovered()
+        options.connected(peer)
+      },
     })
     links.set(peer, made)
     return made

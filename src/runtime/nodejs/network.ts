@@ -78,6 +78,7 @@ export function nodeNetwork(): NodeNetwork {
     async connect(address, options) {
       requireOpen()
       const connected = await connect(address, options)
+      if (options.background) connected.socket.unref()
       if (closed) connected.socket.destroy()
       requireOpen()
       return stream(connected)

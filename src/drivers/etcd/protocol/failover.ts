@@ -2,8 +2,10 @@
  * Failover between the servers of one etcd: all calls and streams go to one of them, and move on together when it does
  * not answer. A server that hangs keeps its streams open, so while there are any it is asked whether it lives.
  */
-import { ClosedError } from '../../../errors.ts'
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { ClosedError, ConfigurationError } from '../../../errors.ts'
 import type { Timer, Timers } from '../../../runtime/clock.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { Gateway, Question } from './gateway.ts'
 import type { Refusal } from './refusals.ts'
@@ -33,7 +35,7 @@ export interface Failover {
 /** Longer than a change of leader takes with etcd's own settings. */
 export const answerWithinMs = 4_000
 /** How long a server may say nothing while there are streams. */
-const silentMsMax = 10_000
+const silentMsMax = 2_500
 const loginsMax = 2
 
 /** @param first of the servers, so that many clients spread over them. */
@@ -42,7 +44,7 @@ export function failover(
   first: number,
   gateway: Gateway,
   servers: readonly URL[],
-  { user, password }: Credentials,
+  { user, password, outage }: Credentials & { readonly outage: Outage },
 ): Failover {
   let moves = first
   let isClosed = false
@@ -66,7 +68,7 @@ export function failover(
       (json) => (json as { token?: string }).token,
       (error: unknown) => {
         login = undefined
-        if (/is not enabled/.test(String(error))) return undefined // then nobody asks who we are
+        if (/is not enabled/.test(errorMessage(error))) return undefined // then nobody asks who we are
         throw error
       },
     )
@@ -83,6 +85,7 @@ export function failover(
       const answer = await gateway.ask(question)
       if ('json' in answer) {
         answers += 1
+        outage.recovered()
         return answer.json
       }
       if (answer.elsewhere) moveFrom(from)
@@ -92,6 +95,8 @@ export function failover(
       } else if (tries < servers.length && mayRepeat(answer, repeatable)) {
         tries += 1
       } else {
+        if (answer.elsewhere || answer.error instanceof ConfigurationError)
+          outage.failed(answer.error)
         throw answer.error
       }
     }
@@ -104,9 +109,12 @@ export function failover(
       const from = moves
       if (answers === before) {
         const question = { server: serverAt(from), method: 'maintenance/status', body: {} }
-        const known = await token().catch(() => undefined)
+        const known = await token().catch(() => undefined) // `ask` has reported it
         const answer = await gateway.ask({ ...question, token: known, timeoutMs: answerWithinMs })
-        if ('error' in answer && answer.elsewhere) moveFrom(from)
+        if ('error' in answer && answer.elsewhere) {
+          outage.failed(answer.error)
+          moveFrom(from)
+        } else outage.recovered()
       }
       probe = undefined
       probeLater()

@@ -49,10 +49,14 @@ export function mariadbLogs(
   const idOf = async (log: string): Promise<number> => ids.get(log) ?? (await declare(log, {})).id
 
   const polled = (statement: string) =>
-    polledChanges(runtime.timers, async (log) => {
-      const [row] = await connection.query<{ seen: Counted | null }>(statement, [await idOf(log)])
-      return String(row?.seen)
-    })
+    polledChanges(
+      runtime.timers,
+      connection.outages('polling for log entries in MariaDB'),
+      async (log) => {
+        const [row] = await connection.query<{ seen: Counted | null }>(statement, [await idOf(log)])
+        return String(row?.seen)
+      },
+    )
   const entries = polled('select appended as seen from holdfast_log where id = ?')
   const members = polled('select sum(changes) as seen from holdfast_log_group where log = ?')
 

@@ -63,6 +63,9 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   const ended = new AbortController()
   const renewEveryMs = Math.floor(ttlMs / 4)
   const name = random.id('nats-consumer')
+  const pulling = client.outages(`the consumer of the NATS stream ${stream.name}`)
+  const renewing = client.outages(`the heartbeat for messages of the NATS stream ${stream.name}`)
+  const settling = client.outages(`acknowledging messages of the NATS stream ${stream.name}`)
   let receipts = 0
   let isClosed = false
 
@@ -98,7 +101,9 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
         if (count > 0) await pull(client, timers, { stream, count, waitMs, signal, arrived })
         else await changed.wait({ signal, timeoutMs: waitMs })
         failures = 0
-      } catch {
+        pulling.recovered()
+      } catch (error) {
+        if (!signal.aborted) pulling.failed(error)
         await sleep(timers, pauseMs(++failures), { signal }).catch(() => {})
       }
     }
@@ -115,7 +120,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
       // A late answer may be about another consumer's delivery.
       if (leftMs(entry) > 0) entry.leasedAtMs = Math.max(entry.leasedAtMs, askedMs)
     }
-    client.request(entry.message.reply, '+WPI').then(renewed, () => {})
+    renewing.track(client.request(entry.message.reply, '+WPI')).then(renewed, () => {}) // `track` reports it
   }
 
   async function keepLeases(): Promise<void> {
@@ -139,9 +144,10 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   async function whileHeld(entry: InFlight, step: () => Promise<unknown>): Promise<boolean> {
     for (let failures = 1; leftMs(entry) > 0; failures++) {
       try {
-        await step()
+        await settling.track(step())
         return true
       } catch {
+        // `track` has reported it.
         if (isClosed) break
         await sleep(timers, pauseMs(failures))
       }

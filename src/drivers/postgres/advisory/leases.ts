@@ -2,6 +2,7 @@
  * LeaseStore on Postgres advisory locks: a lock ends with the connection of its process, at once, and not after a time
  * to live. All locks of a process share one session.
  */
+
 import { LeaseLostError } from '../../../errors.ts'
 import {
   type Lease,
@@ -12,6 +13,7 @@ import {
   leaseDriftMargin,
 } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { swept } from '../../shared/connection/outages.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -110,7 +112,12 @@ export async function advisoryLeases(
     held.set(name, lock)
     polls.forget(attemptId)
     grants += 1
-    if (grants % sweepEach === 0) void connection.query(sweepLocksStatement).catch(() => {}) // the next one does it
+    if (grants % sweepEach === 0) {
+      void swept(
+        connection.outages('the sweep of advisory locks'),
+        connection.query(sweepLocksStatement),
+      )
+    }
     return { lease: { name, ...lock } }
   }
   const refusal = (request: LeaseRequest): LeaseAnswer => ({

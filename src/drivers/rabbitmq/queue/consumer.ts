@@ -2,6 +2,7 @@
  * Push consumer: RabbitMQ sends as many messages as there is room for (`prefetch`), and gives them to others when the
  * channel is gone. After a loss it subscribes again by itself.
  */
+
 import type {
   Inflow,
   QueueCapabilities,
@@ -13,6 +14,7 @@ import { backoffMs } from '../../../runtime/backoff.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
+import type { Outages } from '../../shared/connection/outages.ts'
 import { requireReceive, requireSettlement } from '../../shared/queue-arguments.ts'
 import type { AmqpChannel, AmqpMessage } from '../client.ts'
 import { decodeMessage, type Travelling } from './message.ts'
@@ -27,6 +29,7 @@ export interface ConsumerOptions extends ReceiveOptions {
   /** Opens a channel; makes the queue if it is gone. */
   connect(): Promise<AmqpChannel>
   readonly queue: string
+  readonly outages: Outages
   /** For those whose next place is not the head of this queue. Resolves when it is stored there. */
   move(
     travelling: Travelling,
@@ -68,6 +71,8 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   const over = AbortSignal.any([stopping.signal, closed])
   /** Copies that are not safe yet, so that the originals are not acknowledged. */
   const endings = new Set<Promise<unknown>>()
+  const consuming = options.outages(`the consumer of the RabbitMQ queue "${queue}"`)
+  const moving = options.outages(`moving retries and dead letters of the RabbitMQ queue "${queue}"`)
   let current: Subscription | undefined
   let isTopUpDeferred = false
   const stopped = new Promise<undefined>((resolve) => {
@@ -111,9 +116,9 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
 
   /** @returns `undefined` if the consumer stops first. */
   async function connect(): Promise<AmqpChannel | undefined> {
-    const connecting = options.connect()
+    const connecting = consuming.watch(options.connect())
     const channel = await Promise.race([connecting, stopped])
-    if (channel === undefined) connecting.then((late) => late.close()).catch(() => {})
+    if (channel === undefined) connecting.then((late) => late.close()).catch(() => {}) // the consumer has stopped
     return channel
   }
 
@@ -122,14 +127,15 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       try {
         const channel = await connect()
         if (channel === undefined) break
-        current = subscription(channel, queue, timers, take)
+        current = subscription(channel, queue, timers, take, consuming.recovered)
         topUp()
         await Promise.race([current.ended, stopped])
         if (over.aborted) break
+        consuming.failed(current.failure())
         if (current.hasBegun()) failures = 1
         lose(current)
-      } catch {
-        // The server is away: it is asked again, until this consumer stops.
+      } catch (error) {
+        if (!over.aborted) consuming.failed(error)
       }
       current = undefined
       const pauseMs = backoffMs(backoff, random, 'subscribe', failures)
@@ -158,7 +164,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     // First the copy, then the acknowledgement: a crash between them doubles, and never drops.
     for (let failures = 1; !from.isOver() && !closed.aborted; failures++) {
       try {
-        const { lasting } = await options.move(travelling, how)
+        const { lasting } = await moving.track(options.move(travelling, how))
         if (lasting === undefined) return answer(false)
         const ending = lasting
           .then(
@@ -169,6 +175,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
         endings.add(ending)
         return 'settled'
       } catch {
+        // `track` has reported it.
         const pauseMs = backoffMs(backoff, random, 'move', failures)
         await sleep(timers, pauseMs, { signal: closed }).catch(() => {})
       }

@@ -13,6 +13,8 @@ export interface Subscription {
   isOver(): boolean
   /** Has the server accepted it? */
   hasBegun(): boolean
+  /** Why it has ended. */
+  failure(): unknown
   /** Makes room for so many messages in all. Never less than before. */
   widen(room: number): void
   /** Acknowledges, or puts back. @returns `false`: the channel was gone before the server had heard of it. */
@@ -27,11 +29,16 @@ export function subscription(
   queue: string,
   { defer }: Timers,
   take: (from: Subscription, message: AmqpMessage) => void,
+  begun: () => void,
 ): Subscription {
   const consumers: Promise<string | undefined>[] = []
   let isOver = false
   let hasBegun = false
   let room = 0
+  let failure: unknown
+  channel.on('error', (error) => {
+    failure ??= error
+  })
   const ended = new Promise<void>((resolve) => {
     channel.on('close', () => {
       isOver = true
@@ -53,8 +60,10 @@ export function subscription(
       await prefetched
       const { consumerTag } = await consumed
       hasBegun = true
+      begun()
       return consumerTag
-    } catch {
+    } catch (error) {
+      failure ??= error
       if (!isOver) await close()
       return undefined
     }
@@ -78,6 +87,7 @@ export function subscription(
     ended,
     isOver: () => isOver,
     hasBegun: () => hasBegun,
+    failure: () => failure ?? new Error('the channel was closed'),
     widen(wanted) {
       const more = wanted - room
       if (more <= 0 || isOver) return

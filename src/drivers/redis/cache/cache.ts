@@ -116,7 +116,7 @@ export function redisCache(
         connection.subscribe(logOf(space), { message, missed: message }),
       ),
   }
-  return cacheStore(engine, timers)
+  return cacheStore(engine, timers, connection.outages)
 }
 
 function answerOf(text: string | null, leftMs: number): CacheAnswer {

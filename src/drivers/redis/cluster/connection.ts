@@ -4,6 +4,7 @@
  *
  * `ASK` is not followed: while a slot moves, the keys of one name can lie on two servers. Calls wait for the move's end.
  */
+import { unreported } from '../../shared/connection/outages.ts'
 import { ClosedError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -94,6 +95,7 @@ export function clusterConnection(
     script: (source, keys, values) =>
       atPrimary(keys[0] ?? '', (primary) => primary.script(source, keys, values)),
     subscribe,
+    outages: options.outages ?? unreported,
     primaries: () => slots.refresh().then(slots.primaries),
     close() {
       isClosed = true

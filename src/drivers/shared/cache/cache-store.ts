@@ -2,6 +2,7 @@
  * CacheStore over an engine: checks arguments, gathers the looks of one turn of the event loop, and follows the engine's
  * log of changed keys.
  */
+
 import { InvalidArgumentError } from '../../../errors.ts'
 import {
   requireInteger,
@@ -11,6 +12,7 @@ import {
 } from '../../../ports/arguments.ts'
 import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/cache-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
 import { turnBatch } from '../turn-batch.ts'
 import { type ChangeLog, followChangeLog } from './change-log.ts'
@@ -30,7 +32,11 @@ export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeL
 export const valueMaxBytes = 524_288
 const retainMaxMs = 2_592_000_000
 
-export function cacheStore(engine: CacheEngine, timers: Timers): CacheStore {
+export function cacheStore(
+  engine: CacheEngine,
+  timers: Timers,
+  outages: Outages = unreported,
+): CacheStore {
   const { capabilities } = engine
   const look = turnBatch({ defer: timers.defer, sizeMax: 32, inFlightMax: 64, ask: engine.look })
   return {
@@ -59,7 +65,12 @@ export function cacheStore(engine: CacheEngine, timers: Timers): CacheStore {
     },
     watch(space, changed) {
       requireName('space', space, 100)
-      return followChangeLog(engine, { timers, space, everyMs: capabilities.watchEveryMs }, changed)
+      const outage = outages(`the watch for invalidations of the cache "${space}"`)
+      return followChangeLog(
+        engine,
+        { timers, space, outage, everyMs: capabilities.watchEveryMs },
+        changed,
+      )
     },
   }
 }

@@ -2,8 +2,10 @@
  * Cache invalidation by a short log of changed keys. A reader that knows its position can tell that it has missed
  * something, which a subscriber cannot; change notifications only make it look sooner.
  */
+
 import { isHoldfastError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { answerWithin } from '../answer-within.ts'
@@ -29,10 +31,15 @@ const restMs = 5
 /** @returns stops. */
 export function followChangeLog(
   log: ChangeLog,
-  options: { readonly timers: Timers; readonly space: string; readonly everyMs: number },
+  options: {
+    readonly timers: Timers
+    readonly space: string
+    readonly everyMs: number
+    readonly outage: Outage
+  },
   changed: (keys: Changes['keys']) => void,
 ): () => void {
-  const { timers, space, everyMs } = options
+  const { timers, space, everyMs, outage } = options
   const wakes = notifier(timers)
   const unlisten = log.listen?.(space, wakes.notify)
   let isOver = false
@@ -47,9 +54,11 @@ export function followChangeLog(
     try {
       const found = await answerWithin(timers, answerMs, log.changes(space, position), () => {})
       position = found.position
+      outage.recovered()
       return found.keys
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') stop()
+      if (!isOver) outage.failed(error)
       return 'all'
     }
   }

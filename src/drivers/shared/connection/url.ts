@@ -14,6 +14,8 @@ export interface UrlRules {
   readonly hostsMax?: number
   /** A query parameter may name a Unix socket instead. Default `false`. */
   readonly isHostOptional?: boolean
+  /** A name in the path may have an `@`. Default `false`. */
+  readonly isAtInPath?: boolean
   /** Default: any path. */
   readonly path?: RegExp
   /** Default: any, because the client library reads them. */
@@ -43,11 +45,11 @@ export interface ConnectionUrl {
 
 const lengthMax = 8_192
 const encodingAdvice =
-  'in a user name or password, write "/", "?", "#" and "%" as %2F, %3F, %23 and %25 (encodeURIComponent does)'
+  'in a user name or password, write "/", "?" and "#" as %2F, %3F and %23, as encodeURIComponent does'
 
 /** @throws {InvalidArgumentError} names what is wrong, and never shows the URL. */
 export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
-  const text = given.trim()
+  const text = withOneScheme(given.trim())
   const refuse = (problem: string, advice = `expected ${rules.example}`): never => {
     throw new InvalidArgumentError(`the URL of ${rules.driver} ${problem}; ${advice}`)
   }
@@ -60,20 +62,15 @@ export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
   const [, name = '', authority = '', path = '', search, fragment] = parts
   const scheme = name.toLowerCase()
   if (!rules.schemes.includes(scheme)) refuse(`has the scheme "${scheme}"`)
+  const isPathAmbiguous = path.includes('@') && !(rules.isAtInPath && /@|^[^:]*$/.test(authority))
   // An "@" is at home in the value of a parameter. Elsewhere behind the host, it ends a password.
-  if (fragment !== undefined || path.includes('@') || /(^|&)[^=&]*@/.test(search ?? '')) {
+  if (fragment !== undefined || isPathAmbiguous || /(^|&)[^=&]*@/.test(search ?? '')) {
     refuse('has a "#", or an "@" after its host', encodingAdvice)
   }
   const at = authority.lastIndexOf('@')
   const [, rawUser, rawPassword] =
     /^([^:]*)(?::(.*))?$/s.exec(authority.slice(0, Math.max(0, at))) ?? []
-  const [user, password] = [rawUser, rawPassword].map((raw) => {
-    try {
-      return raw ? decodeURIComponent(raw) : undefined
-    } catch {
-      return refuse('has a "%" that starts no escape sequence', encodingAdvice)
-    }
-  })
+  const [user, password] = [decoded(rawUser), decoded(rawPassword)]
   const hostList = authority.slice(at + 1)
   const hosts = hostsOf(hostList, rules, refuse)
   if (rules.path?.test(path) === false) refuse('has an unexpected path')
@@ -86,6 +83,22 @@ export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
   const login = `${encodeURIComponent(user ?? '')}${secret}`
   const href = `${scheme}://${login && `${login}@`}${hostList}${path}${search ? `?${search}` : ''}`
   return { scheme, user, password, hosts, path, query, href }
+}
+
+/** Some clients repeat the scheme and the login for each host: `nats://a,nats://b`. */
+function withOneScheme(text: string): string {
+  const [prefix] = /^[a-z+]+:\/\/([^/,]*@)?/i.exec(text) ?? []
+  return prefix === undefined
+    ? text
+    : text.replaceAll(`,${prefix}`, ',').replaceAll(`, ${prefix}`, ',')
+}
+
+function decoded(raw: string | undefined): string | undefined {
+  try {
+    return raw ? decodeURIComponent(raw) : undefined
+  } catch {
+    return raw // a "%" that starts no escape sequence shows that it was never encoded
+  }
 }
 
 function hostsOf(

@@ -2,7 +2,9 @@
  * Change notifications on engines that have none, by polling: looks soon again after a change, and once a second while
  * nothing happens. Writes of this process are heard at once.
  */
+
 import type { Timer, Timers } from '../../../runtime/clock.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 
 const soonMs = 100
@@ -19,6 +21,7 @@ export interface PolledChanges {
 /** @param look gives what differs after a change. */
 export function polledChanges(
   timers: Timers,
+  outage: Outage,
   look: (topic: string) => Promise<string | null>,
 ): PolledChanges {
   const listeners = topicSubscribers()
@@ -29,7 +32,7 @@ export function polledChanges(
     let delayMs = soonMs
     async function poll(): Promise<void> {
       // Out of reach: what happens meanwhile is found by the first look that succeeds.
-      const found = await look(topic).catch(() => seen)
+      const found = await outage.track(look(topic)).catch(() => seen)
       if (!looks.has(topic)) return
       const isChanged = seen !== undefined && found !== seen
       seen = found

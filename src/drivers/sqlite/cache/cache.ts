@@ -2,6 +2,7 @@
  * CacheStore in one SQLite file: a row for each key, with its value and its right to fill, and a short log of changed
  * keys. The tables are made at the first use and are no part of the file's format, since they hold only copies.
  */
+
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -15,6 +16,7 @@ import type {
 } from '../../../runtime/sql.ts'
 import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
 import { changesMax } from '../../shared/cache/change-log.ts'
+import type { Outages } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanced, now, nowToReaders } from '../counter.ts'
 import { clockParameters, dueClock } from '../due-clock.ts'
@@ -80,8 +82,11 @@ export function sqliteCacheCapabilities(durability: 'full' | 'relaxed'): CacheCa
   return { valueMaxBytes, stepMs: 1, watchEveryMs: 1_000, revives }
 }
 
-export function sqliteCache(file: SqlFile, options: SqliteCacheOptions): CacheStore {
-  return cacheStore(sqliteCacheEngine(file, options), options.runtime.timers)
+export function sqliteCache(
+  file: SqlFile,
+  options: SqliteCacheOptions & { readonly outages?: Outages },
+): CacheStore {
+  return cacheStore(sqliteCacheEngine(file, options), options.runtime.timers, options.outages)
 }
 
 const bound = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })

@@ -3,6 +3,7 @@
  * statement, and all questions of one turn of the event loop share a commit, which is not synced: a power cut ends all
  * holders together with their machine. Only tokens must not come back, and `lease-tokens.ts` sees to that.
  */
+
 import type {
   Lease,
   LeaseAnswer,
@@ -12,6 +13,7 @@ import type {
 } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlRow } from '../../../runtime/sql.ts'
+import { type Outages, swept, unreported } from '../../shared/connection/outages.ts'
 import { answerOf, renewedLease } from '../../shared/lease-answers.ts'
 import {
   isShared,
@@ -61,12 +63,13 @@ export interface SqliteLeasesOptions {
   /** 1 to 100 characters. */
   readonly namespace: string
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'tasks'>
+  readonly outages?: Outages
 }
 
 /** The file must have `leaseTables` among its migrations. Whoever opened it closes it, and with it the store. */
 export async function sqliteLeases(
   file: SqlFile,
-  { namespace, runtime }: SqliteLeasesOptions,
+  { namespace, runtime, outages = unreported }: SqliteLeasesOptions,
 ): Promise<LeaseStore> {
   requireName('namespace', namespace, 100)
   const { clock, tasks } = runtime
@@ -80,7 +83,10 @@ export async function sqliteLeases(
   async function sweep(): Promise<void> {
     const statements = sweepStatements(sweptTo, clock.monotonicMs())
     // Nothing is lost if it fails: the next one looks at the same names.
-    const outcome = await file.run({ statements, durability: 'relaxed' }).catch(() => undefined)
+    const outcome = await swept(
+      outages('the sweep of expired leases in SQLite'),
+      file.run({ statements, durability: 'relaxed' }),
+    )
     if (outcome) sweptTo = String(outcome.results[0]?.rows[0]?.last ?? '')
   }
 

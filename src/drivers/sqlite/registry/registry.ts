@@ -2,9 +2,11 @@
  * Registry in one SQLite file, for the processes of one machine. Only the opening of a session is synced, once for each
  * process: a power cut ends all sessions, but their incarnations must not come back.
  */
+
 import type { Registry, RegistryCapabilities } from '../../../ports/registry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
+import type { Outages } from '../../shared/connection/outages.ts'
 import { requireName } from '../../shared/names.ts'
 import { type RegistryCalls, registryOfCalls } from '../../shared/registry-calls.ts'
 import { topicOf } from '../topic.ts'
@@ -37,12 +39,19 @@ export interface SqliteRegistryCallsOptions {
 }
 export interface SqliteRegistryOptions extends SqliteRegistryCallsOptions {
   readonly runtime: Runtime
+  readonly outages?: Outages
 }
 
 /** The file must have `registryTables` among its migrations. Whoever opened it closes it. */
 export function sqliteRegistry(file: SqlFile, options: SqliteRegistryOptions): Registry {
   const { runtime } = options
-  return registryOfCalls(runtime, sqliteRegistryCalls(file, options), capabilities, lookEveryMs)
+  return registryOfCalls(
+    runtime,
+    sqliteRegistryCalls(file, options),
+    capabilities,
+    lookEveryMs,
+    options.outages,
+  )
 }
 
 /** For a server whose clients keep their sessions alive themselves. */

@@ -1,8 +1,10 @@
 /**
  * One TCP or TLS connection to a ZooKeeper server: whole messages in both directions.
  */
+
 import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectSecurely, TLSSocket } from 'node:tls'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { requireValid, serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
@@ -24,13 +26,20 @@ export interface ConnectionListener {
   closed(error: Error | undefined): void
 }
 
+interface ConnectionSettings {
+  readonly tls: Tls | undefined
+  readonly timeoutMs: number
+  /** The socket does not keep the process alive. */
+  readonly isBackground: boolean
+}
+
 /** Larger than what servers send with their own settings (`jute.maxbuffer`, 1 MB). */
 const messageBytesMax = 16_777_216
 
 export function openConnection(
   timers: Timers,
   { host, port }: Server,
-  { tls, timeoutMs }: { readonly tls: Tls | undefined; readonly timeoutMs: number },
+  { tls, timeoutMs, isBackground }: ConnectionSettings,
   listener: ConnectionListener,
 ): Promise<Connection> {
   return new Promise((resolve, reject) => {
@@ -51,7 +60,7 @@ export function openConnection(
     socket.on('close', () => {
       timer.cancel()
       if (isOpen) return listener.closed(failure)
-      const why = problem?.() ?? failure?.message ?? 'it hung up'
+      const why = problem?.() ?? (failure ? errorMessage(failure) : 'it hung up')
       const words = `ZooKeeper at ${host}:${port} could not be reached: ${why}`
       reject(new UnavailableError(words, { cause: failure }))
     })
@@ -60,6 +69,7 @@ export function openConnection(
     socket.once(tls ? 'secureConnect' : 'connect', () => {
       timer.cancel()
       isOpen = true
+      if (isBackground) socket.unref()
       resolve({ send: (frame) => void socket.write(frame), end: () => void socket.destroy() })
     })
   })

@@ -5,6 +5,8 @@
  * Why three quarters: a follower passes signs of life on to the leader every half tick, and may die before. Sessions last
  * two ticks at least, so what the leader knows is older by a quarter of the session at most.
  */
+
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
@@ -16,9 +18,11 @@ import {
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Timer } from '../../../runtime/clock.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { loadTls } from '../../../runtime/tls/credentials.ts'
+import { type ProcessHold, processHold } from '../../shared/connection/process-hold.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import { type Connection, openConnection, type Server } from './connection.ts'
 import { JuteReader, JuteWriter } from './jute.ts'
@@ -53,6 +57,10 @@ export interface SessionSettings {
   readonly sessionMs: number
   readonly orLess: boolean
   readonly credentials: Credentials
+  /** Every watch and heartbeat needs the connection, so its one outage stands for all of them. */
+  readonly outage: Outage
+  /** Only pending calls keep the process alive. */
+  readonly isBackground: boolean
 }
 
 /** How long a call, or the opening of a session, waits for a server. */
@@ -68,6 +76,7 @@ export class ZookeeperSession {
   private readonly settings: SessionSettings
   private readonly over = new AbortController()
   private readonly startedMs: number
+  private readonly hold: ProcessHold
   private connection: Connection | undefined
   /** Why the last connection failed, as the end of a message. */
   private lastFailure = ''
@@ -89,6 +98,7 @@ export class ZookeeperSession {
   constructor(runtime: Runtime, settings: SessionSettings) {
     this.runtime = runtime
     this.settings = settings
+    this.hold = processHold(runtime.timers)
     this.timeoutMs = settings.sessionMs
     this.startedMs = runtime.clock.monotonicMs()
     runtime.tasks.spawn('zookeeper-session', () => this.run())
@@ -112,7 +122,7 @@ export class ZookeeperSession {
   }
 
   ask<Answer>(question: ZookeeperQuestion<Answer>): Promise<Answer> {
-    return new Promise((resolve, reject) => {
+    const answer = new Promise<Answer>((resolve, reject) => {
       const { signal } = this.over
       if (signal.aborted) return reject(overError(signal.reason))
       const untilMs = this.nowMs() + connectWithinMs
@@ -120,6 +130,7 @@ export class ZookeeperSession {
       if (this.isGreeted) this.send(pending)
       else this.waiting.push(pending)
     })
+    return this.hold.during(answer)
   }
 
   /** Ends the session at the server, and with it its ephemeral nodes. Safe to repeat. */
@@ -150,7 +161,7 @@ export class ZookeeperSession {
   }
 
   private async run(): Promise<void> {
-    const { servers } = this.settings
+    const { servers, outage, isBackground: background } = this.settings
     const { random, timers } = this.runtime
     const first = Math.floor(random.fraction('zookeeper-server') * servers.length)
     for (let at = first, failures = 0; !this.over.signal.aborted; at += 1) {
@@ -158,21 +169,24 @@ export class ZookeeperSession {
         await this.serve(servers[at % servers.length] as Server)
         failures = 0
         this.lastFailure = ''
+        if (!this.over.signal.aborted)
+          outage.failed(new UnavailableError('the connection was lost'))
       } catch (error) {
         if (outcomeOf(error) === 'invalid') this.end(error as Error)
+        else outage.failed(error)
         failures += 1
-        this.lastFailure = `: ${(error as Error).message}`
+        this.lastFailure = `: ${errorMessage(error)}`
       }
       if (failures < servers.length) continue
       const pauseMs = backoffMs(retry, random, 'zookeeper-retry', failures)
-      await sleep(timers, pauseMs, { signal: this.over.signal }).catch(() => {})
+      await sleep(timers, pauseMs, { signal: this.over.signal, background }).catch(() => {}) // the session is over
     }
   }
 
   /** One connection, from its beginning to its end. @throws if no session came of it. */
   private async serve(server: Server): Promise<void> {
     const { timers } = this.runtime
-    const { credentials, sessionMs } = this.settings
+    const { credentials, sessionMs, isBackground } = this.settings
     const timeoutMs = this.silentMsMax()
     const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
     let closed = (): void => {}
@@ -180,7 +194,12 @@ export class ZookeeperSession {
       closed = resolve
     })
     const message = (bytes: Buffer): void => this.receive(bytes)
-    const connection = await openConnection(timers, server, { tls, timeoutMs }, { message, closed })
+    const connection = await openConnection(
+      timers,
+      server,
+      { tls, timeoutMs, isBackground },
+      { message, closed },
+    )
     if (this.over.signal.aborted) return connection.end()
     this.connection = connection
     this.lastSentMs = this.nowMs()
@@ -214,6 +233,7 @@ export class ZookeeperSession {
     this.password = Buffer.from(from.bytes())
     this.heardMs = this.lastSentMs
     this.isGreeted = true
+    this.settings.outage.recovered()
     const { user, password } = credentials
     if (user !== undefined) {
       const login = new JuteWriter().int(loginXid).int(requestTypes.login).int(0).text('digest')

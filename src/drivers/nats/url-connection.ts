@@ -1,0 +1,93 @@
+/**
+ * The connection behind `nats(url)`. It reconnects without limit, and does not keep the process alive while it is idle:
+ * each request has a timer that does.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { ConfigurationError, UnavailableError } from '../../errors.ts'
+import type { Timer, Timers } from '../../runtime/clock.ts'
+import { exportsOf, missingPackage } from '../shared/connection/client-package.ts'
+import { unref } from '../shared/connection/process-hold.ts'
+import { addressesOf, connectionUrl } from '../shared/connection/url.ts'
+import { answerWithinMs, type NatsConnection } from './client.ts'
+
+export interface OwnedConnection {
+  readonly connection: NatsConnection
+  close(): Promise<void>
+}
+
+interface ClosableConnection extends NatsConnection {
+  close(): Promise<void>
+  /** Internals: the client has no `unref`. Without them a script has to stop its node. */
+  readonly protocol?: {
+    readonly transport?: { readonly socket?: unknown }
+    readonly heartbeats?: { readonly timer?: unknown }
+  }
+}
+interface Nats {
+  connect(options: object): Promise<ClosableConnection>
+}
+
+/** The client replaces its ping timer after each ping, and its socket after a loss. */
+const unrefEveryMs = 1_000
+/** With two missed pings, a frozen server is noticed within ten seconds. */
+const pingEveryMs = 3_000
+
+/** Checks the URL at once. @returns connects. @throws {InvalidArgumentError} */
+export function urlConnection(given: string): (timers: Timers) => Promise<OwnedConnection> {
+  const url = connectionUrl(given, {
+    driver: 'nats()',
+    schemes: ['nats', 'tls'],
+    example: 'nats://host:4222, or tls:// for TLS',
+    hostsMax: 100,
+    path: /^\/?$/,
+    parameters: [],
+  })
+  const { user, password, scheme } = url
+  const options = {
+    servers: addressesOf(url, 4222),
+    // A user without a password is a token, as for the clients of NATS.
+    ...(password === undefined ? user && { token: user } : { user, pass: password }),
+    ...(scheme === 'tls' && { tls: {} }),
+    timeout: answerWithinMs,
+    pingInterval: pingEveryMs,
+    maxReconnectAttempts: -1,
+    ignoreAuthErrorAbort: true,
+  }
+  return async (timers) => {
+    const library = await loadNats()
+    const connection = await library
+      .connect({ ...options, servers: [...options.servers] })
+      .catch(refused)
+    let timer: Timer
+    function release(): void {
+      unref(connection.protocol?.transport?.socket)
+      unref(connection.protocol?.heartbeats?.timer)
+      timer = timers.schedule(unrefEveryMs, release, { background: true })
+    }
+    release()
+    return {
+      connection,
+      close() {
+        timer.cancel()
+        return connection.close()
+      },
+    }
+  }
+}
+
+function refused(cause: unknown): never {
+  const message = errorMessage(cause)
+  if (!/authorization|authentication|'tls'|certificate/i.test(message)) {
+    throw new UnavailableError(`NATS could not be reached: ${message}`, { cause })
+  }
+  const remedy = 'check the login and the scheme of the URL that nats() gets'
+  throw new ConfigurationError(`NATS refuses: ${message}; ${remedy}`, { cause })
+}
+
+async function loadNats(): Promise<Nats> {
+  try {
+    return exportsOf<Nats>(await import('@nats-io/transport-node' as string), 'connect')
+  } catch (cause) {
+    throw missingPackage('nats()', '@nats-io/transport-node', cause)
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * The servers of a driver that takes a list and credentials, from one string: a URL with one or more hosts, or
+ * `host:port,host:port` as in an environment variable.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+import { requireOptions } from '../../../ports/arguments.ts'
+import type { Credentials } from '../credentials.ts'
+import { addressesOf, type ConnectionUrl, connectionUrl, type UrlRules } from './url.ts'
+
+export interface NamedServers<Given> {
+  readonly url: ConnectionUrl
+  /** `host:port` */
+  readonly addresses: readonly string[]
+  readonly credentials: Given
+}
+
+/** The first of the schemes is the default. @throws {InvalidArgumentError} */
+export function serversOf<Given extends Credentials>(
+  given: string,
+  credentials: Given,
+  rules: UrlRules & { readonly portDefault: number },
+): NamedServers<Given> {
+  requireOptions(`credentials of ${rules.driver}`, credentials)
+  const text = given.trim()
+  const isList = /^[^/@"']+$/.test(text)
+  const url = connectionUrl(
+    isList ? `${rules.schemes[0]}://${text.replaceAll(/\s*,\s*/g, ',')}` : text,
+    {
+      ...{ hostsMax: 100, path: /^\/?$/, parameters: [] },
+      ...rules,
+    },
+  )
+  const { user, password } = url
+  const addresses = addressesOf(url, rules.portDefault)
+  if (user === undefined && password === undefined) return { url, addresses, credentials }
+  if (
+    credentials.user !== undefined ||
+    (password !== undefined && credentials.password !== undefined)
+  ) {
+    throw new InvalidArgumentError(
+      `${rules.driver} has a login in its URL and in its credentials; expected it in one of them`,
+    )
+  }
+  const login = { ...(user && { user }), ...(password && { password }) }
+  return { url, addresses, credentials: { ...credentials, ...login } }
+}
