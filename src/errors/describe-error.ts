@@ -200,3 +200,9 @@ function clean(text: string, lengthMax: number): string {
 function cut(text: string, lengthMax: number): string {
   return (text.length > lengthMax ? `${text.slice(0, lengthMax - 1)}…` : text).toWellFormed()
 }
+
+/** The thrown value if it is an error, and otherwise an error that has it as its cause. Never throws. */
+export function asError(thrown: unknown): Error {
+  const isError = attempt(() => thrown instanceof Error) === true
+  return isError ? (thrown as Error) : new Error(errorMessage(thrown), { cause: thrown })
+}

@@ -2,6 +2,7 @@
  * What an error of SQLite means for a batch that had not begun to commit: never "unknown". A failed
  * `COMMIT` is another question, and the one who commits answers it (`commitFailed`).
  */
+import { errorMessage } from '../errors/describe-error.ts'
 import {
   ConfigurationError,
   CorruptDataError,
@@ -22,30 +23,30 @@ export function failureKind(cause: unknown): number {
 export function sqlFailure(cause: unknown): HoldfastError {
   if (isHoldfastError(cause)) return cause
   if (!(cause instanceof SqliteFailure)) {
-    return new InvalidArgumentError(`SQLite refused the batch: ${text(cause)}`, { cause })
+    return new InvalidArgumentError(`SQLite refused the batch: ${errorMessage(cause)}`, { cause })
   }
   const options = { cause, details: { sqlite: cause.resultCode } }
   switch (failureKind(cause)) {
     case sqliteCodes.busy:
     case sqliteCodes.locked:
     case sqliteCodes.protocol:
-      return new StoreBusyError(`the file is locked: ${cause.message}`, options)
+      return new StoreBusyError(`the file is locked: ${errorMessage(cause)}`, options)
     case sqliteCodes.corrupt:
     case sqliteCodes.notDatabase:
-      return new CorruptDataError(`the file is damaged: ${cause.message}`, options)
+      return new CorruptDataError(`the file is damaged: ${errorMessage(cause)}`, options)
     case sqliteCodes.full:
-      return new UnavailableError(`no space left for the file: ${cause.message}`, options)
+      return new UnavailableError(`no space left for the file: ${errorMessage(cause)}`, options)
     case sqliteCodes.cannotOpen:
     case sqliteCodes.ioError:
     case sqliteCodes.noMemory:
     case sqliteCodes.schema:
-      return new UnavailableError(`the file cannot be used: ${cause.message}`, options)
+      return new UnavailableError(`the file cannot be used: ${errorMessage(cause)}`, options)
     case sqliteCodes.readOnly:
       return cause.resultCode === sqliteCodes.readOnly
-        ? new InvalidArgumentError(`a read batch must not write: ${cause.message}`, options)
-        : new UnavailableError(`the file cannot be written: ${cause.message}`, options)
+        ? new InvalidArgumentError(`a read batch must not write: ${errorMessage(cause)}`, options)
+        : new UnavailableError(`the file cannot be written: ${errorMessage(cause)}`, options)
     default:
-      return new InvalidArgumentError(`SQLite refused the batch: ${cause.message}`, options)
+      return new InvalidArgumentError(`SQLite refused the batch: ${errorMessage(cause)}`, options)
   }
 }
 
@@ -57,7 +58,7 @@ export function sqlFailure(cause: unknown): HoldfastError {
  */
 export function commitFailed(cause: unknown): HoldfastError {
   if (provablyAbsent(cause)) return sqlFailure(cause)
-  return new OutcomeUnknownError(`the commit failed: ${text(cause)}`, { cause })
+  return new OutcomeUnknownError(`the commit failed: ${errorMessage(cause)}`, { cause })
 }
 
 export function provablyAbsent(cause: unknown): boolean {
@@ -76,14 +77,13 @@ export function openFailed(path: string, cause: unknown): HoldfastError {
   // Not of SQLite and not ours: the file system would not even let us look.
   const refused = kind === 0 && !isHoldfastError(cause)
   if (refused || kind === sqliteCodes.cannotOpen || kind === sqliteCodes.readOnly) {
-    return new ConfigurationError(`"${path}" cannot be opened for writing: ${text(cause)}`, {
-      cause,
-      details: { path },
-    })
+    return new ConfigurationError(
+      `"${path}" cannot be opened for writing: ${errorMessage(cause)}`,
+      {
+        cause,
+        details: { path },
+      },
+    )
   }
   return sqlFailure(cause)
-}
-
-function text(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause)
 }

@@ -2,17 +2,19 @@
  * The driver: leases, registry, records and rates in a small group of members that run inside your own processes
  * (`member.ts`), with no server to install.
  */
+
 import { isHoldfastError } from '../../errors.ts'
 import { requireGiven, requireInteger, requireRuntime, requireText } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateCapabilities, RateStore } from '../../ports/rate-store.ts'
 import type { RecordCapabilities, RecordStore } from '../../ports/record-store.ts'
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
+import { checkCredentialNames } from '../shared/credentials.ts'
 import { rateStore } from '../shared/rates/rate-store.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
 import { clusterLink, passes } from './cluster-connection.ts'
@@ -76,7 +78,7 @@ export function cluster(
     name: 'cluster',
     offers: { leases: true, registry: true, records: true, rates: true },
     async open(context) {
-      checkOptionNames(context, 'cluster()', options, names)
+      checkCredentialNames(context, 'cluster()', options, names)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
       const outage = outages('the connection to the cluster')

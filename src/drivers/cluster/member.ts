@@ -3,10 +3,10 @@
  * others, and serves clients at one port.
  */
 
-import { silentObserver } from '../../observability/observer.ts'
 import type { Observer } from '../../observability/observer.ts'
+import { silentObserver } from '../../observability/observer.ts'
 import { requireGiven, requireRuntime, requireText } from '../../ports/arguments.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { RaftHost, RaftHostStatus, StopReason } from '../../protocol-hosts/raft/contract.ts'
 import type { RaftHostOptions } from '../../protocol-hosts/raft/options.ts'
 import { type RaftHostParts, raftHostOf } from '../../protocol-hosts/raft/raft-host.ts'
@@ -14,6 +14,7 @@ import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { checkCredentialNames } from '../shared/credentials.ts'
 import { type LinkServerOptions, serveLink } from './connection/server-connection.ts'
 import {
   defaultClusterId,
@@ -122,7 +123,7 @@ export async function startMember(
 ): Promise<ClusterMember> {
   requireRuntime(runtime)
   requireGiven('options of the member', options)
-  checkOptionNames(
+  checkCredentialNames(
     { observer: options.observer ?? silentObserver },
     'clusterMember()',
     options,

@@ -3,13 +3,12 @@
  */
 
 import type { Driver } from '../../ports/driver.ts'
-import { checkOptionNames } from '../../ports/options/option-names.ts'
 import { withCleanup } from '../shared/agreement/lease-cleanup.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { serversOf } from '../shared/connection/servers.ts'
 import {
   type Credentials,
-  credentialNames,
+  checkCredentialNames,
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
@@ -46,7 +45,7 @@ export function etcd(
     name: 'etcd',
     offers: { leases: true, registry: true, records: true },
     async open(context) {
-      checkOptionNames(context, 'etcd()', credentials, credentialNames)
+      checkCredentialNames(context, 'etcd()', credentials)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
       const client = reportingClient(

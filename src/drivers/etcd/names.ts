@@ -9,8 +9,10 @@
  *     holdfast/4:shop:additions/SPACE NUL KEY NUL ID    the same for the answer to an addition
  *     holdfast/4:shop:wakes/SPACE                written to wake those who watch a space
  */
+
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { Clock } from '../../runtime/clock.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { scopeOf } from '../shared/names.ts'
 import type { EtcdClient } from './client.ts'
 
@@ -29,7 +31,6 @@ export function numberBase(
   clock: Pick<Clock, 'wallMs'>,
 ): () => Promise<bigint> {
   const key = keysOf(namespace, 'base')
-  let known: Promise<bigint> | undefined
   async function read(): Promise<bigint> {
     const start = BigInt(Math.floor(clock.wallMs())) * 1_024n
     const { answers } = await client.transact({
@@ -41,11 +42,5 @@ export function numberBase(
     if (stored === undefined) throw new OutcomeUnknownError(`etcd did not show ${key}`)
     return BigInt(stored.value)
   }
-  return () => {
-    known ??= read().catch((error: unknown) => {
-      known = undefined
-      throw error
-    })
-    return known
-  }
+  return openOnce(read)
 }

@@ -5,9 +5,10 @@
 import { rootCertificates } from 'node:tls'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { serversOf } from '../shared/connection/servers.ts'
+import { checkCredentialNames } from '../shared/credentials.ts'
 import { offsetLogStore } from '../shared/logs/offset-log.ts'
 import type { KafkaClient } from './client.ts'
 import { type KafkaJs, kafkaJsClient } from './kafkajs-client.ts'
@@ -33,7 +34,7 @@ export function kafka(
     name: 'kafka',
     offers: { logs: true },
     async open(context) {
-      checkOptionNames(context, 'kafka()', credentials, names)
+      checkCredentialNames(context, 'kafka()', credentials, names)
       const newClient = await load()
       const { outages, close: endReports } = driverOutages(context)
       const broker = kafkaLogs(newClient, context, outages)

@@ -3,6 +3,7 @@
  * sync, and only one request for a partition is under way, which keeps the order of a key.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
   InvalidArgumentError,
@@ -202,12 +203,15 @@ export function kafkaLogs(
         return offsets
       } catch (cause) {
         if (offsets.length === 0 && entries.length > 1 && cause instanceof InvalidArgumentError) {
-          throw new UnavailableError(`one of several entries was refused: ${cause.message}`, {
+          throw new UnavailableError(`one of several entries was refused: ${errorMessage(cause)}`, {
             cause,
           })
         }
         if (offsets.length === 0 || outcomeOf(cause) === 'unknown') throw cause
-        throw new OutcomeUnknownError(`a part of the entries was not appended: ${cause}`, { cause })
+        throw new OutcomeUnknownError(
+          `a part of the entries was not appended: ${errorMessage(cause)}`,
+          { cause },
+        )
       }
     },
     read: (log, questions) => readPages(reading, named(log), questions),

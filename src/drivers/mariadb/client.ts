@@ -4,6 +4,7 @@
  * What writes is a procedure: it sets READ COMMITTED for its own transaction and ends it, so that the pool's
  * connections keep the settings that the user gave them, and a call is one round trip.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ClosedError,
@@ -16,6 +17,7 @@ import {
 } from '../../errors.ts'
 import type { PartValue } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { MigratedDatabase } from '../../runtime/migrations/sql-target.ts'
 import { answerWithin } from '../shared/answer-within.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
@@ -78,7 +80,6 @@ export function mariadbConnection(
   }: MariadbConnectionOptions,
 ): MariadbConnection {
   let closed = false
-  let made: Promise<void> | undefined
 
   async function connect(): Promise<Mysql2PoolConnection> {
     if (closed) throw new ClosedError('the connection to MariaDB was closed')
@@ -130,13 +131,7 @@ export function mariadbConnection(
     for (const text of tables) await run({ text })
   }
   /** Not when the driver opens: who only joins transactions needs none of them, nor the right to make them. */
-  function ready(): Promise<void> {
-    made ??= make().catch((error: unknown) => {
-      made = undefined
-      throw error
-    })
-    return made
-  }
+  const ready = openOnce(make)
 
   return {
     outages,

@@ -4,6 +4,7 @@
  * Weaker than the port in two ways. A tombstone lasts for `index.gc_deletes`, a minute by default. And Lucene's statistics
  * move with every write and merge, so pages of a text search can overlap or leave gaps while others write.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
 import type {
@@ -56,7 +57,7 @@ async function createIndex(send: Send, alias: string, definition: ShardDefinitio
   try {
     await send({ method: 'PUT', path: `/${alias}-1`, body })
   } catch (error) {
-    if (!String(error).includes('resource_already_exists_exception')) throw error
+    if (!errorText(error).includes('resource_already_exists_exception')) throw error
     type Mappings = Record<string, { mappings: { _meta?: { layout?: string } } }>
     const found = await send<Mappings>({ method: 'GET', path: `/${alias}/_mapping` })
     requireLayout(definition, Object.values(found)[0]?.mappings._meta?.layout)

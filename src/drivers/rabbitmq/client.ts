@@ -2,7 +2,7 @@
  * AMQP 0-9-1 client port: the part of amqplib that is used here, and connections and channels that are opened anew
  * after they were lost.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
+import { describeError, errorMessage } from '../../errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
@@ -220,7 +220,7 @@ const refusals = new Set<unknown>([403, 405, 406, 530, 540])
 
 export function amqpError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause)) return cause as HoldfastError
-  const { code } = Object(cause) as { code?: unknown }
+  const code = Number(describeError(cause).code)
   const message = errorMessage(cause)
   // A refused login has its code in the text only.
   if (/^Handshake terminated by server: 403/.test(message)) {
@@ -233,4 +233,4 @@ export function amqpError(cause: unknown): HoldfastError {
 }
 
 export const isMissingQueue = (error: unknown): boolean =>
-  Reflect.get(Object(isHoldfastError(error) ? (error as Error).cause : error), 'code') === 404
+  describeError(isHoldfastError(error) ? error.cause : error).code === '404'

@@ -43,7 +43,7 @@ function connectTo(address: string): ConnectAmqp {
   const { href } = connectionUrl(address, {
     driver: 'rabbitmq()',
     schemes: ['amqp', 'amqps'],
-    example: 'amqp://user@host:5672/vhost, or amqps:// for TLS',
+    example: 'amqp://host:5672/vhost, or amqps:// for TLS',
     isHostOptional: true,
     isAtInPath: true,
   })

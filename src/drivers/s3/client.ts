@@ -1,6 +1,7 @@
 /**
  * S3 client port: one object is read, or written only if it is still the one that was read.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   type HoldfastError,
   InvalidArgumentError,
@@ -80,7 +81,9 @@ export function s3Objects(client: S3Client, bucket: string): S3Objects {
         const wasRepeated = ($metadata?.attempts ?? 1) > 1
         if (isRefused) return { wasRepeated }
         if (!wasRepeated) throw s3Error(error, bucket)
-        throw new OutcomeUnknownError(`S3 failed a repeated write: ${error}`, { cause: error })
+        throw new OutcomeUnknownError(`S3 failed a repeated write: ${errorMessage(error)}`, {
+          cause: error,
+        })
       }
     },
   }
@@ -97,7 +100,7 @@ function requireEtag(etag: string | undefined): string {
 export function s3Error(cause: unknown, bucket: string): HoldfastError {
   if (cause instanceof InvalidArgumentError) return cause
   const status = statusOf(cause)
-  const message = cause instanceof Error ? cause.message : String(cause)
+  const message = errorMessage(cause)
   if (status === 503 || status === 429 || /ECONNREFUSED|ENOTFOUND/.test(message)) {
     return new UnavailableError(`S3 refused: ${message}`, { cause })
   }

@@ -5,6 +5,7 @@
  * The token stands in the body, `{ "format": 1, "token": "…", "text": "…" }`. In the metadata it would not change the
  * ETag, and a late write would still match. So this is for small objects, such as a manifest that names large ones.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CorruptDataError,
   FormatTooNewError,
@@ -76,7 +77,10 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
         })
       } catch (cause) {
         if (!isInDoubt) throw cause
-        throw new OutcomeUnknownError(`"${key}" may have been written first: ${cause}`, { cause })
+        throw new OutcomeUnknownError(
+          `"${key}" may have been written first: ${errorMessage(cause)}`,
+          { cause },
+        )
       }
     },
   }

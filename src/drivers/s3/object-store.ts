@@ -1,6 +1,7 @@
 /**
  * An object store in a bucket of S3, for backups and for the files of jobs.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { FileSource, ObjectStore } from '../../ports/data/object-store.ts'
 import { globExpression } from '../../runtime/text/glob.ts'
@@ -38,7 +39,7 @@ export function s3ObjectStore(given: S3Client, Bucket: string): ObjectStore & Fi
   }
   const readFailed = (cause: unknown): never => {
     const error = s3Error(cause, Bucket)
-    throw error.outcome === 'unknown' ? new UnavailableError(error.message, { cause }) : error
+    throw error.outcome === 'unknown' ? new UnavailableError(errorMessage(error), { cause }) : error
   }
   async function* listed(Prefix: string) {
     let ContinuationToken: string | undefined

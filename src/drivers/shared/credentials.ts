@@ -4,7 +4,12 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
-import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../ports/options/option-names.ts'
 import { type Reloadable, requireTls, type Tls } from '../../runtime/tls/credentials.ts'
 import { noClientError } from './connection/url.ts'
 
@@ -17,10 +22,22 @@ export interface Credentials {
   readonly password?: string
 }
 
-export const credentialNames: OptionNames = optionNames<Credentials>(
+const tlsNames = optionNames<Tls>({ ca: true, cert: true, key: true })
+const credentialNames = optionNames<Credentials>(
   { tls: true, user: true, password: true },
   { ssl: 'tls', username: 'user', auth: 'user' },
 )
+
+/** Also looks into `tls`, whose other fields are dropped. @throws {InvalidArgumentError} the node is strict. */
+export function checkCredentialNames(
+  context: MisuseContext,
+  subject: string,
+  credentials: { readonly tls?: unknown } | undefined,
+  names: OptionNames = credentialNames,
+): void {
+  checkOptionNames(context, subject, credentials, names)
+  checkOptionNames(context, `tls of ${subject}`, credentials?.tls as object | undefined, tlsNames)
+}
 
 const isPassword = (value: unknown): boolean =>
   typeof value === 'string' && value.trim() !== '' && value.length <= 1_000 && value.isWellFormed()

@@ -3,8 +3,10 @@
  * of its process. A message is an attempt, a blank, and for how many milliseconds to wait: the second in line hears
  * when the turn of the first is over.
  */
+
 import type { LeaseRequest } from '../../ports/lease-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
 export interface LeaseWakes {
   readonly channel: string
@@ -26,7 +28,7 @@ export function leaseWakes(
   subscribe: (channel: string, listener: ChannelListener) => Promise<unknown>,
 ): LeaseWakes {
   const wakes = new Map<string, () => void>()
-  let subscription: Promise<unknown> | undefined
+  const subscribed = openOnce(() => subscribe(channel, listener))
   const wake = (attemptId: string): void => wakes.get(attemptId)?.()
   const listener: ChannelListener = {
     message(text) {
@@ -46,10 +48,7 @@ export function leaseWakes(
       wakes.set(attemptId, () => line.wake())
       // Without a channel the place is worth taking all the same: who stands in it also asks by itself. The connection
       // reports the failure.
-      subscription ??= subscribe(channel, listener).catch(() => {
-        subscription = undefined
-      })
-      await subscription
+      await subscribed().catch(() => {})
       return line.fair || shared !== undefined ? 'f' : 'u'
     },
     isWaiting: (attemptId) => wakes.has(attemptId),

@@ -1,6 +1,7 @@
 /**
  * The user's own database on SQLite: the file of the other stores, or a connection that the user has open.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { PartAnswer, PartStatement } from '../../ports/transaction.ts'
@@ -25,7 +26,7 @@ export function databaseOfFile(file: SqlFile): DatabaseStore {
     notify(topic) {
       const hints = [`database/${topic}`]
       // Who waits for it looks by itself, too.
-      file.run({ statements: [{ sql: 'SELECT 1' }], hints, durability: 'relaxed' }).catch(() => {})
+      file.run({ statements: [{ sql: 'SELECT 1' }], hints, durability: 'relaxed' }).catch(() => {}) // listeners poll, too
     },
   }
 }
@@ -76,7 +77,7 @@ export function databaseOfConnection(
 
 /** The libraries say it in different fields, and all of them in words. */
 function connectionError(cause: unknown): StoreBusyError | InvalidArgumentError {
-  const message = cause instanceof Error ? cause.message : String(cause)
+  const message = errorMessage(cause)
   return /locked|busy/i.test(message)
     ? new StoreBusyError(`another process writes to the file: ${message}`, { cause })
     : new InvalidArgumentError(`SQLite refused the statement: ${message}`, { cause })

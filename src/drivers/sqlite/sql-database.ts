@@ -2,7 +2,8 @@
  * The user's own data in a SQLite file of their own, asked in batches that are undone unless each statement met the
  * rows it expects.
  */
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+
+import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
   requireNode,
@@ -12,6 +13,8 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface SqliteDatabaseOptions {
@@ -40,25 +43,11 @@ function databasePart(
   runtime: Runtime,
   options: SqliteDatabaseOptions,
 ): Part & { opened(): Promise<SqlDatabase> } {
-  const over = new AbortController()
-  let opening: Promise<SqlDatabase> | undefined
-  const stop = async (): Promise<void> => {
-    over.abort(new ClosedError(`the node stops, and with it ${options.path}`))
-    await (await opening?.catch(() => undefined))?.close()
-  }
-  return {
-    opened() {
-      // What could not be opened is tried again by the next who asks.
-      opening ??= openDatabase(runtime, options).catch((error: unknown) => {
-        opening = undefined
-        throw error
-      })
-      return opening
-    },
-    signal: over.signal,
-    stop,
-    [Symbol.asyncDispose]: stop,
-  }
+  const opened = openOnce(() => openDatabase(runtime, options))
+  const life = lifecycle(`the database ${options.path}`, {
+    close: async () => (await opened.settled())?.close(),
+  })
+  return { ...life.running, opened }
 }
 
 /** The same without a node. Closing finishes what was sent. */

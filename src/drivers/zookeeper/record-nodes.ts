@@ -2,9 +2,9 @@
  * Nodes of records in ZooKeeper: read, written together with their ends, and remembered, so that who wrote a record last
  * writes it again without reading.
  */
-import { type Outage } from '../../runtime/lifecycle/outage.ts'
-import { swept } from '../shared/connection/outages.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { swept } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
 import { unless } from './protocol/refusals.ts'

@@ -2,6 +2,7 @@
  * RecordStore in ZooKeeper, without due times: the version is the transaction that wrote the node, on the base of the
  * namespace. A deleted record stays for an hour as one that has ended.
  */
+
 import { StoreBusyError } from '../../errors.ts'
 import type {
   Addition,
@@ -11,6 +12,7 @@ import type {
   StoredRecord,
 } from '../../ports/record-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { sumOf, turnsByKey } from '../shared/agreement/record-sums.ts'
@@ -54,9 +56,13 @@ export function zookeeperRecords(
   const root = rootOf(namespace)
   const ends = recordEnds(root, clock)
   const inTurn = turnsByKey()
-  const nodes = recordNodes(ends, runtime, sessions.outages('the sweep of expired records in ZooKeeper'))
+  const nodes = recordNodes(
+    ends,
+    runtime,
+    sessions.outages('the sweep of expired records in ZooKeeper'),
+  )
   const { read, write, remember } = nodes
-  let additions: Promise<void> | undefined
+  const additions = openOnce(() => ensure(sessions.lasting(), `${root}/additions`))
   const folderOf = (space: string): string => `${root}/records/${encoded(space)}`
   const pathOf = (space: string, key: string): string => `${folderOf(space)}/${encoded(key)}`
   const wakeOf = (space: string): string => `${root}/wakes/${encoded(space)}`
@@ -64,11 +70,7 @@ export function zookeeperRecords(
   /** So that additions are one round trip, also the first one with an id. */
   async function prepared(): Promise<void> {
     const client = sessions.lasting()
-    additions ??= ensure(client, `${root}/additions`).catch((error: unknown) => {
-      additions = undefined
-      throw error
-    })
-    await additions
+    await additions()
     await ends.listed(client, clock.wallMs() + retainMsDefault, '')
   }
 

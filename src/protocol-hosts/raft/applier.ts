@@ -3,6 +3,7 @@
  * the bytes since the last snapshot. A long backlog is fed in slices, so that a member that catches up
  * still answers its leader.
  */
+import { asError } from '../../errors/describe-error.ts'
 import type { Configuration, Entry } from '../../protocols/raft/entry.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import type { ReplicatedMachine } from './contract.ts'
@@ -50,7 +51,7 @@ export function applier(options: ApplierOptions): Applier {
       for (const entry of slice) apply(entry)
     } catch (error) {
       stopped = true
-      options.failed(error instanceof Error ? error : new Error(String(error)))
+      options.failed(asError(error))
       return
     }
     if (slice.length > 0) options.paused(index)

@@ -2,6 +2,7 @@
  * Frames over a stream that may be a stranger's: each has a kind and a body of bounded size, and whatever
  * does not parse ends the channel with a reason.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { isHoldfastError } from '../../errors.ts'
 import { frameReader } from '../../runtime/framing/frame-reader.ts'
 import type { ByteStream } from '../../runtime/network.ts'
@@ -98,5 +99,5 @@ export function channel(stream: ByteStream, bodyBytesMax: number, events: Channe
 function toPeerError(remote: string, error: unknown): Error {
   if (error instanceof PeerError) return error
   if (!isHoldfastError(error)) throw error
-  return new PeerError('malformed', `${remote}: ${error.message}`, error)
+  return new PeerError('malformed', `${remote}: ${errorMessage(error)}`, error)
 }

@@ -4,6 +4,7 @@
  * write and one message to each follower, and a member that has nothing to do sleeps until its
  * deadline.
  */
+import { asError } from '../../errors/describe-error.ts'
 import type { RaftInput, RaftOutputs } from '../../protocols/raft/contract.ts'
 import { deadlineMs, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
@@ -59,7 +60,7 @@ export function loop(options: LoopOptions): Loop {
       arm(nowMs)
     } catch (error) {
       stop()
-      options.failed(error instanceof Error ? error : new Error(String(error)))
+      options.failed(asError(error))
     }
   }
 

@@ -3,6 +3,7 @@
  * contract of Raft with its host: entries go to the disk and, at the same time, to the others; what rests
  * on the disk leaves after it; what is committed is applied once, in order.
  */
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RaftOutputs } from '../../protocols/raft/contract.ts'
@@ -125,13 +126,17 @@ export async function member(ground: MemberGround): Promise<RaftHost> {
   }
 
   function fault(error: Error): void {
-    observer.event('raftFault', { id: self.id, reason: error.message })
+    observer.event('raftFault', { id: self.id, reason: errorMessage(error), ...errorFields(error) })
     void stop({ kind: 'fault', error })
   }
 
   /** A full disk wrote nothing, so leadership can still be given away in good order. */
   function diskFailed(error: Error): void {
-    observer.event('raftDiskFailed', { id: self.id, reason: error.message })
+    observer.event('raftDiskFailed', {
+      id: self.id,
+      reason: errorMessage(error),
+      ...errorFields(error),
+    })
     const target = error instanceof UnavailableError ? successor(state) : undefined
     if (target !== undefined && stopping === undefined) {
       step(state, { kind: 'transfer', id: 'disk', target }, runtime.clock.monotonicMs())

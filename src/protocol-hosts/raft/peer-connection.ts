@@ -4,6 +4,7 @@
  * nothing is kept for better times: while there is no stream, or more waits than the limit,
  * messages are dropped and Raft is told.
  */
+import { asError } from '../../errors/describe-error.ts'
 import type { MemberId } from '../../protocols/raft/entry.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -81,7 +82,7 @@ export function peerLink(runtime: Runtime, options: PeerLinkOptions): PeerLink {
         const call = { peer, target, address: options.address(), purpose, signal } as const
         started(await dial(runtime, self, call))
       } catch (error) {
-        lost(error instanceof Error ? error : new Error(String(error)))
+        lost(asError(error))
       }
     })
   }

@@ -2,6 +2,7 @@
  * Accepts connections from peers. A stranger is refused with a reason before it costs anything; a
  * member is heard: its messages go to the host, its snapshots to whoever receives them.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import type { MemberId } from '../../protocols/raft/entry.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import type { ByteStream, Listener } from '../../runtime/network.ts'
@@ -182,6 +183,6 @@ function greeting(
 
 function strange(remote: string, error: unknown): PeerError {
   if (error instanceof PeerError) return error
-  const text = error instanceof Error ? error.message : String(error)
+  const text = errorMessage(error)
   return new PeerError('malformed', `${remote}: ${text}`, error)
 }

@@ -2,7 +2,9 @@
  * A member of a cluster, from its folder to its first turn: what the disk remembers is put into the state
  * and the machine, the door is opened, and only then does anything happen.
  */
+
 import { silentObserver } from '../../observability/observer.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RaftOutputs } from '../../protocols/raft/contract.ts'
 import { raft } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
@@ -33,6 +35,30 @@ export interface RaftHostParts {
   watch(state: RaftState): void
 }
 
+const names = optionNames<RaftHostOptions>({
+  runtime: true,
+  id: true,
+  clusterId: true,
+  folder: true,
+  listen: true,
+  advertise: true,
+  bootstrap: true,
+  machine: true,
+  secrets: true,
+  tls: true,
+  observer: true,
+  raft: true,
+  snapshotEveryEntries: true,
+  snapshotEveryBytes: true,
+  keepEntries: true,
+  commandBytesMax: true,
+  proposalsMax: true,
+  proposalBytesMax: true,
+  readsMax: true,
+  queueBytesMax: true,
+  segmentBytes: true,
+})
+
 const realParts: RaftHostParts = {
   openStorage: raftStorage,
   trustsNetwork: false,
@@ -49,6 +75,8 @@ const realParts: RaftHostParts = {
  * @throws {CorruptDataError} what is on the disk is damaged beyond what a crash can do.
  */
 export function raftHost(options: RaftHostOptions): Promise<RaftHost> {
+  if (options?.observer)
+    checkOptionNames({ observer: options.observer }, 'raftHost()', options, names)
   return raftHostOf(options, realParts)
 }
 

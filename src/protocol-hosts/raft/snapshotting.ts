@@ -3,6 +3,7 @@
  * put in place of the own state when one came from the leader. In each case the picture is durable before
  * anything is forgotten because of it.
  */
+import { asError, errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RaftInput } from '../../protocols/raft/contract.ts'
@@ -92,9 +93,12 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
         await save()
       } catch (error) {
         // A full disk keeps the log it has; anything else leaves the disk unknown.
-        if (!(error instanceof UnavailableError)) return options.failed(toError(error))
+        if (!(error instanceof UnavailableError)) return options.failed(asError(error))
         retryAtIndex = applier.index + Math.max(1, Math.floor(snapshotEveryEntries / 4))
-        observer.event('raftSnapshotNotSaved', { reason: error.message })
+        observer.event('raftSnapshotNotSaved', {
+          reason: errorMessage(error),
+          ...errorFields(error),
+        })
       }
     })
   }
@@ -117,8 +121,8 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
         observer.event('raftSnapshotSent', { to, index: sentIndex })
         push({ kind: 'snapshot-sent', to, index: sentIndex, arrived: true })
       } catch (error) {
-        open?.close(toError(error))
-        observer.event('raftSnapshotNotSent', { to, reason: toError(error).message })
+        open?.close(asError(error))
+        observer.event('raftSnapshotNotSent', { to, reason: asError(error).message })
         push({ kind: 'snapshot-sent', to, index: sentIndex, arrived: false })
       } finally {
         if (open !== undefined) talks.delete(open)
@@ -151,8 +155,8 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
       const { term, mark } = came.offer
       push({ kind: 'snapshot-received', from, term, mark })
     } catch (error) {
-      open.close(toError(error))
-      observer.event('raftSnapshotNotReceived', { from, reason: toError(error).message })
+      open.close(asError(error))
+      observer.event('raftSnapshotNotReceived', { from, reason: asError(error).message })
     } finally {
       talks.delete(open)
     }
@@ -199,8 +203,4 @@ export function snapshotting(options: SnapshottingOptions): Snapshotting {
 
 function superseded(): Error {
   return new UnavailableError('the talk was given up')
-}
-
-function toError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
 }

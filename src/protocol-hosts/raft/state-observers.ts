@@ -2,9 +2,12 @@
  * State observers of a member: code that watches its role, term, leader and configuration, and proposals
  * and reads that wait for a leader.
  */
+
+import { errorFields } from '../../errors/describe-error.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
 import type { Timer } from '../../runtime/clock.ts'
+import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { RaftHostStatus } from './contract.ts'
@@ -57,7 +60,17 @@ export function notices(options: NoticeOptions): Notices {
       observer.event('raftRoleChanged', { id: state.settings.id, role, term, leader })
       observers.notify(status())
     },
-    add: observers.add,
+    add: (changed) =>
+      observers.add((news) =>
+        guardedCall(
+          () => changed(news),
+          (error) =>
+            observer.event('taskFailed', {
+              task: 'listener of a Raft member',
+              ...errorFields(error),
+            }),
+        ),
+      ),
     stop() {
       retry?.cancel()
       observers.clear()

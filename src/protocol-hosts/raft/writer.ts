@@ -2,6 +2,7 @@
  * The member's way to its disk: one thing after the other, in the order decided. While one sync runs the
  * next writes gather, and go together under the next sync. Messages that rest on a write wait here for it.
  */
+import { asError } from '../../errors/describe-error.ts'
 import type { RaftWrite } from '../../protocols/raft/contract.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import type { Tasks } from '../../runtime/tasks.ts'
@@ -56,7 +57,7 @@ export function writer(options: WriterOptions): Writer {
       } catch (error) {
         if (stopped) return
         stopped = true
-        options.failed(error instanceof Error ? error : new Error(String(error)))
+        options.failed(asError(error))
       }
     }
   }

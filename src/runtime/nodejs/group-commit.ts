@@ -10,6 +10,7 @@
  * transaction, and is answered after the commit like the rest. Only while another process holds the
  * write lock do reads overtake the writes that wait for it.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ConfigurationError,
   CorruptDataError,
@@ -313,7 +314,7 @@ function tellPeers(
 /** Reads change nothing, so for them nothing is unknown: they only have no answer. */
 function forWork({ batch }: Work, error: HoldfastError): HoldfastError {
   const unanswered = batch.mode === 'read' && error.outcome === 'unknown'
-  return unanswered ? new UnavailableError(error.message) : error
+  return unanswered ? new UnavailableError(errorMessage(error)) : error
 }
 
 /** @returns how many have left the queue: none. Each is tried again, on its own. */

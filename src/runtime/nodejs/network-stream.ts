@@ -2,7 +2,9 @@
  * A TCP socket as a `ByteStream`. Until a receiver is installed nothing is read, so what comes early
  * waits in the kernel and in one bounded buffer, and backpressure is the socket's own.
  */
+
 import type { Socket } from 'node:net'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import { type ByteStream, type StreamReceiver, streamHighWaterBytes } from '../network.ts'
 import { formatAddress } from './network-address.ts'
@@ -21,7 +23,9 @@ export function byteStream(
 
   socket.setNoDelay(true)
   socket.on('error', (cause) => {
-    failure = new UnavailableError(`the connection to ${remote} broke: ${cause.message}`, { cause })
+    failure = new UnavailableError(`the connection to ${remote} broke: ${errorMessage(cause)}`, {
+      cause,
+    })
   })
   socket.on('close', () => {
     failure ??= new UnavailableError(`the connection to ${remote} was closed`)

@@ -1,8 +1,10 @@
 /**
  * TCP and UDP through `node:net` and `node:dgram`. TLS is loaded when it is first used.
  */
+
 import { createSocket } from 'node:dgram'
 import { createServer, connect as dial, isIPv6, type Server, type Socket } from 'node:net'
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
   ClosedError,
@@ -153,7 +155,7 @@ function connect(address: string, options: StreamOptions): Promise<Connected> {
       reject(error)
     }
     const fail = (cause: Error): void =>
-      giveUp(new UnavailableError(`no connection to ${address}: ${cause.message}`, { cause }))
+      giveUp(new UnavailableError(`no connection to ${address}: ${errorMessage(cause)}`, { cause }))
     const abort = (): void => giveUp(cancelled(address, signal))
     const timer = setTimeout(
       () => giveUp(new UnavailableError(`no answer from ${address} in ${timeoutMs} ms`)),
@@ -212,7 +214,7 @@ async function bind(
 }
 
 function taken(address: string, cause: Error): ConfigurationError {
-  return new ConfigurationError(`cannot listen on ${address}: ${cause.message}`, { cause })
+  return new ConfigurationError(`cannot listen on ${address}: ${errorMessage(cause)}`, { cause })
 }
 
 function cancelled(address: string, signal: AbortSignal | undefined): CancelledError {

@@ -3,6 +3,7 @@
  */
 
 import { hostname } from 'node:os'
+import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { ClosedError } from '../../errors.ts'
 import type { Runtime } from '../runtime.ts'
 import { nodeClock } from './clock.ts'
@@ -127,8 +128,11 @@ function onDemand<Loaded extends { close(): Promise<void> }>(
 
 function reportTo(observer: NodeRuntimeOptions['observer']): TaskFailed {
   return (name, error) => {
-    const reason = error instanceof Error ? error.message : String(error)
-    if (observer !== undefined) observer.event('taskFailed', { task: name, error: reason })
-    else process.emitWarning(`the background task "${name}" failed: ${reason}`, 'HoldfastWarning')
+    if (observer !== undefined) observer.event('taskFailed', { task: name, ...errorFields(error) })
+    else
+      process.emitWarning(
+        `the background task "${name}" failed: ${errorText(error)}`,
+        'HoldfastWarning',
+      )
   }
 }

@@ -3,6 +3,7 @@
  * package that brings a newer one behind the same interface.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import { SqliteFailure, type SyncDatabase } from '../sqlite.ts'
 import { isBundled, requireAtRunTime } from './package-files/location.ts'
@@ -42,7 +43,7 @@ export function loadSqlite(
       if (!hasWalResetBug(library.version)) return library
       affected ??= library
     } catch (error) {
-      reasons.push(`${name}: ${error instanceof Error ? firstLine(error.message) : String(error)}`)
+      reasons.push(`${name}: ${firstLine(errorMessage(error))}`)
     }
   }
   if (affected) return affected
@@ -102,7 +103,7 @@ function opened(path: string, open: () => SyncDatabase): SyncDatabase {
     return open()
   } catch (cause) {
     if (cause instanceof SqliteFailure) throw cause
-    const message = cause instanceof Error ? cause.message : String(cause)
+    const message = errorMessage(cause)
     throw new SqliteFailure(14, `unable to open "${path}": ${message}`, { cause })
   }
 }

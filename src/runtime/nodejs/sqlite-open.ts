@@ -2,9 +2,11 @@
  * Opening the file: everything that can be wrong with it is found here, before the first batch, and
  * has a name of its own.
  */
+
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ConfigurationError,
   CorruptDataError,
@@ -208,7 +210,7 @@ export function checkHeader(path: string): void {
     file = openSync(path, 'r')
   } catch (cause) {
     if ((cause as { readonly code?: unknown }).code === 'ENOENT') return
-    throw new ConfigurationError(`"${path}" cannot be read: ${String(cause)}`, { cause })
+    throw new ConfigurationError(`"${path}" cannot be read: ${errorMessage(cause)}`, { cause })
   }
   try {
     const stat = fstatSync(file)

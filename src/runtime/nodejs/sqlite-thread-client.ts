@@ -5,7 +5,9 @@
  *
  * The thread does not keep the process alive; a batch that waits for its answer does.
  */
+
 import type { Worker } from 'node:worker_threads'
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   type HoldfastError,
   InvalidArgumentError,
@@ -96,7 +98,7 @@ export function sqliteThreadClient(
       }
       const [request] = requests
       if (!request || !('id' in request)) return
-      const error = new InvalidArgumentError(`the batch cannot be copied: ${String(cause)}`)
+      const error = new InvalidArgumentError(`the batch cannot be copied: ${errorMessage(cause)}`)
       settle(request.id)?.reject(error)
     }
   }
@@ -110,7 +112,7 @@ export function sqliteThreadClient(
     // An error that nobody caught ends the thread; `exit` follows and settles what was asked.
     let why = 'it ended'
     started.on('error', (error) => {
-      why = error.message
+      why = errorMessage(error)
     })
     started.on('exit', () => died(started, why))
     if (pending.size === 0) started.unref()

@@ -2,6 +2,7 @@
  * The server side of the SQLite thread: it opens the file, feeds the queue, keeps the log short,
  * and listens for hints. It answers in bundles, one message per tick.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { SqlOutcome, SqlStatement } from '../sql.ts'
 import { type GroupCommit, groupCommit } from './group-commit.ts'
@@ -87,7 +88,7 @@ export function sqliteThreadServer(
       })
     } catch (error) {
       // No socket, no hints: the slow poll behind them remains, and somebody should know.
-      reply({ kind: 'noted', event: 'sqlHintsOff', reason: String(error) })
+      reply({ kind: 'noted', event: 'sqlHintsOff', reason: errorMessage(error) })
     }
   }
 

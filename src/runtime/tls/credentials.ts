@@ -1,6 +1,7 @@
 /**
  * TLS credentials: certificates or pre-shared keys, and their checks. No message here shows a value, because it may be a key.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 
 /** Certificates, in PEM. */
@@ -74,7 +75,7 @@ export async function loadTls(tls: Reloadable<Tls>, kind: Authentication): Promi
     const { ca, cert, key } = given
     return cert === undefined || key === undefined ? { ca } : { ca, cert, key }
   } catch (cause) {
-    throw new ConfigurationError(`tls gave no certificates: ${String(cause)}`, { cause })
+    throw new ConfigurationError(`tls gave no certificates: ${errorMessage(cause)}`, { cause })
   }
 }
 

@@ -6,6 +6,7 @@
  *
  * Not promised: order. Two calls made at once may be answered in either order.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
@@ -101,7 +102,8 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     stream.receive({
       data: reader.push,
       ended: () => lose(connection, `${address} ended the connection`),
-      failed: (error) => lose(connection, `the connection to ${address} broke: ${error.message}`),
+      failed: (error) =>
+        lose(connection, `the connection to ${address} broke: ${errorMessage(error)}`),
     })
     if (closed) {
       lose(connection, 'closed')

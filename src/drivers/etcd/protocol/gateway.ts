@@ -2,9 +2,11 @@
  * HTTP client for the JSON gateway of one etcd server: a request that is answered, or a stream of lines. It knows whether
  * a request that failed had left.
  */
+
 import { type ClientRequest, Agent as HttpAgent, type IncomingMessage, request } from 'node:http'
 import { Agent as HttpsAgent, request as secureRequest } from 'node:https'
 import type { TLSSocket } from 'node:tls'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { serverProblem, validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
@@ -132,7 +134,7 @@ function lostOf({ server }: Question, sent: Sent | undefined, cause: unknown): R
   const { outcome } = cause as { outcome?: string }
   if (outcome === 'invalid') return { error: cause as Refusal['error'] } // the certificates
   const words = `etcd at ${server.host}`
-  const why = sent?.problem() ?? (cause as Error).message
+  const why = sent?.problem() ?? errorMessage(cause)
   const error =
     sent?.hasLeft() && !isCertificateAlert(cause)
       ? new OutcomeUnknownError(`${words} did not answer`, { cause })

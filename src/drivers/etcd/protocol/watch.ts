@@ -87,7 +87,7 @@ function requestOf(keys: KeyRange, revision: bigint, { only }: WatchStart): obje
 
 /** @returns `undefined` for a line that only says that the watch stands. */
 function changesOf({ result, error }: StreamLine): EtcdChanges | undefined {
-  if (error) throw refusalOf(error.grpc_code, String(error.message)).error
+  if (error) throw refusalOf(error.grpc_code, error.message ?? 'the watch failed').error
   const { header, canceled, compact_revision, cancel_reason, events = [] } = result as WatchLine
   if (compact_revision !== undefined) throw new HistoryGoneError(compact_revision)
   if (canceled) throw refusalOf(undefined, cancel_reason ?? 'the watch was cancelled').error

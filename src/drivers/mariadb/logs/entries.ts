@@ -2,6 +2,7 @@
  * The entries of logs in MariaDB. All that one turn of the event loop appends is one commit, as far as it fits into a
  * packet. A position is the number of the entry in its partition.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../errors.ts'
 import type { LogEntry, Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { LogEntries, PageAnswer } from '../../shared/logs/log-engine.ts'
@@ -73,7 +74,10 @@ export function mariadbLogEntries({
           positions.push(...(await appendPacket(log, packet)))
       } catch (cause) {
         if (positions.length === 0) throw cause
-        throw new OutcomeUnknownError(`MariaDB stored a part of the entries: ${cause}`, { cause })
+        throw new OutcomeUnknownError(
+          `MariaDB stored a part of the entries: ${errorMessage(cause)}`,
+          { cause },
+        )
       }
       return positions
     },

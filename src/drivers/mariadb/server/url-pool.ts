@@ -29,7 +29,7 @@ export function urlPool(url: string): UrlPool {
   const { href } = connectionUrl(url, {
     driver: 'mariadb()',
     schemes: ['mysql', 'mariadb'],
-    example: 'mysql://user@host:3306/database',
+    example: 'mysql://host:3306/database',
     path: /^\/[^/]+$/,
   })
   const { pool, retain } = ownedPool(async () => {

@@ -2,10 +2,12 @@
  * Physical backup of Postgres by its own means: `pg_basebackup`, a replication slot and archive recovery. It holds the whole
  * server. A restore gives a data folder, or moves the pool's database into another server with `pg_dump`.
  */
+
 import { Buffer } from 'node:buffer'
 import { existsSync } from 'node:fs'
 import { rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
   InvalidArgumentError,
@@ -102,8 +104,10 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       const args = ['-w', '--single-transaction', '--dbname=', dump]
       await run(program, args, { env, signal }).catch((cause: Error) => {
         // An error of the server has rolled back. Without one, the commit may have arrived.
-        const Failure = /ERROR: /.test(cause.message) ? InvalidArgumentError : OutcomeUnknownError
-        throw new Failure(cause.message, { cause })
+        const Failure = /ERROR: /.test(errorMessage(cause))
+          ? InvalidArgumentError
+          : OutcomeUnknownError
+        throw new Failure(errorMessage(cause), { cause })
       })
     })
   }

@@ -1,10 +1,13 @@
 /**
  * Logical decoding for an outbox: its options, and the checks of the server at the start.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../../errors.ts'
 import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
 import type { CommitStream } from '../../../ports/data/commit-stream.ts'
+import { keepUnknownOptions } from '../../../ports/options/kept-options.ts'
+import { optionNames } from '../../../ports/options/option-names.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import { noClientError } from '../../shared/connection/url.ts'
@@ -18,6 +21,8 @@ export interface LogicalDecodingOptions {
    */
   readonly walBytesMax?: number
 }
+
+const names = optionNames<LogicalDecodingOptions>({ walBytesMax: true })
 
 /**
  * For `outbox(node, 'mail', { from: logicalDecoding(pool) })`. Needs the package pg-logical-replication.
@@ -43,7 +48,7 @@ export function logicalDecoding(
     await checkServer(connection)
     return { timers, connection, publication, library: await loadLibrary() }
   }
-  return {
+  const stream: CommitStream = {
     walBytesMax,
     async prepare(runtime, identity) {
       const { connection, publication } = await open(runtime)
@@ -51,7 +56,7 @@ export function logicalDecoding(
         .query('select from holdfast_database where id = $1', [identity])
         .catch(invalidOnly)
       if (!Array.isArray(same) || same.length === 0) {
-        const reason = same instanceof Error ? `: ${errorMessage(same)}` : ''
+        const reason = Array.isArray(same) ? '' : `: ${errorMessage(same)}`
         throw new ConfigurationError(
           `the pool of logicalDecoding() does not read the database of the outbox${reason}`,
         )
@@ -68,6 +73,7 @@ export function logicalDecoding(
       await follow({ ...opened, client, walBytesMax }, listener)
     },
   }
+  return keepUnknownOptions('logicalDecoding()', options, names, stream)
 }
 
 /** What is needed, and the condition that shows it. */

@@ -29,7 +29,7 @@ export function urlPool(driver: string, url: string): UrlPool {
   const { href } = connectionUrl(url, {
     driver,
     schemes: ['postgres', 'postgresql'],
-    example: 'postgres://user@host:5432/database',
+    example: 'postgres://host:5432/database',
     isHostOptional: true,
   })
   const { pool, retain } = ownedPool<EndingPool>(async () => {

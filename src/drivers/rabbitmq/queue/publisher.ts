@@ -2,6 +2,7 @@
  * Publisher with confirms: a message counts as stored when RabbitMQ has said so. Calls do not wait for each other, so
  * those of one turn of the event loop travel together and are confirmed together.
  */
+import { errorText } from '../../../errors/describe-error.ts'
 import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -88,7 +89,7 @@ export function publisher(
           if (!pending.delete(correlationId)) return // it was given up
           if (!error) resolve(isMissing ? 'missing' : 'stored')
           else {
-            if (String(error).includes('nacked')) replace(channel)
+            if (errorText(error).includes('nacked')) replace(channel)
             reject(new OutcomeUnknownError('RabbitMQ did not confirm a message', { cause: error }))
           }
         }

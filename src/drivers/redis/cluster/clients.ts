@@ -2,6 +2,7 @@
  * Redis Cluster clients of ioredis and node-redis. They find the first server and lend their options; no command of ours
  * goes through them, because they send a command again whose answer was lost.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
@@ -64,7 +65,9 @@ export async function seedClient(
   } catch (cause) {
     const known = redisError(cause)
     if (known.outcome === 'invalid') throw known
-    throw new UnavailableError(`the Redis Cluster could not be reached: ${cause}`, { cause })
+    throw new UnavailableError(`the Redis Cluster could not be reached: ${errorMessage(cause)}`, {
+      cause,
+    })
   } finally {
     timer.cancel()
     if ('nodes' in own) own.disconnect()

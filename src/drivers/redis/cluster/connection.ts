@@ -4,10 +4,11 @@
  *
  * `ASK` is not followed: while a slot moves, the keys of one name can lie on two servers. Calls wait for the move's end.
  */
-import { unreported } from '../../shared/connection/outages.ts'
+
 import { ClosedError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { sleep } from '../../../runtime/sleep.ts'
+import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnection, RedisConnectionOptions, RedisListener } from '../client.ts'
 import { isRedirect } from '../server/errors.ts'
 import type { RedisClusterClient } from './clients.ts'

@@ -2,6 +2,7 @@
  * Slot map of a Redis Cluster: which primary serves a key, and one connection to each server. The map is only a guess. A
  * server refuses keys that are not its own, and then the map is read again.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { ClosedError, UnavailableError } from '../../../errors.ts'
 import { type RedisConnection, type RedisConnectionOptions, redisConnection } from '../client.ts'
 import { clientAt, type RedisClusterClient, seedClient } from './clients.ts'
@@ -57,7 +58,10 @@ export function slotMap(cluster: RedisClusterClient, options: RedisConnectionOpt
     try {
       return await connection.command('CLUSTER', 'SLOTS')
     } catch (cause) {
-      throw new UnavailableError(`the Redis Cluster did not name its servers: ${cause}`, { cause })
+      throw new UnavailableError(
+        `the Redis Cluster did not name its servers: ${errorMessage(cause)}`,
+        { cause },
+      )
     } finally {
       connection.close()
     }

@@ -4,6 +4,7 @@
  *
  * Not promised: anything after Redis has forgotten the key of the fence, by a failover or an eviction.
  */
+import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
 import {
   requireBigint,
@@ -84,7 +85,7 @@ export async function fencedCommands(
       ? client.eval(script, keys.length, ...keys, ...values)
       : client.eval(script, { keys, arguments: values })
   const [status, ...replies] = (await asked.catch((cause: unknown) => {
-    if (!String(cause).includes('CROSSSLOT')) throw redisError(cause)
+    if (!errorText(cause).includes('CROSSSLOT')) throw redisError(cause)
     const message = `the keys lie in several slots; expected the hash tag of "${key}" in each`
     throw new InvalidArgumentError(message, { cause })
   })) as unknown[]

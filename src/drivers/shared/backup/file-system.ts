@@ -1,10 +1,12 @@
 /**
  * File system work that backups and restores share: scratch folders, durable names and typed errors.
  */
+
 import { mkdtemp, open, readdir, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 
 export const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | null)?.code
@@ -13,7 +15,7 @@ export const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } 
 export function fileError(cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
   const Failure = codeOf(cause) === 'EIO' ? OutcomeUnknownError : UnavailableError
-  return new Failure(cause instanceof Error ? cause.message : String(cause), { cause })
+  return new Failure(errorMessage(cause), { cause })
 }
 
 export async function syncFolder(path: string): Promise<void> {

@@ -6,6 +6,7 @@
 import { OutcomeUnknownError } from '../../../errors.ts'
 import type { BranchNotes } from '../../../ports/database-store.ts'
 import type { PartAnswer, PartTables } from '../../../ports/transaction.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { ensureSchema, type MigratedDatabase } from '../../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -57,7 +58,6 @@ export function branchNotes(
   const { dialect } = database
   const { clock } = runtime
   const once = dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE id = id' : 'ON CONFLICT DO NOTHING'
-  let checking: Promise<void> | undefined
 
   async function prepareTable(): Promise<void> {
     await checkServer?.()
@@ -65,13 +65,7 @@ export function branchNotes(
     await ensureSchema({ runtime }, { ...database, run }, branchSchema)
   }
 
-  function check(): Promise<void> {
-    checking ??= prepareTable().catch((error: unknown) => {
-      checking = undefined
-      throw error
-    })
-    return checking
-  }
+  const check = openOnce(prepareTable)
 
   return {
     check,

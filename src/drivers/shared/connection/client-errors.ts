@@ -3,7 +3,9 @@
  * them whenever their server restarts. The listener stays for the life of the client, because connections that Holdfast
  * has used stay in a pool after the node has stopped.
  */
+
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { processWide } from '../../../runtime/modules/process-wide.ts'
 
 interface Emitter {
   on?(event: string, listener: (error: unknown) => void): unknown
@@ -13,7 +15,7 @@ interface Emitter {
 /** Reports to this outage until the returned function is called. */
 export type ReportErrors = (outage: Outage) => () => void
 
-const guarded = new WeakMap<object, Set<Outage>>()
+const guarded = processWide('client-errors.guarded', () => new WeakMap<object, Set<Outage>>())
 
 /**
  * Errors are reported only if the user has no listener of their own.

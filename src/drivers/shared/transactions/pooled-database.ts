@@ -2,6 +2,7 @@
  * Transactions on a pool of connections: what Postgres and MariaDB have in common. Only a COMMIT can have an unknown
  * outcome; a connection that is lost before it rolls back.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   CancelledError,
   type HoldfastError,
@@ -56,7 +57,7 @@ async function transact<Tx extends object, Result>(
   function notApplied(cause: unknown): never {
     const error = isHoldfastError(cause) ? cause : engine.error(cause)
     if (error.outcome !== 'unknown') throw error
-    throw new UnavailableError(`nothing was committed: ${error.message}`, { cause })
+    throw new UnavailableError(`nothing was committed: ${errorMessage(error)}`, { cause })
   }
   const connecting = engine.session()
   const session = await unlessAborted(signal, () => connecting).catch((error: unknown) => {

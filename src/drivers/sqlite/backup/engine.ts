@@ -4,9 +4,11 @@
  * Weaker than on Postgres: SQLite keeps no log for an absent reader. Each start of the backup begins a new generation, and
  * the moments since its last end cannot be restored.
  */
+
 import { realpath } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError, CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
 import type { BackupContext, BackupEngine, LogFollower } from '../../../ports/data/backup-engine.ts'
 import { hasWalResetBug, sqliteRemedy } from '../../../runtime/nodejs/sqlite-library.ts'
@@ -66,7 +68,7 @@ function logFollower({ call, close }: ReaderProcess): LogFollower {
     },
     read: () =>
       call('read').catch((cause: Error) => {
-        throw new CorruptDataError(`the log cannot go on: ${cause.message}`, { cause })
+        throw new CorruptDataError(`the log cannot go on: ${errorMessage(cause)}`, { cause })
       }),
     confirm: async () => {},
     close,

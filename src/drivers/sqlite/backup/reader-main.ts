@@ -2,8 +2,10 @@
  * The child process that reads an SQLite file for its backup. A thread would not do: file locks belong to the process, so
  * reading the files beside the user's own SQLite would drop its locks (https://sqlite.org/howtocorrupt.html, 2.2).
  */
+
 import { openSync } from 'node:fs'
 import process from 'node:process'
+import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError, CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
 import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../../../runtime/nodejs/sqlite-library.ts'
@@ -80,7 +82,7 @@ function checkIntegrity(): void {
     verdict = check('integrity_check')
   } catch (cause) {
     // An index can need code that only the user's process has.
-    if (!/no such|unknown function/.test(String(cause))) throw cause
+    if (!/no such|unknown function/.test(errorText(cause))) throw cause
     verdict = check('quick_check')
   }
   if (verdict !== 'ok') throw new CorruptDataError(`the restored database is damaged: ${verdict}`)

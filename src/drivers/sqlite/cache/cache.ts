@@ -5,6 +5,7 @@
 
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type {
   SqlBatch,
@@ -97,15 +98,15 @@ export function sqliteCacheEngine(
 ): Required<CacheEngine> {
   const reading = dueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
-  let made: Promise<unknown> | undefined
 
-  async function run(batch: SqlBatch): Promise<readonly SqlResult[]> {
-    made ??= file.run({ statements: tables.map((sql) => ({ sql })) }).catch((cause: unknown) => {
-      made = undefined
+  const made = openOnce(() =>
+    file.run({ statements: tables.map((sql) => ({ sql })) }).catch((cause: unknown) => {
       if (outcomeOf(cause) !== 'unknown') throw cause
       throw new UnavailableError('the tables of the cache could not be made', { cause })
-    })
-    await made
+    }),
+  )
+  async function run(batch: SqlBatch): Promise<readonly SqlResult[]> {
+    await made()
     return (await file.run(batch)).results
   }
   /** @returns the result of the last statement. */

@@ -1,10 +1,12 @@
 /**
  * An HTTP client for single requests, through `node:http` and `node:https`, that connects to the address it is given.
  */
+
 import type { ClientRequest } from 'node:http'
 import http from 'node:http'
 import https from 'node:https'
 import { isIP, type LookupFunction, type Socket } from 'node:net'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { CancelledError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { HttpAnswer, HttpRequest } from '../../network.ts'
 
@@ -24,7 +26,7 @@ export function httpRequest(
     const asked = begin(request)
     const isConnected = connection(asked, url, opened)
     const fail = (cause: unknown): void => {
-      const message = `${url}: ${cause instanceof Error ? cause.message : String(cause)}`
+      const message = `${url}: ${errorMessage(cause)}`
       reject(
         isConnected()
           ? new OutcomeUnknownError(`no answer from ${message}`, { cause })

@@ -2,11 +2,13 @@
  * An HTTP server for HTTP/1.1, WebSocket and HTTP/2 on one port. With TLS the handshake names the protocol; without it,
  * the first bytes do (RFC 9113, section 3.3).
  */
+
 import { once } from 'node:events'
 import { createServer, IncomingMessage, type Server, ServerResponse } from 'node:http'
 import { createServer as createHttp2Server, type Http2Session } from 'node:http2'
 import type { AddressInfo, Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 import type { HttpServer, HttpServerOptions } from '../../http/exchange.ts'
 import { formatAddress, parseAddress } from '../network-address.ts'
@@ -58,7 +60,7 @@ export async function httpServer(options: HttpServerOptions): Promise<HttpServer
   http1.maxConnections = options.connectionsMax
   http1.listen(listen.startsWith(':') ? { port: Number(listen.slice(1)) } : parseAddress(listen))
   await once(http1, 'listening').catch((cause: Error) => {
-    throw new ConfigurationError(`cannot listen on ${listen}: ${cause.message}`, { cause })
+    throw new ConfigurationError(`cannot listen on ${listen}: ${errorMessage(cause)}`, { cause })
   })
   // An error while accepting costs that connection, not the process.
   http1.on('error', () => {})
@@ -165,6 +167,8 @@ function byHandshake(
     server.on('tlsClientError', (_, socket) => socket.destroy())
     return (socket) => server.emit('connection', socket)
   } catch (cause) {
-    throw new ConfigurationError(`cert and key of tls are of no use: ${String(cause)}`, { cause })
+    throw new ConfigurationError(`cert and key of tls are of no use: ${errorMessage(cause)}`, {
+      cause,
+    })
   }
 }

@@ -5,6 +5,7 @@
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism, totalmem } from 'node:os'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import type { ChildProcesses, Program } from '../../processes/child-processes.ts'
 import { requirePackageFile } from '../package-files/location.ts'
 import { signalGroup } from './signals.ts'
@@ -68,7 +69,7 @@ export function nodeChildProcesses(): ChildProcesses {
         if (watchdog === undefined) startWatchdog()
         send({ type: 'spawn', id, program: { ...program, environment } })
       } catch (error) {
-        receive({ type: 'exited', id, how: String(error) })
+        receive({ type: 'exited', id, how: errorMessage(error) })
       }
       return {
         exited,

@@ -3,6 +3,7 @@
  * the same process, so this is the one wire in Holdfast without a version. Messages of one tick travel
  * together: a hop between threads costs more than most batches. How they are written: `encoding.ts`.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   CancelledError,
   ClosedError,
@@ -85,7 +86,7 @@ export function encodeError(error: unknown): WireError {
   if (isHoldfastError(error)) {
     return { code: error.code, message: error.message, details: error.details }
   }
-  const message = error instanceof Error ? error.message : String(error)
+  const message = errorMessage(error)
   return { code: 'outcome-unknown', message: `unexpected: ${message}`, details: {} }
 }
 

@@ -1,7 +1,10 @@
 /**
  * The program of a worker thread: loads the user's function, and calls it for each input of a batch.
  */
+
 import { parentPort, workerData } from 'node:worker_threads'
+import { errorText } from '../../../errors/describe-error.ts'
+import { catchRejection } from '../../lifecycle/guarded-call.ts'
 import type { ThreadResult } from '../../tasks.ts'
 
 const { moduleUrl, name } = workerData
@@ -12,10 +15,12 @@ function call(
 ): ThreadResult {
   try {
     const value = work(input)
-    if (value instanceof Promise) return { error: `${name} returned a promise; expected its value` }
+    // Its rejection would end the thread, and the result below says what is wrong.
+    if (catchRejection(value, () => {}))
+      return { error: `${name} returned a promise; expected its value` }
     return { value: typeof value?.next === 'function' ? [...value] : value }
   } catch (error) {
-    return { error: String(error) }
+    return { error: errorText(error) }
   }
 }
 

@@ -4,6 +4,7 @@
  * In TLS 1.3 a client is done before the server has looked at its certificate. A request sent then, and refused, would have
  * an unknown outcome. So the server sends one byte when it has accepted, and the client waits for that.
  */
+
 import { hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
 import {
@@ -13,6 +14,7 @@ import {
   createServer,
   type TLSSocket,
 } from 'node:tls'
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 import {
   isPreShared,
@@ -167,5 +169,5 @@ export async function serverHandshake(
 
 /** The message of an error of OpenSSL is a line of codes and source files. */
 function reasonOf(error: Error & { readonly reason?: string }): string {
-  return error.reason ?? error.message
+  return error.reason ?? errorMessage(error)
 }
