@@ -37,6 +37,8 @@ function problemsOf(path) {
 function inside(path, where, area, { target, typeOnly }) {
   const targetArea = areaOf(target)
   if (targetArea === area) return sameArea(path, where, target)
+  // An entry point also exports the deprecated API.
+  if (targetArea === 'compat' && path.endsWith('/index.ts')) return []
   const { imports } = areas[area]
   const mayTest = area.startsWith('testing') || importTesting.includes(area)
   if (targetArea?.startsWith('testing') && !mayTest) {

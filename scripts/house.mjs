@@ -185,6 +185,8 @@ export const machineFolders = [
 ]
 /** Single files of the same kind: they meet a test runner, a browser or one module of Node. */
 export const machineFiles = [
+  'src/compat/features/console.ts',
+  'src/compat/restored/seal/ciphers.ts',
   'src/data/backup/object-format.ts',
   'src/runtime/lifecycle/async-context.ts',
   'src/testing/simulation-test.ts',
@@ -199,6 +201,7 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 
 /** Packages that a folder depends on. Scenarios do not ship, so they may use what only development needs. */
 export const packagesOf = {
+  'src/compat/restored/seal/': /^@noble\/hashes\//,
   'src/compat/data/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/runtime/dns/': /^dns-packet$/,
@@ -284,6 +287,7 @@ export const entryPoints = [
   'transactions',
   'verification',
   // Import paths of 0.1: `holdfast/kernels` is `src/compat/paths/kernels/index.ts`.
+  'compat/paths/compat',
   'compat/paths/console/server',
   'compat/paths/drivers/embedded',
   'compat/paths/errors',

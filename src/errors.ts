@@ -186,7 +186,8 @@ export function refuse(reason: string, details: Readonly<Record<string, unknown>
 
 /** Also of another copy of the package, and of another process. */
 export function isRefusal(value: unknown): value is Refusal {
-  return isHoldfastError(value) && value.code === 'refused'
+  // `saga-refused` is the code of the deprecated `refuse` of `holdfast/transactions`.
+  return isHoldfastError(value) && (value.code === 'refused' || value.code === 'saga-refused')
 }
 
 // ── unknown: it may have happened ──────────────────────────────────────────────────────────────────

@@ -1,13 +1,14 @@
+export { holdfast } from './compat/node/holdfast.ts'
+export type { ClientOptions, HoldfastNode, HoldfastOptions } from './compat/node/types.ts'
+export type { BoundSaga } from './compat/restored/saga/bound-saga.ts'
 export { HoldfastError } from './errors/application-errors.ts'
 export type { Outcome, Refusal } from './errors.ts'
 export { isHoldfastError, outcomeOf, refuse } from './errors.ts'
-export type { HoldfastOptions, Tls } from './node/index.ts'
-export { holdfast } from './node/index.ts'
+export type { Tls } from './node/index.ts'
 export type { Driver, Port, PortDrivers, Stores } from './ports/driver.ts'
 export type { BeginOptions, Durable, DurableView, End } from './ports/durable.ts'
 export type {
   Events,
-  HoldfastNode,
   Observed,
   Page,
   Part,

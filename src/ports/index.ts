@@ -1,3 +1,17 @@
+export type { HoldfastNode } from '../compat/node/types.ts'
+export type { ConformanceBench, ConformanceCase } from '../compat/restored/ports/conformance.ts'
+export type {
+  RegistryChange,
+  RegistrySnapshot,
+  WatchOptions,
+} from '../compat/restored/ports/registry.ts'
+export type {
+  ClaimRequest,
+  QueueLimits,
+  WorkCapabilities,
+  WorkMessage,
+  WorkStore,
+} from '../compat/restored/ports/work-store.ts'
 export {
   InvalidArgumentError,
   LimitExceededError,
@@ -63,7 +77,6 @@ export type {
 } from './log-store.ts'
 export type {
   Events,
-  HoldfastNode,
   Observed,
   Page,
   Part,

@@ -1,6 +1,35 @@
 /**
  * `holdfast/testing`: put your own service on trial, in virtual time and under faults.
  */
+
+export type {
+  BrokerEngine,
+  BrokerEngineOptions,
+  BrokerEngineStores,
+} from '../compat/restored/engines/broker/broker-engine.ts'
+export type { Engine } from '../compat/restored/engines/engine.ts'
+export type {
+  EtcdEngine,
+  EtcdEngineOptions,
+  EtcdEngineStores,
+} from '../compat/restored/engines/etcd/etcd-engine.ts'
+export type {
+  RedisEngine,
+  RedisEngineOptions,
+  RedisEngineStores,
+} from '../compat/restored/engines/redis/redis-engine.ts'
+export type {
+  ZookeeperEngine,
+  ZookeeperEngineOptions,
+  ZookeeperEngineStores,
+} from '../compat/restored/engines/zookeeper/zookeeper-engine.ts'
+export {
+  brokerEngine,
+  etcdEngine,
+  redisEngine,
+  zookeeperEngine,
+} from '../compat/simulation/engines.ts'
+export type { NodeOptions, NodeRuntime } from '../compat/simulation/world.ts'
 export { type ConformanceCase, conformance, type DriverUnderTest } from './driver-conformance.ts'
 export {
   type EmbeddedEngine,

@@ -1,8 +1,12 @@
 /**
  * The world as users see it: the simulator's, with a store to stand in it and programs that have a node.
  */
-import { type HoldfastOptions, holdfast } from '../node/index.ts'
-import type { HoldfastNode, Part } from '../ports/node.ts'
+import { byFirstArgument } from '../compat/dispatch.ts'
+import { holdfast } from '../compat/node/holdfast.ts'
+import type { HoldfastNode } from '../compat/node/types.ts'
+import { type NodeOptions, type NodeRuntime, worldNode } from '../compat/simulation/world.ts'
+import type { HoldfastOptions } from '../node/index.ts'
+import type { Part } from '../ports/node.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import {
   type EmbeddedEngine,
@@ -33,6 +37,8 @@ export interface World extends SimulatedWorld {
   ): Process
   /** A node for a client or a final check: `world.afterHealing(name, (runtime) => check(world.node(runtime)))`. */
   node(runtime: Runtime, options?: WorldNodeOptions): HoldfastNode
+  /** @deprecated Use `world.process(name, main)`. */
+  node(name: string, main: (runtime: NodeRuntime) => Promise<void>, options?: NodeOptions): Process
   /**
    * The embedded store on a machine of its own, behind the network. All nodes share it unless they name other
    * drivers. The same machine gives the same store.
@@ -84,13 +90,17 @@ function furnished(simulated: SimulatedWorld): World {
       stores.set(machine, store)
       return store
     },
-    node: (runtime, options = {}) =>
-      holdfast({
-        namespace: 'world',
-        otherwise: options.otherwise ?? world.embedded(),
-        ...options,
-        runtime: named(runtime, options.process),
-      }),
+    node: byFirstArgument(
+      (runtime: Runtime, options: WorldNodeOptions = {}) =>
+        holdfast({
+          namespace: 'world',
+          otherwise: options.otherwise ?? world.embedded(),
+          ...options,
+          runtime: named(runtime, options.process),
+        }),
+      'substring',
+      worldNode(simulated),
+    ),
     process(name, main, { optional = false, ...options } = {}) {
       // The store is there before the first who asks for it.
       const given = { process: name, ...options, otherwise: options.otherwise ?? world.embedded() }

@@ -1,3 +1,39 @@
+export type { IdempotentRequest } from '../compat/features/idempotency.ts'
+export { sagaEngine } from '../compat/features/sagas.ts'
+export {
+  effectOnce,
+  effectOnceTables,
+  effectTables,
+  idempotency,
+  participant,
+  purgeEffects,
+  saga,
+} from '../compat/features/transactions.ts'
+export type {
+  OperatorAnswer,
+  RunOptions,
+  SagaEngine,
+  SagaEngineOptions,
+  SagaHandle,
+  SagaOutcome,
+  SagaView,
+} from '../compat/restored/saga/contract.ts'
+export type {
+  SagaDefinition,
+  SagaOptions,
+  StepKind,
+  StepOptions,
+  StepRetry,
+  UndoContext,
+} from '../compat/restored/saga/definition.ts'
+export { refuse, SagaRefusal } from '../compat/restored/saga/refusal.ts'
+export type {
+  Parked,
+  StepError,
+  StepState,
+  StepStatus,
+  TurnCause,
+} from '../compat/restored/saga/state.ts'
 export type { Isolation } from '../ports/transaction.ts'
 export type { Choreography, ChoreographyOptions } from './choreography/choreography.ts'
 export { choreography } from './choreography/choreography.ts'
@@ -17,7 +53,12 @@ export type {
   IdempotentAttempt,
   IdempotentRunOptions,
 } from './idempotency/idempotency.ts'
-export { idempotency } from './idempotency/idempotency.ts'
+export type {
+  EffectKey,
+  EffectOnce,
+  EffectOnceOptions,
+  EffectState,
+} from './idempotency/idempotent-effect.ts'
 export type { IdempotentAnswer } from './idempotency/idempotent-keys.ts'
 export type {
   TransactionAttempt,
@@ -33,7 +74,7 @@ export type {
   SyncParticipant,
   SyncTransaction,
 } from './participant/node-participant.ts'
-export { participant } from './participant/node-participant.ts'
+export type { Undone } from './participant/participant.ts'
 export type { RetainedOptions, TransactionOptions } from './saga/definition.ts'
 export type {
   Answer,
@@ -45,7 +86,6 @@ export type {
   StepContext,
   With,
 } from './saga/saga.ts'
-export { saga } from './saga/saga.ts'
 export type { Tcc, TccStep } from './tcc/tcc.ts'
 export { tcc } from './tcc/tcc.ts'
 export type { ThreePhaseOptions } from './three-phase-commit/three-phase-commit.ts'

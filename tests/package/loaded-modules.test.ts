@@ -17,11 +17,15 @@ const registered = asModule(`
   import { register } from 'node:module'
   register(${JSON.stringify(hook)})`)
 
-it("import 'holdfast' loads fewer than 60 modules", () => {
-  const program = ['--import', registered, '--input-type=module', '-e', "import 'holdfast'"]
-  const loaded = execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
+function loadedBy(code: string): string[] {
+  const program = ['--import', registered, '--input-type=module', '-e', code]
+  return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
+}
+
+it("import 'holdfast' loads fewer than 70 modules", () => {
+  const loaded = loadedBy("import 'holdfast'")
   expect(loaded).toContainEqual(expect.stringMatching(/\/dist\/index\.js$/))
-  expect(loaded.length).toBeLessThan(60)
+  expect(loaded.length).toBeLessThan(70)
   // What only some programs need is loaded when they first use it.
   expect(loaded.filter((url) => /sqlite|network/.test(url))).toEqual([])
 })

@@ -38,7 +38,7 @@ const seriesMax = 300
 const recheckMs = 10_000
 
 export function liveViews(options: LiveViewOptions): LiveViews {
-  const { name, processes, snapshots, beatMs = 500, idleMs = Number.POSITIVE_INFINITY } = options
+  const { processes, snapshots, beatMs = 500, idleMs = Number.POSITIVE_INFINITY } = options
   const sinceMs = Date.now()
   const readers = new Map<Reader, () => Promise<boolean>>()
   const history = histories()
@@ -58,7 +58,7 @@ export function liveViews(options: LiveViewOptions): LiveViews {
     events.seeLeaders(fresh, nowMs)
     history.add({ nowMs, snapshots: fresh })
     return {
-      name,
+      name: options.name,
       page: options.page,
       nowMs,
       sinceMs,

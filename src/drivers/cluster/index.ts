@@ -1,5 +1,5 @@
 export { type ClusterOptions, type ClusterStores, cluster, clusterStores } from './cluster.ts'
-export type { ClusterCredentials } from './credentials.ts'
+export type { ClusterCredentials, ClusterCredentials as ClusterSecret } from './credentials.ts'
 export { type ClusterMember, type ClusterMemberOptions, clusterMember } from './member.ts'
 export {
   type ClusterOperator,

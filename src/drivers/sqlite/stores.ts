@@ -17,6 +17,7 @@ import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
 import { sqliteStoreSchema } from './schema.ts'
 import { sqliteSearch } from './search/search.ts'
+import { storeFiles } from './store-files.ts'
 
 export interface SqliteStoresOptions
   extends Pick<DriverContext, 'runtime' | 'namespace' | 'ports'> {
@@ -47,10 +48,12 @@ export async function openSqliteStores(options: SqliteStoresOptions): Promise<Sq
       await ensureSchema(options, databaseOfFile(file), sqliteStoreSchema)
     const queues = sqliteQueues(file, options)
     const logs = sqliteLogs(file, options)
+    const records = sqliteRecords(file, options)
+    for (const store of [queues, records]) storeFiles.set(store, { ...options, file })
     return {
       leases: await sqliteLeases(file, options),
       registry: sqliteRegistry(file, options),
-      records: sqliteRecords(file, options),
+      records,
       queues,
       database: databaseOfFile(file),
       logs,

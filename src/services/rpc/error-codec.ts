@@ -6,7 +6,7 @@
  */
 import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, type Outcome, Refusal } from '../../errors.ts'
-import { rebuildError } from './rpc-error.ts'
+import { DeclaredOutcomeError, rebuildError } from './rpc-error.ts'
 
 const messageLengthMax = 1_024
 const detailsLengthMax = 4_096
@@ -17,7 +17,9 @@ const decoder = new TextDecoder()
 
 /** `vouched`: the outcome of the error holds for the whole call. */
 export function encodeError(error: unknown, vouched: boolean): Uint8Array {
-  return encoder.encode(JSON.stringify(describe(error, vouched)))
+  return encoder.encode(
+    JSON.stringify(describe(error, vouched || error instanceof DeclaredOutcomeError)),
+  )
 }
 
 function describe(error: unknown, vouched: boolean): Record<string, unknown> {

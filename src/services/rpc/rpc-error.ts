@@ -11,7 +11,7 @@ import {
   DeadlineExceededError,
   type ErrorOptions,
   FormatTooNewError,
-  type HoldfastError,
+  HoldfastError,
   InvalidArgumentError,
   KeyReusedError,
   LeaseLostError,
@@ -35,6 +35,9 @@ export class OverloadedError extends LimitExceededError {}
 
 /** The server serves no such service, version or procedure. */
 export class UnimplementedError extends CapabilityMissingError {}
+
+/** Sent with its own outcome. Only for handlers of the API of 0.1, which declared the outcome of their failures. */
+export class DeclaredOutcomeError extends HoldfastError {}
 
 type Rebuild = new (message: string, options: ErrorOptions) => HoldfastError
 

@@ -7,6 +7,8 @@
  * authentication, several servers of one file, limits on connections.
  */
 
+import type { WorkStore } from '../../compat/restored/ports/work-store.ts'
+import { withWork } from '../../compat/simulation/engines.ts'
 import {
   type Link,
   type LinkOptions,
@@ -66,11 +68,16 @@ export interface EngineClientOptions {
   readonly answerTimeoutMs?: number
 }
 
-export type EmbeddedEngineStores = DriverStores<EmbeddedPort>
+export type EmbeddedEngineStores = DriverStores<EmbeddedPort> & {
+  /** @deprecated Use `queues`. */
+  readonly work: WorkStore
+}
 
 export interface EmbeddedEngine extends Driver<EmbeddedPort> {
   /** The store's process, to kill or pause. */
   readonly process: Process
+  /** The machines that it runs on, for faults by hand. */
+  readonly machines: readonly string[]
   /** Kills it, and starts it again with what is on its disk. */
   restart(): Promise<void>
   /** Clients for a process of another machine, without a node. They connect at the first call, and again when they must. */
@@ -88,7 +95,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
     const connection: Link = link(runtime, linked)
     const queues = remoteQueues(runtime, connection, capabilities.queues)
     const logs = remoteLogs(runtime, connection, capabilities.logs)
-    return {
+    return withWork(runtime, {
       leases: remoteLeases(runtime, connection, capabilities.leases),
       registry: remoteRegistry(runtime, connection, capabilities.registry, lookEveryMs),
       records: remoteRecords(runtime, connection, capabilities.records),
@@ -96,13 +103,13 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       cache: remoteCache(runtime, connection, sqliteCacheCapabilities(durability)),
       rates: {
         capabilities: { forgets: 'what the store forgets' },
-        take: (asks) => connection.call<RateAnswer>('rates.take', asks),
+        take: (asks: unknown) => connection.call<RateAnswer>('rates.take', asks),
       },
       async close() {
         await Promise.all([queues.close(), logs.close()])
         connection.close()
       },
-    }
+    })
   }
 
   const process = world
@@ -120,6 +127,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       rates: true,
     },
     process,
+    machines: [machine],
     async restart() {
       process.kill()
       process.restart()

@@ -67,6 +67,8 @@ export interface IdempotentKeysOptions {
   readonly retainMs: number
   /** Time without a sign of life after which another may take over. 100 to 3_600_000. */
   readonly holdMs: number
+  /** What is stored for a response. The API of 0.1 has other limits and error codes. */
+  readonly answerOf?: typeof keptResponse
 }
 
 export interface KeyRequest {
@@ -191,7 +193,7 @@ export function idempotentKeys(
     try {
       const response = await work(attempt)
       if (isRefusal(response)) throw response
-      answer = keptResponse(key, response)
+      answer = (options.answerOf ?? keptResponse)(key, response)
     } catch (error) {
       if (attempt.committed === undefined && !isAnswer(error)) {
         if (await attempt.giveUp().catch(outOfReach)) throw error

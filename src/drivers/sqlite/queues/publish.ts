@@ -67,6 +67,13 @@ const DELAY = `
   INSERT INTO holdfast_queue_delayed (queue, due_ms, number, class)
   SELECT m.queue, m.due_ms, m.number, m.class FROM ${arrived} WHERE m.due_ms > 0`
 
+/** The ten priorities of 0.1 travel in a header, and lie around the two classes: 4 is urgent, 5 is not. */
+function classOf(urgent: boolean, headers: QueueMessage['headers']): number {
+  const priority = headers?.['holdfast-priority']
+  if (priority !== undefined && /^\d$/.test(priority)) return Number(priority) - 4
+  return urgent ? 0 : 1
+}
+
 /** Behind `advanced(reading, messages.length)`. */
 export function publishStatements(
   queue: number,
@@ -77,7 +84,7 @@ export function publishStatements(
   const statements = messages.flatMap((message, index): SqlStatement[] => {
     const { id, body, key = null, headers, delayMs = 0, urgent = false, once } = message
     const behind = count - index
-    const parameters = [behind, queue, urgent ? 0 : 1, delayMs, wallMs, id, key]
+    const parameters = [behind, queue, classOf(urgent, headers), delayMs, wallMs, id, key]
     const store: SqlStatement = {
       sql: once === undefined ? STORE : storeOnce[once],
       parameters: [...parameters, headers === undefined ? null : JSON.stringify(headers), body],

@@ -12,6 +12,9 @@ const front = (rank: number): string => `SELECT * FROM (
   SELECT since_ms FROM holdfast_queue_ready WHERE queue = ?4 AND class = ${rank}
   ORDER BY number LIMIT 100)`
 
+/** Of each class: the priorities of 0.1 are -4 to 5. */
+const fronts = Array.from({ length: 10 }, (_, index) => front(index - 4)).join(' UNION ALL ')
+
 // What is due is ready, whether or not a consumer has been there to move it.
 const isDue = `due_ms <= ${nowToReaders}`
 
@@ -25,7 +28,7 @@ const COUNT = `
     (SELECT count(*) - count(DISTINCT key) FROM holdfast_queue_lane WHERE queue = ?4) AS blocked,
     (SELECT count(*) FROM holdfast_queue_dead WHERE queue = ?4) AS dead,
     ${nowToReaders} - (SELECT min(since_ms) FROM (
-      ${front(0)} UNION ALL ${front(1)} UNION ALL
+      ${fronts} UNION ALL
       SELECT * FROM (SELECT due_ms FROM holdfast_queue_delayed WHERE queue = ?4 AND ${isDue}
         ORDER BY due_ms LIMIT 1))) AS oldest_ms`
 

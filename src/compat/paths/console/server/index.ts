@@ -1,1 +1,7 @@
-export {}
+export {
+  type Console,
+  type ConsoleOptions,
+  type ConsoleView,
+  consoleOf,
+  type ProcessView,
+} from '../../../features/console.ts'

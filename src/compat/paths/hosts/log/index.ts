@@ -1,1 +1,7 @@
-export {}
+export {
+  crc32c,
+  type LogOptions,
+  openLog,
+  type ReplayedRecord,
+  type WriteAheadLog,
+} from '../../../../protocol-hosts/wal/index.ts'
