@@ -1,5 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { defineConfig, type UserConfig } from 'tsdown'
+import { licences } from './scripts/licences.mjs'
 
 /** Everything in a folder but its tests and pages. */
 function sources(folder: string): string[] {
@@ -8,6 +9,18 @@ function sources(folder: string): string[] {
     .map((entry) => `${entry.parentPath}/${entry.name}`)
     .filter((path) => !/\.(test|sim|bench|d)\.tsx?$/.test(path) && !path.includes('/page/'))
 }
+
+/** The shop loads each of these packages only when a flag or a variable asks for it. */
+const shopExternals = [
+  /^node:/,
+  /^holdfast/,
+  /^@opentelemetry/,
+  'pg',
+  'ioredis',
+  'kysely',
+  'prom-client',
+  '@photostructure/sqlite',
+]
 
 /** The pages and the shop. `scripts/transpile.mjs` compiles the library. */
 const config: UserConfig[] = defineConfig([
@@ -47,44 +60,44 @@ const config: UserConfig[] = defineConfig([
     unbundle: true,
     root: 'examples/shop',
     dts: false,
-    deps: {
-      neverBundle: [
-        /^node:/,
-        /^holdfast/,
-        /^@?hono/,
-        /^@opentelemetry/,
-        'zod',
-        'pg',
-        'ioredis',
-        'prom-client',
-        '@photostructure/sqlite',
-      ],
-    },
+    deps: { neverBundle: [...shopExternals, /^@?hono/, 'zod'] },
     fixedExtension: false,
     logLevel: 'warn',
   },
+  ...['build/shop/page', 'dist/examples/shop/page'].map(
+    (outDir): UserConfig => ({
+      entry: { page: 'examples/shop/page/page.tsx' },
+      outDir,
+      format: 'esm',
+      platform: 'browser',
+      target: 'es2022',
+      dts: false,
+      deps: { alwaysBundle: [/.*/] },
+      plugins: [licences()],
+      copy: [{ from: 'examples/shop/page/*.{html,css}', to: outDir, flatten: true }],
+      logLevel: 'warn',
+    }),
+  ),
   {
-    entry: { page: 'examples/shop/page/page.tsx' },
-    outDir: 'build/shop/page',
-    format: 'esm',
-    platform: 'browser',
-    target: 'es2022',
-    dts: false,
-    deps: { alwaysBundle: [/.*/] },
-    copy: [{ from: 'examples/shop/page/*.{html,css}', to: 'build/shop/page', flatten: true }],
-    logLevel: 'warn',
-  },
-  {
-    // The shop's trial goes with the package, for `holdfast simulate shop`: one file, with the one library
-    // that the shop has beside us, and that library's licence.
-    entry: { scenario: 'examples/shop/simulation/scenario.ts' },
+    // The shop ships in the package, for `holdfast demo` and `holdfast simulate shop`, with Hono and Zod bundled.
+    entry: {
+      plan: 'examples/shop/plan.ts',
+      scenario: 'examples/shop/simulation/scenario.ts',
+      ...Object.fromEntries(
+        sources('examples/shop')
+          .filter((path) => path.endsWith('/main.ts'))
+          .map((path) => [path.slice('examples/shop/'.length, -'.ts'.length), path]),
+      ),
+    },
     outDir: 'dist/examples/shop',
     format: 'esm',
     platform: 'node',
     target: 'node20',
     dts: false,
-    deps: { alwaysBundle: ['zod'], neverBundle: [/^node:/, /^holdfast/] },
-    copy: [{ from: 'node_modules/zod/LICENSE', to: 'dist/examples/shop', rename: 'LICENSE.zod' }],
+    deps: { alwaysBundle: [/^zod/, /^@?hono/], neverBundle: shopExternals },
+    // As deep as the sources, which find the page and the resizer by `../`.
+    outputOptions: { chunkFileNames: 'chunks/[name].js' },
+    plugins: [licences()],
     fixedExtension: false,
     logLevel: 'warn',
   },

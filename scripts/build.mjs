@@ -2,7 +2,7 @@
  * Builds the complete package in `dist`, and the shop in `build`.
  *
  *   --if-stale             only what tests need, and only if a source is newer than the last build
- *   --if-stale --complete  also what only the packed package needs: CommonJS, embedded files, the demo
+ *   --if-stale --complete  also what only the packed package needs: CommonJS and the embedded files
  */
 import { execFileSync } from 'node:child_process'
 import {
@@ -57,7 +57,10 @@ if (always || stale()) {
   const startedAtMs = Date.now() - 1_000
   transpile(root, { changedOnly: !always })
   const tsdown = join(root, 'node_modules', 'tsdown', 'dist', 'run.mjs')
-  execFileSync(process.execPath, [tsdown, '--no-clean'], { cwd: root, stdio: ['ignore', 2, 2] })
+  execFileSync(process.execPath, [tsdown, '--no-clean', '--log-level=warn'], {
+    cwd: root,
+    stdio: ['ignore', 2, 2],
+  })
   writeLabPage()
   mkdirSync(dirname(stamp), { recursive: true })
   writeFileSync(stamp, '')

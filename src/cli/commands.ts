@@ -8,6 +8,7 @@ import { check } from './check/command-line.ts'
 import { clusterCommands } from './cluster/command-line.ts'
 import { type Command, command } from './command-line/command.ts'
 import { completionScript } from './command-line/completion.ts'
+import { demo } from './demo/command-line.ts'
 import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
 import { lab } from './lab/command-line.ts'
@@ -32,7 +33,7 @@ const completion = command({
 })
 
 export const commands: readonly Command[] = [
-  ...[up, doctor, simulate, check, dns, logs, agent],
+  ...[demo, up, doctor, simulate, check, dns, logs, agent],
   ...clusterCommands,
   ...transactionCommands,
   migrate,

@@ -149,16 +149,14 @@ try {
 await runtime.close()
 `
 
-it('the tarball has the simulator and the contract cases, but no scenarios and no planted bugs', () => {
+it('the tarball has the simulator and the contract cases, but not the scenarios of the repository', () => {
   const files = execFileSync('tar', ['-tzf', installed.tarball], { encoding: 'utf8' }).split('\n')
   expect(files).toContain('package/dist/testing/simulator/world.js')
   expect(files).toContain('package/dist/testing/driver-conformance.js')
-  expect(
-    files.filter((file) => /scenarios\/|\.sim\.|planted|mutant|examples\//.test(file)),
-  ).toEqual([])
+  expect(files.filter((file) => /scenarios\/|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
 })
 
-it('a scenario of a user runs; without one the command says what it wants', () => {
+it("a user's scenario and the shop's run; without one the command says what it wants", () => {
   const scenario = `
     import { lock } from 'holdfast/coordination'
     import { sleep } from 'holdfast/runtime'
@@ -167,13 +165,13 @@ it('a scenario of a user runs; without one the command says what it wants', () =
         lock(node, 'door', { ttlMs: 5_000 }).run('front', () => sleep(node.runtime.timers, 1_000)))
     }`
   writeFileSync(join(folder, 'mine.mjs'), scenario)
-  const simulate = (target: string) => {
+  const simulate = (target: string, seeds = '4') => {
     const command = [
       'node_modules/.bin/holdfast',
       'simulate',
       target,
       '--seeds',
-      '4',
+      seeds,
       '--workers',
       '2',
     ]
@@ -184,5 +182,6 @@ it('a scenario of a user runs; without one the command says what it wants', () =
     return `${stdout}${stderr}`
   }
   expect(simulate('./mine.mjs')).toMatch(/^ok$/m)
+  expect(simulate('shop', '1')).toMatch(/^ok$/m)
   expect(simulate('lock')).toContain('a module that exports a function named `scenario`')
 }, 120_000)

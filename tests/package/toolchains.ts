@@ -22,6 +22,7 @@ export const tools = {
     return join(installedTool(`${name}@2.9.6`), name, 'deno')
   },
   pnpm: (): string => join(installedTool('pnpm@10.34.10'), 'pnpm/bin/pnpm.cjs'),
+  npm10: (): string => join(installedTool('npm@10.8.2'), 'npm/bin/npm-cli.js'),
   esbuild: (): string => join(installedTool('esbuild@0.25.12'), 'esbuild'),
   webpack: (): string => join(installedTool('webpack@5.114.3'), 'webpack'),
   /** `node_modules` with Jest, ts-jest and TypeScript 5. */

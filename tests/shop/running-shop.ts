@@ -2,12 +2,14 @@
  * The shop as a stranger runs it: one command, one port, one folder. Every process is known by its id, so
  * that nothing outlives a test.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Check, InvariantReport } from '../../examples/shop/audit/books.ts'
+import { userEnvironment } from '../package/installed-package.ts'
 
 export const projectFolder: string = fileURLToPath(new URL('../..', import.meta.url))
 const startMaxMs = 90_000
@@ -65,6 +67,10 @@ export interface ShopStart {
   readonly flags?: readonly string[]
   readonly environment?: Readonly<Record<string, string>>
   readonly plan?: string
+  /** In place of `holdfast up PLAN`. It runs in `cwd`, in a process group of its own. */
+  readonly command?: readonly string[]
+  readonly cwd?: string
+  readonly readyMaxMs?: number
 }
 
 export interface Shops {
@@ -96,10 +102,11 @@ export function shops(): Shops {
   function startUp(start: ShopStart & { readonly plan: string }): UpProcess {
     const { dataFolder = freshFolder(), flags = [], environment = {}, plan } = start
     const cli = join(projectFolder, 'dist/cli/main.js')
-    const all = [cli, 'up', plan, '--port', '0', '--data', dataFolder, ...flags]
-    const child = spawn(process.execPath, all, {
-      cwd: projectFolder,
-      env: { ...process.env, ...environment },
+    const [file = '', ...words] = start.command ?? [process.execPath, cli, 'up', plan]
+    const child = spawn(file, [...words, '--port', '0', '--data', dataFolder, ...flags], {
+      cwd: start.cwd ?? projectFolder,
+      env: { ...(start.command ? userEnvironment : process.env), ...environment },
+      detached: start.command !== undefined,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     const text: string[] = []
@@ -128,7 +135,7 @@ export function shops(): Shops {
         if (child.exitCode !== null) throw new Error(`ended with ${child.exitCode}:\n${output()}`)
         return /is ready: (\S+)/.exec(output())?.[1]
       },
-      startMaxMs,
+      start.readyMaxMs ?? startMaxMs,
     )
     return shopAt(url, dataFolder, running)
   }

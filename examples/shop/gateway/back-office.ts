@@ -1,4 +1,6 @@
-/** The shop's page at `/shop`, and the routes behind it: reports, photos, the supplier and releases. */
+/** The shop's page at `/shop`, and the routes behind it: reports, photos, the supplier, releases and incidents. */
+
+import { randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { HoldfastNode } from 'holdfast'
 import { client } from 'holdfast/services'
@@ -7,6 +9,7 @@ import { backOffice, type OfficeView } from '../office/contract.ts'
 import { listPhotos, type Photo, photoPath, storePhoto } from '../resizer/photos.ts'
 import { filteredRows, sizeOf } from '../resizer/png.ts'
 import { skus } from '../shared/catalog.ts'
+import { incidents } from '../shared/contracts.ts'
 import { callOptions } from '../shared/shop-node.ts'
 import { bodyOf, bytesOf, type ShopApp } from './http.ts'
 import type { Releases, ReleaseView } from './releases.ts'
@@ -64,6 +67,7 @@ export function addBackOffice(
     await office.failSupplier(null)
     return c.json({})
   })
+  addIncidents(app, node)
   app.post('/api/admin/photos/:sku', async (c) => {
     const png = await bytesOf(c, photoBytesMax)
     const sku = known(c.req.param('sku'))
@@ -78,5 +82,19 @@ export function addBackOffice(
     const path = photoPath(dataFolder, known(c.req.param('sku')), Number(c.req.param('width')))
     const png = found('photo of this size', await readFile(path).catch(() => null))
     return c.body(new Uint8Array(png), 200, { ...safe, 'content-type': 'image/png' })
+  })
+}
+
+function addIncidents(app: ShopApp, node: HoldfastNode): void {
+  const cause = client(node, incidents, callOptions)
+  app.post('/api/admin/incidents/dead-letter', async (c) => {
+    const id = `parcel-${randomUUID().slice(0, 8)}`
+    await cause.deadLetter({ parcelId: id })
+    return c.json({ id }, 202)
+  })
+  app.post('/api/admin/incidents/stuck-order', async (c) => {
+    const id = `express-${randomUUID().slice(0, 8)}`
+    await cause.stuckOrder({ orderId: id, userId: 'u1', items: [{ sku: 'sku-001', quantity: 1 }] })
+    return c.json({ id }, 202)
   })
 }

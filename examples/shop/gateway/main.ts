@@ -11,6 +11,7 @@ import { addBackOffice } from './back-office.ts'
 import { httpServer, shopApp } from './http.ts'
 import { releases } from './releases.ts'
 import { routes } from './routes.ts'
+import { simulatedCustomers } from './simulated-customers.ts'
 import { openGateway } from './start.ts'
 import { addVisits } from './visits.ts'
 
@@ -30,5 +31,6 @@ await serviceProcess(async (context) => {
   addBackOffice(app, node, canary, here.dataFolder)
   const server = await httpServer(addVisits(routes(api, app), node))
   context.onStop(server.close)
+  if (process.env.SHOP_CUSTOMERS === 'on') context.onStop(simulatedCustomers(server.address))
   return { httpAddress: server.address }
 })

@@ -62,10 +62,11 @@ export function placeOrder(
   })
 }
 
-function fulfilled(
+export function fulfilled(
   node: HoldfastNode,
   { database, inventory, payment, retention, turnedDown }: OrderParts,
   version: OrderVersion,
+  name = 'place-order',
 ) {
   const { wallMs } = node.runtime.clock
   const rejected = async (order: PlacedOrder): Promise<void> => {
@@ -76,7 +77,7 @@ function fulfilled(
     return { orderId, userId, amountCents: totalCents(items) }
   }
   const options = { version, concurrency, ttlMs: takeoverMs, ...retention }
-  return saga<PlacedOrder>(node, 'place-order', options)
+  return saga<PlacedOrder>(node, name, options)
     .step('reserve', {
       ...step,
       run: async (order) => {

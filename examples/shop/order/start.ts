@@ -8,12 +8,17 @@ import { inventory, order, payment } from '../shared/contracts.ts'
 import { openDatabase } from '../shared/databases.ts'
 import { purging, retentionOf } from '../shared/retention.ts'
 import { callOptions, type ShopContext, shopNode } from '../shared/shop-node.ts'
+import type { serveIncidents } from './incidents.ts'
 import { intake } from './intake.ts'
 import { letters } from './letters.ts'
 import { bookRows } from './orders-table.ts'
 import { concurrency, orderVersion, placeOrder } from './place-order.ts'
 
-export async function startOrder(context: ShopContext): Promise<HoldfastNode> {
+/** @param addIncidents not in the simulator, which has no operator. */
+export async function startOrder(
+  context: ShopContext,
+  addIncidents?: typeof serveIncidents,
+): Promise<HoldfastNode> {
   const { environment = {} } = context
   const version = orderVersion(environment.SHOP_ORDER_VERSION)
   const node = shopNode(context, { recordsOf: 'order' })
@@ -33,6 +38,7 @@ export async function startOrder(context: ShopContext): Promise<HoldfastNode> {
   // Customers wait here for the end of their orders, so there are many calls at a time.
   const served = { ...context.served, concurrency: 10_000 }
   serve(node, order, intake(node, place, database, { underWayMax }), served)
+  addIncidents?.(node, parts, context.served ?? {})
   await node.start()
   return node
 }

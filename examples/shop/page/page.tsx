@@ -1,6 +1,8 @@
 /** The shop's page: a panel for each thing that the shop does, and the invariants that judge them. */
+
 import { render } from 'preact'
 import { Revenue, SalesReport, Segments } from './analytics.tsx'
+import { Incidents } from './incidents.tsx'
 import { Actions, Panel, Table } from './parts.tsx'
 import { Photos } from './photos.tsx'
 import { ask, audit, overview } from './requests.ts'
@@ -107,6 +109,7 @@ render(
     <Header />
     <main>
       <Checkout />
+      <Incidents />
       <GiftCards />
       <Revenue />
       <Supplier />

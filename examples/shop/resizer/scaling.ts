@@ -13,7 +13,7 @@ import { imageQueue, widths } from './photos.ts'
 
 export function resizing(node: HoldfastNode, { instance, dataFolder }: ShopContext) {
   const images = imageQueue(node)
-  const command = [process.execPath, fileURLToPath(new URL('main.js', import.meta.url))]
+  const command = [process.execPath, fileURLToPath(new URL('../resizer/main.js', import.meta.url))]
   agent(node, instance, { allow: [command], ttlMs: 10_000 })
   const resizer = workload(node, 'image-resizer', {
     command,

@@ -159,6 +159,19 @@ export const order = service('order', {
   },
 })
 
+/** Causes an incident on purpose, for an operator to resolve in the console. */
+export const incidents = service('incidents', {
+  version: 1,
+  procedures: {
+    deadLetter: procedure({
+      input: z.object({ parcelId: name }),
+      output: z.null(),
+      idempotent: true,
+    }),
+    stuckOrder: procedure({ input: PlacedOrder, output: z.null(), idempotent: true }),
+  },
+})
+
 export const GiftRequest = z.object({
   action: z.enum(['load', 'redeem']),
   userId: name,

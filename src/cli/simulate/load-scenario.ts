@@ -9,7 +9,7 @@ import type { NamedScenario } from '../../testing/scenarios/registry.ts'
 import type { SimulateOptions } from '../../testing/simulator/world.ts'
 import type { Scenario } from '../../testing/world.ts'
 
-// The scenarios that Holdfast puts itself through stay in the repository; the package has only the simulator.
+// The scenarios that Holdfast puts itself through stay in the repository; the package has only the shop's.
 const ending = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
 const registry = new URL(`../../testing/scenarios/registry.${ending}`, import.meta.url)
 const shop = {

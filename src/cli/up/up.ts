@@ -2,14 +2,15 @@
  * `holdfast up PLAN`: brings a whole system up on this machine, keeps it up, and takes it down in good
  * order.
  */
-import { existsSync, mkdirSync, mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+
+import { existsSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { consoleAccess } from '../../console/server/index.ts'
 import { ConfigurationError } from '../../errors.ts'
 import { processLogs } from '../logs/process-logs.ts'
 import { consoleToken, consoleUrl } from './console-token.ts'
+import { dataFolderOf } from './data-folder.ts'
 import { checkedPlan, type DriverNames, type Plan, withDrivers } from './plan.ts'
 import { openPublicServer, type PublicServer } from './public-server.ts'
 import { supervisor } from './supervisor.ts'
@@ -106,15 +107,4 @@ function requireEntries(plan: Plan, baseFolder: string): void {
     if (existsSync(resolve(baseFolder, entry))) continue
     throw new ConfigurationError(`the entry of service "${name}" is missing: ${entry}`)
   }
-}
-
-function dataFolderOf(asked: string | undefined): string {
-  if (asked === undefined) return mkdtempSync(join(tmpdir(), 'holdfast-'))
-  const folder = resolve(asked)
-  try {
-    mkdirSync(folder, { recursive: true })
-  } catch (cause) {
-    throw new ConfigurationError(`--data ${folder} cannot be used: ${String(cause)}`, { cause })
-  }
-  return folder
 }

@@ -1,0 +1,48 @@
+/**
+ * Two incidents to practise on in the console: a dead letter, and an order that is stuck after its pivot. Each fault is over
+ * by the time an operator sees it, so putting the message back or retrying the step resolves it.
+ */
+import { type HoldfastNode, refuse } from 'holdfast'
+import { counter } from 'holdfast/coordination'
+import { queue } from 'holdfast/messaging'
+import { type ServeOptions, serve } from 'holdfast/services'
+import { incidents } from '../shared/contracts.ts'
+import { fulfilled, type OrderParts } from './place-order.ts'
+
+const printAttemptsMax = 2
+
+export function serveIncidents(node: HoldfastNode, parts: OrderParts, served: ServeOptions): void {
+  // Counted in the store, because another instance may get the next attempt.
+  const attempts = counter(node, 'incident-attempts')
+
+  const labels = queue<{ readonly parcelId: string }>(node, 'parcel-labels', parts.retention)
+  labels.consume(
+    async ({ parcelId }) => {
+      const attempt = await attempts.add(parcelId, 1)
+      if (attempt <= printAttemptsMax) throw new Error('the label printer is jammed')
+    },
+    { concurrency: 1, attemptsMax: printAttemptsMax },
+  )
+
+  // The order is paid and sold before this step, so the invariants hold whatever the operator chooses.
+  const expressOrder = fulfilled(node, parts, 1, 'express-order').step('book-courier', {
+    run: async ({ orderId }) =>
+      (await attempts.add(orderId, 1)) === 1n ? refuse('no courier is available') : 'booked',
+  })
+
+  serve(
+    node,
+    incidents,
+    {
+      async deadLetter({ parcelId }) {
+        await labels.send({ parcelId }, { id: parcelId })
+        return null
+      },
+      async stuckOrder(order) {
+        await expressOrder.begin(order, { id: order.orderId })
+        return null
+      },
+    },
+    served,
+  )
+}
