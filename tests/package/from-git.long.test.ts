@@ -89,14 +89,16 @@ it('npm start is the only command in a clone; 400 orders under kills', { timeout
 it('pnpm installs from a git URL, with hoist: false', { timeout }, () => {
   const app = newProject()
   const url = gitUrl()
-  app.write({
-    'pnpm-workspace.yaml':
-      'hoist: false\nupdateNotifier: false\nonlyBuiltDependencies: [holdfast]\n',
-  })
-  const { status, stdout, stderr } = app.run(tools.pnpm(), {
-    args: ['add', url],
-    timeoutMs: timeout,
-  })
+  const add = (allowed: string[]) => {
+    const settings = { hoist: false, updateNotifier: false, onlyBuiltDependencies: allowed }
+    app.write({ 'pnpm-workspace.yaml': JSON.stringify(settings) })
+    return app.run(tools.pnpm(), { args: ['add', url], timeoutMs: timeout })
+  }
+  // As the installation guide says: pnpm refuses to build it, and prints the entry that allows that.
+  const refused = add([]).stdout
+  const [, entry] = /- "(holdfast@git\+.*)"/.exec(refused) ?? []
+  expect(entry, refused).toBeDefined()
+  const { status, stdout, stderr } = add([entry])
   expect(status, stdout + stderr).toBe(0)
   expectBothBuilds(app)
 })
