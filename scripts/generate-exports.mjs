@@ -43,9 +43,12 @@ const path = join(root, 'package.json')
 const text = readFileSync(path, 'utf8')
 const updated = `${JSON.stringify({ ...JSON.parse(text), exports, typesVersions }, null, 2)}\n`
 if (process.argv.includes('--check')) {
-  const missing = [...new Set(filesOf(exports))].filter(
-    (file) => !existsSync(join(dirname(path), file)),
-  )
+  // `build.mjs --if-stale` leaves the CommonJS build out.
+  const stamp = join(root, 'dist/.built')
+  const isComplete = existsSync(stamp) && readFileSync(stamp, 'utf8') === 'complete'
+  const missing = [...new Set(filesOf(exports))]
+    .filter((file) => isComplete || !file.startsWith('./dist/cjs/'))
+    .filter((file) => !existsSync(join(dirname(path), file)))
   for (const file of missing) console.error(`${file} is exported but not built`)
   if (updated !== text)
     console.error('package.json: exports are not up to date; run npm run exports')
