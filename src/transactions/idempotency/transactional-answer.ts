@@ -90,7 +90,8 @@ export function keepAnswer<Tx extends Transaction, Response>(
     const values = [id, request, answer, Math.round(forgetAtMs)]
     if (yield* insertFirst(dialect, values)) return kept.response as Response
     // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
-    const lock = dialect === 'mysql' ? ' FOR UPDATE' : ''
+    // The failed insert holds a shared lock already; upgrading it deadlocks with whoever waits for the row.
+    const lock = dialect === 'mysql' ? ' LOCK IN SHARE MODE' : ''
     const { rows } = yield {
       text: `SELECT answer FROM holdfast_answer WHERE id = ? AND request = ?${lock}`,
       values: [id, request],
