@@ -1,0 +1,144 @@
+/**
+ * Portable dumps of a store, as gzipped JSON.
+ *
+ * A server's clock cannot be set, so `load` moves the expiry of records forward by the age of the dump. Leases and due
+ * times are left to pass, as after an outage. Nothing else is changed.
+ */
+import { execFileSync } from 'node:child_process'
+import fs from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import { gunzipSync, gzipSync } from 'node:zlib'
+import { DatabaseSync } from '@photostructure/sqlite'
+import { Redis } from 'ioredis'
+import mysql from 'mysql2/promise'
+import { runSql } from './stores.mjs'
+
+const filesIn = (folder) =>
+  fs.readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name)
+    return entry.isDirectory() ? filesIn(path) : entry.isFile() ? [path] : []
+  })
+
+const files = {
+  dump: ({ address: { folder } }) =>
+    filesIn(folder).map((path) => [relative(folder, path), fs.readFileSync(path, 'base64')]),
+  load({ address: { folder } }, data) {
+    for (const [name, bytes] of data) {
+      fs.mkdirSync(dirname(join(folder, name)), { recursive: true })
+      fs.writeFileSync(join(folder, name), bytes, 'base64')
+    }
+  },
+}
+
+function inFile({ address }, sql) {
+  const database = new DatabaseSync(join(address.folder, 'holdfast.db'))
+  database.exec(sql)
+  database.close()
+}
+
+const engines = {
+  // Its member runs on the reader's clock.
+  cluster: files,
+  sqlite: {
+    dump(store) {
+      inFile(store, 'PRAGMA wal_checkpoint(TRUNCATE)')
+      return files.dump(store).filter(([name]) => name.endsWith('.db'))
+    },
+    load(store, data, ageMs) {
+      files.load(store, data)
+      inFile(store, `UPDATE holdfast_document SET expires_ms = expires_ms + ${ageMs}`)
+    },
+  },
+  postgres: {
+    async dump(store) {
+      const args = ['--inserts', '--no-owner', '--no-privileges', store.address.url]
+      const sql = execFileSync('pg_dump', args, { encoding: 'utf8' }).replace(
+        /^\\.*restrict .*$/gm,
+        '',
+      )
+      const [{ xid }] = await runSql(store, 'SELECT txid_current()::int AS xid')
+      return { sql, xid }
+    },
+    async load(store, { sql, xid }, ageMs) {
+      await runSql(store, sql)
+      // Positions in a topic are transaction ids. This makes the load stand for the same server, not for a restore.
+      await runSql(
+        store,
+        `DO $$ BEGIN WHILE txid_current() <= ${xid} LOOP COMMIT; END LOOP; END $$`,
+      )
+      await runSql(
+        store,
+        `UPDATE holdfast_record SET expires = expires + interval '${ageMs / 1_000} seconds'`,
+      )
+    },
+  },
+  mariadb: {
+    async dump({ address }) {
+      const options = { uri: address.url, supportBigNumbers: true, bigNumberStrings: true }
+      const connection = await mysql.createConnection({ ...options, rowsAsArray: true })
+      const rows = async (text) => (await connection.query(text))[0]
+      const statements = []
+      for (const [table] of await rows('SHOW TABLES')) {
+        statements.push((await rows(`SHOW CREATE TABLE ${table}`))[0][1])
+        const [[columns]] =
+          await rows(`SELECT group_concat('\`', column_name, '\`') FROM information_schema.columns
+          WHERE table_schema = DATABASE() AND table_name = '${table}' AND is_generated = 'NEVER'`)
+        for (const row of await rows(`SELECT ${columns} FROM ${table}`)) {
+          statements.push(mysql.format(`INSERT INTO ${table} (${columns}) VALUES (?)`, [row]))
+        }
+      }
+      for (const [, name] of await rows('SHOW PROCEDURE STATUS WHERE db = DATABASE()')) {
+        const [[, , text]] = await rows(`SHOW CREATE PROCEDURE ${name}`)
+        statements.push(text.replace(/ DEFINER=\S+/, ''))
+      }
+      await connection.end()
+      return statements
+    },
+    async load(store, statements, ageMs) {
+      await runSql(store, statements.join(';\n'))
+      await runSql(store, `UPDATE holdfast_record SET expires = expires + ${ageMs} * 1000`)
+    },
+  },
+  redis: {
+    async dump({ address }) {
+      const client = new Redis(address.url)
+      const entries = []
+      for (const key of (await client.keys('*')).sort()) {
+        const [ttlMs, bytes] = [await client.pttl(key), await client.dumpBuffer(key)]
+        if (bytes) entries.push([key, Math.max(0, ttlMs), bytes.toString('base64')])
+      }
+      client.disconnect()
+      return entries
+    },
+    async load({ address }, entries, ageMs) {
+      const client = new Redis(address.url)
+      for (const [key, ttlMs, bytes] of entries) {
+        await client.restore(key, ttlMs, Buffer.from(bytes, 'base64'))
+        if (!/^\{holdfast:records:.*ends$/.test(key)) continue
+        for (const member of await client.zrange(key, 0, -1))
+          await client.zincrby(key, ageMs, member)
+      }
+      client.disconnect()
+    },
+  },
+}
+
+export const dumpedEngines = Object.keys(engines)
+
+export const dumpFile = (version, engine) =>
+  new URL(`${version}/${engine}.json.gz`, import.meta.url)
+
+export async function saveDump(version, store, written) {
+  const file = dumpFile(version, store.engine)
+  const data = await engines[store.engine].dump(store)
+  fs.mkdirSync(new URL('.', file), { recursive: true })
+  fs.writeFileSync(file, gzipSync(JSON.stringify({ ...written, data }), { level: 9 }))
+}
+
+/** @returns what the reader needs. */
+export async function loadDump(version, store) {
+  const bytes = fs.readFileSync(dumpFile(version, store.engine))
+  const { data, facts, writtenAtMs } = JSON.parse(gunzipSync(bytes))
+  await engines[store.engine].load(store, data, Math.max(0, Date.now() - writtenAtMs))
+  return { facts, writtenAtMs }
+}

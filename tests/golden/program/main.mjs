@@ -1,0 +1,55 @@
+/**
+ * `node main.mjs write|read REQUEST` stores one of each kind of thing and exits with work in flight, or reads all of it
+ * back. It uses only the public API, so any release since 0.2 can run it. REQUEST and the output are JSON.
+ */
+import { inspect } from 'node:util'
+import { holdfast } from 'holdfast'
+import { nodeRuntime } from 'holdfast/runtime/nodejs'
+import { openEngine } from './engines.mjs'
+import { joinedKinds } from './joined-kinds.mjs'
+import { storeKinds } from './store-kinds.mjs'
+
+const [mode, request] = process.argv.slice(2)
+const { engine, address, options, webhookPort, only, except = [] } = JSON.parse(request)
+const { facts: written, writtenAtMs } = JSON.parse(request)
+
+// The reader's clock starts a minute after the writer stopped, so old dumps do not age.
+const real = nodeRuntime()
+const offsetMs = writtenAtMs === undefined ? 0 : Math.min(0, writtenAtMs + 60_000 - Date.now())
+const runtime = { ...real, clock: { ...real.clock, wallMs: () => real.clock.wallMs() + offsetMs } }
+
+const { drivers, ports, own } = await openEngine(engine, address, { runtime, options })
+const complain = (name, fields) => process.stderr.write(`${name} ${inspect(fields)}\n`)
+const nodes = []
+function newNode(more) {
+  const observe = [{ event: (name, fields) => fields?.error && complain(name, fields) }]
+  nodes.push(holdfast({ namespace: 'shop', runtime, observe, ...drivers, ...more }))
+  return nodes.at(-1)
+}
+const node = newNode()
+const context = { mode, engine, node, newNode, own, webhookPort }
+
+const kinds = Object.entries({ ...storeKinds, ...joinedKinds }).filter(([name, { needs, not }]) =>
+  mode === 'read'
+    ? name in written
+    : needs.every((port) => ports.includes(port)) &&
+      !not?.includes(engine) &&
+      (only?.includes(name) ?? !except.includes(name)),
+)
+const defined = []
+for (const [name, kind] of kinds) defined.push([name, await kind.define(context, written?.[name])])
+await Promise.all(nodes.map((one) => one.start()))
+
+const results = {}
+for (const [name, kind] of defined) {
+  const timer = setTimeout(() => {
+    throw new Error(`"${name}" did not finish; so far: ${JSON.stringify(results)}`)
+  }, 100_000)
+  results[name] = (await kind[mode]()) ?? {}
+  clearTimeout(timer)
+}
+// No graceful shutdown: what is in flight stays in flight.
+const output = JSON.stringify(results, (_, value) =>
+  typeof value === 'bigint' ? `${value}` : value,
+)
+process.stdout.write(`${output}\n`, () => process.exit(0))

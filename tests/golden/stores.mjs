@@ -1,0 +1,105 @@
+/** Starts the engines, builds releases, and runs `program/` on them. */
+import { execFile, execFileSync } from 'node:child_process'
+import fs from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { DatabaseSync } from '@photostructure/sqlite'
+import * as kit from 'holdfast/testing/engines'
+import mysql from 'mysql2/promise'
+import pg from 'pg'
+
+export const project = fileURLToPath(new URL('../..', import.meta.url))
+
+/** Releases whose API can run `program/`. */
+export const releases = { 0.2: 'cea6a7cf198d3c03145d3a122a5cbb890f6105f8' }
+
+/** The folder of a commit, built from the repository's history on first use. */
+export function builtRelease(commit) {
+  const folder = join(tmpdir(), `holdfast-release-${commit.slice(0, 8)}`)
+  if (fs.existsSync(join(folder, '.ready'))) return folder
+  fs.mkdirSync(folder, { recursive: true })
+  const input = execFileSync('git', ['archive', commit], { cwd: project, maxBuffer: 2 ** 30 })
+  execFileSync('tar', ['-x'], { cwd: folder, input })
+  execFileSync('npm', ['ci', '--no-audit', '--no-fund'], { cwd: folder })
+  execFileSync('npm', ['run', 'build'], { cwd: folder })
+  fs.writeFileSync(join(folder, '.ready'), '')
+  return folder
+}
+
+/** A new, empty store. `address` is what `program/` takes. */
+export async function newStore(engine) {
+  const server = await kit[`${engine}Server`]?.()
+  const folder = fs.mkdtempSync(join(tmpdir(), 'holdfast-golden-'))
+  const address = { url: server?.url, folder }
+  async function stop() {
+    await server?.stop()
+    fs.rmSync(folder, { recursive: true, force: true })
+  }
+  return { engine, address, stop, [Symbol.asyncDispose]: stop }
+}
+
+/** Runs a script in the user's database. @returns the rows of a single query. */
+export async function runSql({ engine, address: { url, folder } }, text) {
+  if (engine === 'sqlite') {
+    const database = new DatabaseSync(join(folder, 'app.db'))
+    try {
+      return /^select/i.test(text) ? database.prepare(text).all() : database.exec(text)
+    } finally {
+      database.close()
+    }
+  }
+  if (engine === 'postgres') {
+    const client = new pg.Client(url)
+    await client.connect()
+    return (await client.query(text).finally(() => client.end())).rows
+  }
+  const connection = await mysql.createConnection({ uri: url, multipleStatements: true })
+  return (await connection.query(text).finally(() => connection.end()))[0]
+}
+
+/** The user's own tables, which `program/` writes to. */
+export const appTables = `
+  CREATE TABLE app_order (id VARCHAR(20), user_id INT NOT NULL, PRIMARY KEY (user_id, id));
+  CREATE TABLE app_transfer (id VARCHAR(20));`
+
+/** A folder with a copy of `program/`, in which `holdfast` is the given build. */
+export function programOn(build) {
+  const folder = fs.mkdtempSync(join(tmpdir(), 'holdfast-program-'))
+  fs.cpSync(new URL('program', import.meta.url), folder, { recursive: true })
+  fs.mkdirSync(join(folder, 'node_modules'))
+  fs.symlinkSync(build, join(folder, 'node_modules/holdfast'))
+  const modules = join(build, 'node_modules')
+  for (const name of fs.readdirSync(modules).filter((one) => one !== 'holdfast')) {
+    fs.symlinkSync(join(modules, name), join(folder, 'node_modules', name))
+  }
+  return folder
+}
+
+/** @returns the facts for a reader, or what was read. */
+export async function runProgram(build, mode, store, request = {}) {
+  const folder = programOn(build)
+  const { engine, address } = store
+  const args = [join(folder, 'main.mjs'), mode, JSON.stringify({ engine, address, ...request })]
+  try {
+    return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
+  } catch (error) {
+    throw new Error(`${mode} on ${engine} failed:\n${error.stderr ?? error}`)
+  } finally {
+    fs.rmSync(folder, { recursive: true })
+  }
+}
+
+/**
+ * Lets a build fill the store.
+ * @param webhookPort the receiver's port is stored, so it is fixed: below 32768, and unique among tests that run at once.
+ */
+export async function writeStore(build, store, webhookPort) {
+  if (['sqlite', 'postgres', 'mariadb'].includes(store.engine)) {
+    const command = [join(build, 'dist/cli/main.js'), 'tables', store.engine]
+    await runSql(store, appTables + execFileSync(process.execPath, command, { encoding: 'utf8' }))
+  }
+  const facts = await runProgram(build, 'write', store, { webhookPort })
+  return { facts, writtenAtMs: Date.now() }
+}
