@@ -40,7 +40,11 @@ export function grantsOf(
   const onRoutines = (['function', 'procedure'] as const).flatMap((kind) =>
     named(kind).map((name) => `GRANT EXECUTE ON ${kind.toUpperCase()} ${name} TO ${grantee}`),
   )
-  return [...onTables, ...onRoutines, ...(dialect === 'postgres' ? [postgresUsage(role)] : [])]
+  const onSequences =
+    dialect === 'postgres'
+      ? [postgresUsage(role)]
+      : named('sequence').map((name) => `GRANT SELECT, INSERT ON ${name} TO ${grantee}`)
+  return [...onTables, ...onRoutines, ...onSequences]
 }
 
 function mysqlAccount(role: string): string {

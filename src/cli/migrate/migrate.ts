@@ -33,8 +33,12 @@ export async function runMigrate(
     throw new InvalidArgumentError('--print and --check were given; expected one of them')
   const named = engines.find((name) => name === request.store)
   if (named !== undefined && print) return written(await migrationSql(named, options), 0)
-  const { driver, close } = await storeOf(request)
+  const { driver, isOldFile, close } = await storeOf(request)
   try {
+    if (isOldFile) {
+      const remedy = 'run the command without --check and --print'
+      return written(`-- pending: the upgrade of this file from release 0.1; ${remedy}\n`, 1)
+    }
     if (print) return written((await migrationSql(driver, options)) || '-- up to date\n', 0)
     if (check) {
       const pending = await pendingMigrations(driver, options)
@@ -44,7 +48,7 @@ export async function runMigrate(
     const granted = options.grant === undefined ? '' : `granted privileges to ${options.grant}\n`
     return written(lines('applied', applied) + granted, 0)
   } finally {
-    await close()
+    close?.()
   }
 }
 

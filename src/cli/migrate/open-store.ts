@@ -2,7 +2,7 @@
  * The driver for the URL that `holdfast migrate` is given. No message repeats the URL, which may hold a password.
  */
 import { existsSync } from 'node:fs'
-import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { loadSqlite } from '../../runtime/nodejs/index.ts'
@@ -10,7 +10,9 @@ import type { SyncSqlite } from '../../runtime/sqlite.ts'
 
 export interface OpenStore {
   readonly driver: Driver<never>
-  close(): unknown
+  /** A file of release 0.1, which is upgraded when it is opened by path. */
+  readonly isOldFile?: boolean
+  close?(): void
 }
 
 export async function openStore(
@@ -19,52 +21,26 @@ export async function openStore(
 ): Promise<OpenStore> {
   if (url.startsWith('sqlite:')) return openSqlite(url.replace(/^sqlite:(\/\/)?/, ''), isReadOnly)
   const open = servers.get(/^(\w+):\/\//.exec(url)?.[1] ?? '')
-  if (open !== undefined) return open(url)
+  if (open !== undefined) return { driver: await open(url) }
   throw new InvalidArgumentError(
     'STORE is not a known URL; expected postgres://…, mysql://…, mariadb://…, redis://… or sqlite:FILE, ' +
       'or with --print one of postgres, mariadb, mysql, sqlite',
   )
 }
 
-const servers = new Map([
-  ['postgres', openPostgres],
-  ['postgresql', openPostgres],
-  ['mysql', openMariadb],
-  ['mariadb', openMariadb],
-  ['redis', openRedis],
-  ['rediss', openRedis],
+const postgres = async (url: string) =>
+  (await import('../../drivers/postgres/index.ts')).postgres(url)
+const mariadb = async (url: string) => (await import('../../drivers/mariadb/index.ts')).mariadb(url)
+const redis = async (url: string) => (await import('../../drivers/redis/index.ts')).redis(url)
+
+const servers = new Map<string, (url: string) => Promise<Driver<never>>>([
+  ['postgres', postgres],
+  ['postgresql', postgres],
+  ['mysql', mariadb],
+  ['mariadb', mariadb],
+  ['redis', redis],
+  ['rediss', redis],
 ])
-
-async function client<Module>(name: string): Promise<Module> {
-  try {
-    return (await import(name)).default
-  } catch (cause) {
-    const [installed] = name.split('/')
-    throw new ConfigurationError(`${name} cannot be loaded: run "npm install ${installed}"`, {
-      cause,
-    })
-  }
-}
-
-async function openPostgres(url: string): Promise<OpenStore> {
-  const { postgres } = await import('../../drivers/postgres/index.ts')
-  const pool = new (await client<{ Pool: new (o: object) => never }>('pg')).Pool({
-    connectionString: url,
-  })
-  return { driver: postgres(pool), close: () => (pool as { end(): unknown }).end() }
-}
-
-async function openMariadb(url: string): Promise<OpenStore> {
-  const { mariadb } = await import('../../drivers/mariadb/index.ts')
-  const pool = (await client<{ createPool(url: string): never }>('mysql2/promise')).createPool(url)
-  return { driver: mariadb(pool), close: () => (pool as { end(): unknown }).end() }
-}
-
-async function openRedis(url: string): Promise<OpenStore> {
-  const { redis } = await import('../../drivers/redis/index.ts')
-  const Redis = await client<new (url: string, options: object) => never>('ioredis')
-  return { driver: redis(new Redis(url, { lazyConnect: true })), close() {} }
-}
 
 /**
  * Holdfast's own file is opened by path, which upgrades its format. Any other file is the user's database, whose
@@ -73,16 +49,17 @@ async function openRedis(url: string): Promise<OpenStore> {
 async function openSqlite(path: string, isReadOnly: boolean): Promise<OpenStore> {
   const { sqlite } = await import('../../drivers/sqlite/index.ts')
   if (!existsSync(path)) {
-    if (!isReadOnly) return { driver: sqlite(path), close() {} }
+    if (!isReadOnly) return { driver: sqlite(path) }
     throw new InvalidArgumentError(`the file ${shownValue(path)} does not exist`)
   }
   const database = loadSqlite().open(path)
   database.exec('PRAGMA busy_timeout = 1000')
   const has = (table: string): boolean =>
     database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?1').run([table]).rows.length > 0
-  if (has('holdfast_lease') && !isReadOnly) {
+  const isOwn = has('holdfast_lease')
+  if (isOwn && !isReadOnly) {
     database.close()
-    return { driver: sqlite(path), close() {} }
+    return { driver: sqlite(path) }
   }
   const connection: SyncSqlite = {
     inTransaction: false,
@@ -91,5 +68,6 @@ async function openSqlite(path: string, isReadOnly: boolean): Promise<OpenStore>
       run: (...values) => database.prepare(text).run(values),
     }),
   }
-  return { driver: sqlite(connection), close: () => database.close() }
+  const isOldFile = isOwn && !has('holdfast_format')
+  return { driver: sqlite(connection), isOldFile, close: () => database.close() }
 }

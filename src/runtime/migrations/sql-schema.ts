@@ -69,12 +69,12 @@ export function migrationNames(schema: SqlSchema, dialect: Dialect): readonly st
 }
 
 export interface SqlObject {
-  readonly kind: 'table' | 'index' | 'function' | 'procedure'
+  readonly kind: 'table' | 'sequence' | 'index' | 'function' | 'procedure'
   readonly name: string
 }
 
 const creation =
-  /^\s*create (?:or replace )?(table|index|function|procedure) (?:if not exists )?(holdfast_\w+)/gim
+  /^\s*create (?:or replace |unique )?(table|sequence|index|function|procedure) (?:concurrently )?(?:if not exists )?(holdfast_\w+)/gim
 
 /** The objects that the statements create. */
 export function objectsOf(statements: readonly string[] = []): readonly SqlObject[] {
@@ -90,7 +90,10 @@ export function objectsOf(statements: readonly string[] = []): readonly SqlObjec
  */
 export function allExist(dialect: Dialect, objects: readonly SqlObject[]): string {
   const count = (kind: SqlObject['kind'], query: (names: string) => string): string[] => {
-    const names = objects.filter((one) => one.kind === kind).map(({ name }) => `'${name}'`)
+    // Both catalogs list sequences among the tables.
+    const names = objects
+      .filter((one) => (one.kind === 'sequence' ? 'table' : one.kind) === kind)
+      .map(({ name }) => `'${name}'`)
     return names.length === 0 ? [] : [`(${query(names.join(', '))}) = ${new Set(names).size}`]
   }
   const conditions = {

@@ -8,6 +8,7 @@ import {
   InvalidArgumentError,
   isHoldfastError,
   OutcomeUnknownError,
+  outcomeOf,
   StoreBusyError,
   UnavailableError,
 } from '../../errors.ts'
@@ -66,7 +67,7 @@ export function sqlTarget(
   async function runAll(on: RunSql, name: string): Promise<void> {
     for (const statement of statementsOf(schema, dialect, name)) {
       await on(statement).catch((error: unknown) => {
-        if (!isAlreadyThere(error)) throw error
+        if (!isAlreadyThere(error)) throw asRefusal(error)
       })
     }
   }
@@ -135,6 +136,7 @@ async function withMysqlLock(
 interface ClientError {
   readonly code?: unknown
   readonly errno?: number
+  readonly severity?: string
   readonly message?: string
 }
 
@@ -151,6 +153,17 @@ function mysqlError(cause: unknown): unknown {
   if (errno < 1_000) return new OutcomeUnknownError(message, { cause })
   if (mysqlOutages.includes(errno)) return new UnavailableError(message, { cause })
   return new InvalidArgumentError(message, { cause })
+}
+
+/**
+ * Postgres has rolled back a statement that it answers with `ERROR`. DDL meets error classes that the drivers do not
+ * list, such as 3F for a schema that the role may not use, and retrying those does not help.
+ */
+function asRefusal(error: unknown): unknown {
+  if (outcomeOf(error) !== 'unknown' || !isHoldfastError(error)) return error
+  const { severity, message } = clientErrorOf(error)
+  if (severity !== 'ERROR') return error
+  return new InvalidArgumentError(`Postgres: ${message}`, { cause: error.cause })
 }
 
 /** MySQL and SQLite have no `ADD COLUMN IF NOT EXISTS`, and MySQL has none for an index. */

@@ -1,0 +1,83 @@
+/**
+ * Released migrations never change: stores that applied them would not get the change, and release 0.2 reinstalls its own
+ * functions and procedures. `released.json` has a digest of each. Append to it; never edit it.
+ */
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { digest } from '../../src/drivers/postgres/client.ts'
+import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts'
+import { redisMigrations } from '../../src/drivers/redis/server/migrations.ts'
+import { migrations as sqliteFormats } from '../../src/drivers/sqlite/migrations.ts'
+import { joinedSchemas, storeSchemas } from '../../src/migrations/catalogue.ts'
+import { migrationNames, objectsOf } from '../../src/runtime/migrations/sql-schema.ts'
+import { allStatementsOf } from '../../src/runtime/migrations/sql-statements.ts'
+
+const dialects = ['postgres', 'mysql', 'sqlite'] as const
+const schemasOf = (dialect) => [...storeSchemas[dialect], ...Object.values(joinedSchemas)]
+const hash = (value) =>
+  createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
+
+/** By schema, its migrations in order as `name digest`. */
+function current(): Record<string, string[]> {
+  const sql = dialects.flatMap((dialect) =>
+    schemasOf(dialect).map((schema) => [
+      `${dialect} ${schema.name}`,
+      migrationNames(schema, dialect).map((name) => {
+        const content = schema.migrations.find((one) => one.name === name) ?? schema.baseline
+        return `${name} ${hash(content[dialect])}`
+      }),
+    ]),
+  )
+  return {
+    ...Object.fromEntries(sql),
+    'sqlite file': sqliteFormats.map((script, index) => `format-${index + 1} ${hash(script)}`),
+    'redis stores': redisMigrations.map(({ name }) => name),
+  }
+}
+
+const recorded = JSON.parse(readFileSync(new URL('released.json', import.meta.url), 'utf8'))
+
+test('no recorded migration was changed, removed or reordered; append a new one instead', () => {
+  const today = current()
+  for (const [schema, migrations] of Object.entries<string[]>(recorded)) {
+    expect(today[schema]?.slice(0, migrations.length), schema).toEqual(migrations)
+  }
+})
+
+test('every migration is recorded in released.json', () => {
+  expect(recorded).toEqual(current())
+})
+
+test('the format numbers and the digest stay those that 0.2 accepts', () => {
+  const [, script, mark] = postgresStoreSchema.baseline.postgres
+  expect(digest(script)).toBe('17bd183088a3788d')
+  expect(mark).toContain("values (1, '17bd183088a3788d')")
+  expect(sqliteFormats).toHaveLength(2)
+})
+
+test.each(dialects)('no migration on %s replaces a routine, drops or renames', (dialect) => {
+  const routines = schemasOf(dialect)
+    .flatMap((schema) => objectsOf(allStatementsOf(schema, dialect)))
+    .filter(({ kind }) => kind === 'function' || kind === 'procedure')
+    .map(({ name }) => name)
+  expect(routines.filter((name, index) => routines.indexOf(name) !== index)).toEqual([])
+  for (const { migrations } of schemasOf(dialect)) {
+    const names = migrations.map(({ name }) => name)
+    expect(new Set([...names, 'baseline']).size).toBe(names.length + 1)
+    for (const migration of migrations) {
+      expect(migration.name).toMatch(/^[a-z0-9-]{1,100}$/)
+      expect(JSON.stringify(migration[dialect] ?? [])).not.toMatch(
+        /\b(drop (table|column|function|procedure)|rename|alter (function|procedure))\b/i,
+      )
+    }
+  }
+})
+
+test.each(dialects)('every object on %s is of a kind that is detected and granted', (dialect) => {
+  for (const schema of schemasOf(dialect)) {
+    const statements = allStatementsOf(schema, dialect)
+    const created = statements.join('\n').match(/^\s*create /gim) ?? []
+    expect(objectsOf(statements), schema.name).toHaveLength(created.length)
+  }
+})

@@ -1,0 +1,243 @@
+/** Migrations on real Postgres and MariaDB: races, crashes, locks, printed SQL, and a role without DDL rights. */
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { lock } from '../../src/coordination/index.ts'
+import { holdfast } from '../../src/index.ts'
+import { inbox, outbox } from '../../src/messaging/index.ts'
+import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
+import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { expectedOf } from '../golden/expected.mjs'
+import { appTables, project, runProgram } from '../golden/stores.mjs'
+import { becomeLaterRelease, sampleNames } from './sample.ts'
+import { databasesOn, driverAt, holdfastCommand, sqlEngines } from './servers.ts'
+
+const engineSuite = engineSuiteWith(describe, { controlled: true })
+
+/** Starts a node that uses the stores and two joined tables. */
+async function serve(driver) {
+  const node = holdfast({ namespace: 'shop', otherwise: driver, database: driver, observe: [] })
+  try {
+    outbox(node, 'mail')
+    inbox(node, 'billing')
+    await node.start()
+    await lock(node, 'invoice', { ttlMs: 10_000 }).run('42', async () => {})
+  } finally {
+    await node.stop()
+  }
+}
+
+async function openTransaction(driver, statement) {
+  const session = await driver.session()
+  await session.ask('BEGIN')
+  await session.ask(statement)
+  let isOpen = true
+  const end = () => {
+    if (isOpen) session.release(false)
+    isOpen = false
+  }
+  onTestFinished(end)
+  return end
+}
+
+for (const engine of sqlEngines) {
+  engineSuite(engine, `migrations on ${engine}`, () => {
+    const newDatabase = databasesOn(engine)
+    const recorded = async ({ sql }) =>
+      (await sql('SELECT schema_name, name FROM holdfast_migration'))
+        .map((row) => `${row.schema_name}/${row.name}`)
+        .sort()
+
+    test('processes that start together create and migrate an empty database', async () => {
+      const database = await newDatabase()
+      becomeLaterRelease()
+      await Promise.all([1, 2, 3, 4].map(() => serve(driverAt(engine, database.url))))
+      expect(await recorded(database)).toEqual(sampleNames.toSorted())
+      await database.sql('SELECT sample FROM holdfast_queue_message')
+    })
+
+    test('a process ignores migrations that it does not know', async () => {
+      const database = await newDatabase()
+      const revert = becomeLaterRelease()
+      await migrate(driverAt(engine, database.url))
+      revert()
+      await serve(driverAt(engine, database.url, { migrate: false }))
+      expect(await recorded(database)).toEqual(sampleNames.toSorted())
+    })
+
+    test('a migration that was interrupted is completed by the next process', async () => {
+      const database = await newDatabase()
+      const driver = driverAt(engine, database.url)
+      becomeLaterRelease()
+      const script = await migrationSql(engine, { tables: ['outbox'] })
+      // The script has the driver's statements, so each of these prefixes is what a crash can leave.
+      const ends =
+        engine === 'postgres'
+          ? /(END \$holdfast\$|\(sample\));\n/g
+          : /(DELIMITER |(instant|none|INT));\n/g
+      const cuts = [...script.matchAll(ends)].map((found) => found.index + found[0].length)
+      for (const cut of [cuts[0], ...cuts.slice(-4)]) {
+        const crashed = await newDatabase()
+        crashed.script(script.slice(0, cut))
+        await serve(driverAt(engine, crashed.url))
+        expect(await recorded(crashed)).toEqual(sampleNames.toSorted())
+      }
+      await migrate(driver)
+      await database.sql('DROP TABLE holdfast_outbox')
+      expect(await migrate(driver)).toEqual(['outbox/baseline', 'outbox/sample-column'])
+      await database.sql('SELECT sample FROM holdfast_outbox')
+    })
+
+    test('behind a long transaction a migration lets other queries pass, and reports that it waits', async () => {
+      const database = await newDatabase()
+      const driver = driverAt(engine, database.url)
+      await migrate(driver)
+      becomeLaterRelease()
+      const end = await openTransaction(driver, 'SELECT * FROM holdfast_queue_message')
+      await expect(migrate(driver, { waitMs: 0 })).rejects.toMatchObject({
+        code: 'busy',
+        message: expect.stringContaining('stores/sample-column'),
+      })
+      const events = []
+      const migrating = migrate(driver, { observe: [{ event: (name) => events.push(name) }] })
+      // Without a lock timeout these would queue behind the migration until the transaction ends.
+      while (events.length < 2) await database.sql('SELECT * FROM holdfast_queue_message')
+      expect(events).toEqual(['migrationDelayed', 'migrationDelayed'])
+      end()
+      expect(await migrating).toEqual(sampleNames)
+    })
+
+    test('with migrate: false a pending migration is an error, and nothing is created', async () => {
+      const database = await newDatabase()
+      const driver = driverAt(engine, database.url, { migrate: false })
+      const before = await pendingMigrations(driver)
+      const refusal = {
+        code: 'configuration',
+        message: expect.stringContaining('npx holdfast migrate'),
+      }
+      await expect(serve(driver)).rejects.toMatchObject(refusal)
+      expect(await pendingMigrations(driver)).toEqual(before)
+      await migrate(driver, { tables: ['outbox'] })
+      await expect(serve(driver)).rejects.toThrow('inbox/baseline')
+      await migrate(driver)
+      await serve(driver)
+    })
+
+    test('a role without DDL rights is told the command, and works once it has run', async () => {
+      const database = await newDatabase()
+      const [owner, service] = [database, database.service].map(({ url }) => driverAt(engine, url))
+      await migrate(owner, { grant: database.role })
+      becomeLaterRelease()
+      await expect(serve(service)).rejects.toMatchObject({
+        code: 'configuration',
+        message: expect.stringMatching(/sample-column is pending.*npx holdfast migrate/),
+      })
+      const pending = await migrationSql(owner, { grant: database.role })
+      expect(pending).not.toContain('baseline')
+      database.script(pending)
+      expect(await pendingMigrations(service)).toEqual([])
+      await serve(service)
+    })
+
+    test('after the printed SQL, every port and joined table works without DDL rights', async () => {
+      const database = await newDatabase()
+      const printed = holdfastCommand(['migrate', engine, '--print', '--grant', database.role])
+      database.script(printed.stdout)
+      database.script(printed.stdout)
+      expect(holdfastCommand(['migrate', database.service.url, '--check'])).toEqual({
+        status: 0,
+        stdout: 'up to date\n',
+        stderr: '',
+      })
+      const grantee = database.role.replace(/@(.*)/, "@'$1'")
+      await database.sql(`${appTables}
+        GRANT SELECT, INSERT ON app_order TO ${grantee}; GRANT SELECT, INSERT ON app_transfer TO ${grantee}`)
+      await expect(
+        driverAt(engine, database.service.url).transaction((tx) =>
+          tx.query('CREATE TABLE t (n INT)'),
+        ),
+      ).rejects.toThrow('denied')
+      // A projection creates the user's own tables, so it is the one feature that needs DDL rights at first.
+      const options = { migrate: false }
+      const only = ['event streams and projections']
+      const projected =
+        engine === 'postgres' ? await runProgram(project, 'write', database, { options, only }) : {}
+      if (engine === 'postgres') await database.sql(`GRANT ALL ON booking TO ${database.role}`)
+      const webhookPort = 9_660 + sqlEngines.indexOf(engine)
+      const written = await runProgram(project, 'write', database.service, {
+        webhookPort,
+        except: only,
+      })
+      const facts = { ...projected, ...written }
+      expect(await runProgram(project, 'read', database.service, { facts })).toEqual(
+        expectedOf(facts),
+      )
+    })
+
+    test('the command checks, applies and prints, and never shows the password', async () => {
+      const database = await newDatabase()
+      const some = ['--tables', 'outbox,fence', '--no-stores']
+      expect(holdfastCommand(['migrate', database.url, '--check', ...some])).toMatchObject({
+        status: 1,
+        stdout: 'pending fence/baseline\npending outbox/baseline\n',
+      })
+      const refused = holdfastCommand(['migrate', database.service.url])
+      expect(refused).toMatchObject({
+        status: 2,
+        stderr: expect.stringMatching(/denied|no schema/),
+      })
+      expect(JSON.stringify(refused)).not.toContain('hunter2')
+      expect(
+        holdfastCommand(['migrate', ...some], { HOLDFAST_MIGRATE_URL: database.url }),
+      ).toMatchObject({
+        status: 0,
+        stdout: 'applied fence/baseline\napplied outbox/baseline\n',
+      })
+      const rest = holdfastCommand(['migrate', database.url, '--print', '--no-delimiter']).stdout
+      expect(rest).not.toContain('outbox/baseline')
+      await database.sql(rest)
+      expect(await pendingMigrations(driverAt(engine, database.url))).toEqual([])
+    })
+
+    if (engine !== 'postgres') return
+
+    test('advisory locks need no DDL rights either', async () => {
+      const database = await newDatabase()
+      await migrate(driverAt(engine, database.url), { grant: database.role })
+      await serve(driverAt(engine, database.service.url, { locks: 'advisory' }))
+    })
+
+    test('an index build that was killed is not taken for finished, and blocks no writes', async () => {
+      const database = await newDatabase()
+      const driver = driverAt(engine, database.url)
+      becomeLaterRelease()
+      await migrate(driver)
+      await database.sql(
+        `DROP INDEX holdfast_by_sample; DELETE FROM holdfast_migration WHERE name = 'sample-index'`,
+      )
+      const write = 'DELETE FROM holdfast_queue_message'
+      const end = await openTransaction(driver, write)
+      const migrating = migrate(driver)
+      const index =
+        "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('holdfast_by_sample')"
+      await expect.poll(() => database.sql(index)).toEqual([{ indisvalid: false }])
+      await database.sql(write)
+      await database.sql(
+        `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'CREATE INDEX CONC%'`,
+      )
+      end()
+      await migrating.catch(() => migrate(driver))
+      expect(await database.sql(index)).toEqual([{ indisvalid: true }])
+      expect(await pendingMigrations(driver)).toEqual([])
+    })
+
+    test('a newer format is refused, and nothing is changed', async () => {
+      const database = await newDatabase()
+      const driver = driverAt(engine, database.url)
+      await migrate(driver)
+      await database.sql('UPDATE holdfast_format SET format = 2')
+      becomeLaterRelease()
+      await expect(migrate(driver)).rejects.toMatchObject({ code: 'format-too-new' })
+      await expect(serve(driver)).rejects.toMatchObject({ code: 'format-too-new' })
+      await expect(database.sql('SELECT sample FROM holdfast_queue_message')).rejects.toThrow()
+    })
+  })
+}
