@@ -68,6 +68,7 @@ export function leaderClock(
         return arm()
       } catch (error) {
         if (!isHoldfastError(error)) throw error
+        // No majority answers, which the Raft transport reports.
         await sleep(timers, againMs, { signal, background: true }).catch(() => {})
       }
     }
@@ -92,6 +93,7 @@ export function leaderClock(
       })
     } catch (error) {
       if (!isHoldfastError(error)) throw error
+      // No majority answers, which the Raft transport reports.
       await sleep(timers, againMs, { signal, background: true }).catch(() => {})
     } finally {
       ticking = false

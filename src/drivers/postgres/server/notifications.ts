@@ -55,8 +55,10 @@ export function pgNotifications(pool: PgPool, timers: Timers, outage: Outage): P
     const late = (): void => void connecting.then((one) => one.release(true)).catch(() => {}) // the timeout is reported
     const client = await answerWithin(timers, answerWithinMs, connecting, late)
     let isReady = false
+    let early: unknown
     const listening = listeningOn(client, timers, (error) => {
-      if (!isReady) return // the statement that fails with it is reported
+      early = error
+      if (!isReady) return
       connected.forget()
       failed(error)
     })
@@ -70,6 +72,7 @@ export function pgNotifications(pool: PgPool, timers: Timers, outage: Outage): P
       listening.close()
       throw error
     }
+    if (early !== undefined) throw early // it came with the answer to the last statement
     isReady = true
     return listening
   }

@@ -16,6 +16,7 @@ const connectionsMax = 2
 /** What a pool of pg was made from. It hides the password from those who print it. */
 interface PoolOptions {
   readonly password?: unknown
+  readonly connectionTimeoutMillis?: number
 }
 
 export function ownConnections(client: PostgresClient): OwnConnections {
@@ -39,6 +40,8 @@ function secondPool(pool: PgPool & { readonly options?: PoolOptions }): OwnConne
     password: options.password,
     max: connectionsMax,
     min: 0,
+    // Attempts that hang would take both places for good.
+    connectionTimeoutMillis: options.connectionTimeoutMillis || 5_000,
     idleTimeoutMillis: 0,
     allowExitOnIdle: true,
   })
