@@ -1,5 +1,6 @@
 /** The other engines by URL. */
 import { createServer } from 'node:http'
+import { createServer as createTcpServer } from 'node:net'
 import mysql from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { lock } from '../../src/coordination/index.ts'
@@ -149,4 +150,24 @@ describe('opensearch(url) behind a login', () => {
     url,
     package: ['@opensearch-project/opensearch'],
   })
+})
+
+it.each([
+  ['rediss', { driver: 'redis', port: 'queues' }],
+  ['rediss', { driver: 'redis', port: 'queues', hidden: ['ioredis'] }],
+  ['amqps', { driver: 'rabbitmq', port: 'queues' }],
+  ['kafka+ssl', { driver: 'kafka', port: 'logs' }],
+])('TLS: every connection of %s:// begins with a handshake (%j)', async (scheme, plan) => {
+  const firstBytes = new Set<number>()
+  const server = createTcpServer((socket) => {
+    socket.on('error', () => {})
+    socket.once('data', ([first]) => {
+      firstBytes.add(first)
+      socket.destroy()
+    })
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  const url = withLogin(`${scheme}://127.0.0.1:${server.address().port}`, 'app')
+  await runScript({ ...plan, url, action: 'fail' }).finally(() => server.close())
+  expect([...firstBytes]).toEqual([0x16])
 })

@@ -96,7 +96,16 @@ describe('tasks', () => {
   it('a failure reaches the observer under its name', async () => {
     runtime.tasks.spawn('sweep', fail)
     await vi.waitFor(() => {
-      expect(events).toEqual([['taskFailed', { task: 'sweep', error: 'no broom' }]])
+      expect(events).toEqual([
+        [
+          'taskFailed',
+          {
+            task: 'sweep',
+            error: 'Error: no broom',
+            errorStack: expect.stringContaining('at fail'),
+          },
+        ],
+      ])
     })
   })
 
