@@ -18,7 +18,8 @@ import {
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
 import { reportKeptOptions } from '../ports/options/kept-options.ts'
-import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
+import { optionNames } from '../ports/options/option-names.ts'
+import { checkCallOptions } from '../ports/options/signal-option.ts'
 import { lifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
@@ -134,7 +135,7 @@ function policyPart(
     async run(work, options = noOptions) {
       requireFunction(`work of the policy "${name}"`, work)
       requireOptions('options', options)
-      checkOptionNames(node, runSubject, options, runNames)
+      checkCallOptions(node, runSubject, options, runNames)
       const { signal, fallback, singleCall = false } = options
       if (fallback !== undefined) requireFunction('fallback', fallback)
       requireBoolean('singleCall', singleCall)

@@ -121,6 +121,20 @@ it('an unknown option warns once, with the nearest name', async () => {
   expect(events).toMatchObject([{ option: 'waitMs', suggestion: 'signal' }])
 })
 
+it(
+  "a handler's context may be passed as the options of a call",
+  withNode(
+    async ({ node }) => {
+      const work = (context) => coordination.lock(node, 'own', ttl).run('1', () => 7, context)
+      serve(node, echo, { echo: (_, call) => work(call) })
+      await node.start()
+      const timed = resilience.policy(node, 'own', [resilience.timeout(calling)])
+      expect(await timed.run((attempt) => client(node, echo, calling).echo(1, attempt))).toBe(7)
+    },
+    { strict: true },
+  ),
+)
+
 describe('values of a call', () => {
   it.each([
     ['JSON', {}, { tags: new Set([1]) }, 'a Set'],

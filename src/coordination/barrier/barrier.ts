@@ -17,8 +17,8 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { waitingNames } from '../../primitives/waiting-names.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
@@ -134,7 +134,7 @@ function barrierPart(
     async enter(key, waiting) {
       requireText(`key of the barrier "${name}"`, key, 200)
       requireOptions('options', waiting)
-      checkOptionNames(node, `enter() of ${subject}`, waiting, waitingNames)
+      checkSignalOption(node, `enter() of ${subject}`, waiting)
       const given = waiting?.signal ? [waiting.signal] : []
       const party = runtime.random.id('barrier-party').slice(0, 16)
       const lease = await (await open()).acquire(`barrier/${party}`, { signal: given[0] })

@@ -12,7 +12,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { waitingNames } from '../../primitives/waiting-names.ts'
+import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
 import { livingPart } from '../lock/lock.ts'
@@ -75,7 +75,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
       async countDown(key: string, given: { readonly id: string }) {
         const at = recordKey(key)
         requireGiven('options of countDown', given)
-        checkOptionNames(node, `countDown() of ${subject}`, given, countNames)
+        checkCallOptions(node, `countDown() of ${subject}`, given, countNames)
         const { id } = given
         requireText('id', id, 100)
         part.signal.throwIfAborted()
@@ -91,7 +91,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
       async wait(key: string, waiting?: Waiting) {
         const at = recordKey(key)
         requireOptions('options', waiting)
-        checkOptionNames(node, `wait() of ${subject}`, waiting, waitingNames)
+        checkSignalOption(node, `wait() of ${subject}`, waiting)
         const signals = waiting?.signal ? [part.signal, waiting.signal] : [part.signal]
         const records = await node.port('records')
         const isOpen = (found: LatchRecord | undefined): boolean => found?.isOpen === true

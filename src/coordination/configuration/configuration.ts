@@ -14,9 +14,10 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
-import { waitingNames } from '../../primitives/waiting-names.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -38,7 +39,7 @@ const names = optionNames<ConfigurationOptions<unknown>>(
 )
 
 export interface ConfigurationOptions<Value> extends VersionedOptions<Value> {
-  /** Holds until somebody changes it. JSON. */
+  /** Holds until somebody changes it. JSON, unless there is a `codec`. */
   readonly initial: Value
 }
 
@@ -81,7 +82,21 @@ export function seenValuesOf(part: object): readonly SeenValue[] {
   return seenValues.get(part) ?? []
 }
 
+/** Defines a configuration whose type JSON changes: after the first update, a `Date` is a string. Use `codec` to keep it. */
+export function configuration<Value>(
+  node: HoldfastNode,
+  name: IfJsonChanges<NoInfer<Value>, string>,
+  options: ConfigurationOptions<Value> & {
+    readonly schema?: undefined
+    readonly codec?: undefined
+  },
+): Configuration<Value | AsJson<Value>>
 /** Defines a configuration. Opens nothing. */
+export function configuration<Value>(
+  node: HoldfastNode,
+  name: string,
+  options: ConfigurationOptions<Value>,
+): Configuration<Value>
 export function configuration<Value>(
   node: HoldfastNode,
   name: string,
@@ -191,7 +206,7 @@ function configurationPart<Value>(
     update,
     async *watch(waiting) {
       requireOptions('options', waiting)
-      checkOptionNames(node, `watch() of ${subject}`, waiting, waitingNames)
+      checkSignalOption(node, `watch() of ${subject}`, waiting)
       const { signal } = waiting ?? {}
       const ends = signal === undefined ? life.signal : AbortSignal.any([signal, life.signal])
       if (ends.aborted) return

@@ -5,15 +5,17 @@
  * Promised: all who propose a key get the same value, and one of them has proposed it.
  * Not promised: a decision without a majority. Nothing is ever forgotten, so a group takes 1_000_000 keys and 64 Mi characters.
  */
+
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { LimitExceededError } from '../../errors.ts'
 import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Versioned } from '../../ports/schema.ts'
+import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
-import { waitingNames } from '../../primitives/waiting-names.ts'
 import { type Decisions, decide, keysMax, sizeMax } from './decisions.ts'
 import { type Group, group } from './group.ts'
 import { checkedProtocol, type Protocol } from './protocol.ts'
@@ -25,20 +27,31 @@ const names = optionNames<ConsensusOptions<unknown>>({
   upgrade: true,
 })
 
-export interface ConsensusOptions<Value> extends Versioned<Value> {
+export interface ConsensusOptions<Value, Input = Value> extends Versioned<Value, Input> {
   readonly protocol: Protocol
 }
 
-export interface Consensus<Value> extends Group {
+export interface Consensus<Value, Input = Value> extends Group {
   /**
    * @param key 1 to 512 characters.
    * @returns what was chosen, perhaps somebody else's value.
    * @throws {OutcomeUnknownError | UnavailableError} there is no majority: propose again.
    */
-  propose(key: string, value: Value, options?: Waiting): Promise<Value>
+  propose(key: string, value: Input, options?: Waiting): Promise<Value>
 }
 
+/** Defines a consensus whose type JSON changes: a `Date` that is proposed comes back as a string. */
+export function consensus<Value>(
+  node: HoldfastNode,
+  name: IfJsonChanges<NoInfer<Value>, string>,
+  options: ConsensusOptions<Value> & { readonly schema?: undefined },
+): Consensus<AsJson<Value>, Value>
 /** Defines a consensus. The process takes part from `node.start()` or its first call on. */
+export function consensus<Value, Input = Value>(
+  node: HoldfastNode,
+  name: string,
+  options: ConsensusOptions<Value, Input>,
+): Consensus<Value, Input>
 export function consensus<Value>(
   node: HoldfastNode,
   name: string,
@@ -70,7 +83,7 @@ export function consensus<Value>(
       async propose(key, value, waiting) {
         requireText('key', key, 512)
         requireOptions('options of propose', waiting)
-        checkOptionNames(node, `propose() of ${subject}`, waiting, waitingNames)
+        checkSignalOption(node, `propose() of ${subject}`, waiting)
         const signal = waiting?.signal
         const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
         const known = ((await replica('eventual', signal)).state as Decisions).chosen[proposal[0]]

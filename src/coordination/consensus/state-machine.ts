@@ -19,6 +19,7 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type Group, group } from './group.ts'
 import { exactJson } from './json.ts'
@@ -119,7 +120,7 @@ function machinePart<State, Command, Result>(
     ...part,
     async run(command, options) {
       requireOptions('options of run', options)
-      checkOptionNames(node, subjects.run, options, runNames)
+      checkCallOptions(node, subjects.run, options, runNames)
       const { id, signal } = options ?? {}
       if (id !== undefined) requireText('id', id, 200)
       return (await submit(command, { id, signal, isRepeatable: id !== undefined })) as Result
@@ -127,7 +128,7 @@ function machinePart<State, Command, Result>(
     async read(look, options) {
       requireFunction('look', look)
       requireOptions('options of read', options)
-      checkOptionNames(node, subjects.read, options, readNames)
+      checkCallOptions(node, subjects.read, options, readNames)
       const { consistency = 'linearizable', signal } = options ?? {}
       requireOneOf('consistency', consistency, ['linearizable', 'eventual'])
       const seen = lookAt((await replica(consistency, signal)).state as State, look)

@@ -2,11 +2,13 @@
  * Distributed counters: numbers by key that change in one step on the engine, within bounds, however many processes
  * change the same one.
  */
+
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { LimitExceededError, outcomeOf } from '../../errors.ts'
 import { requireInteger, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { Addition, RecordStore } from '../../ports/record-store.ts'
 import { keyBelow, tool } from './tool.ts'
 
@@ -97,7 +99,7 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
     async add(key, by, options) {
       requireOpen()
       requireOptions('options', options)
-      checkOptionNames(node, subjects.add, options, addNames)
+      checkCallOptions(node, subjects.add, options, addNames)
       const { id } = options ?? {}
       const number = await tryAdd(key, by, id === undefined ? {} : { id })
       if (number !== undefined) return number
@@ -105,7 +107,7 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
     },
     async tryAdd(key, by, options) {
       requireOpen()
-      checkOptionNames(node, subjects.tryAdd, options, tryAddNames)
+      checkCallOptions(node, subjects.tryAdd, options, tryAddNames)
       return tryAdd(key, by, options)
     },
     async get(key) {

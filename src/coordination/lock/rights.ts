@@ -21,12 +21,12 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
+import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import {
   type HeldLease,
   type LeaseHolder,
   leaseHolder,
 } from '../../primitives/lease/lease-holder.ts'
-import { waitingNames } from '../../primitives/waiting-names.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { keysBelow, requireKey } from './key-path.ts'
 
@@ -184,7 +184,7 @@ export function leasedRights<Right extends Permit>(
   async function acquire(key: string, waiting: Waiting | undefined, call: string): Promise<Right> {
     const path = leaseName(key)
     requireOptions('options', waiting)
-    checkOptionNames(node, call, waiting, waitingNames)
+    checkSignalOption(node, call, waiting)
     return rightOf(key, await (opened.current ?? (await opened())).acquire(path, waiting))
   }
 
@@ -204,7 +204,7 @@ export function leasedRights<Right extends Permit>(
       requireOptions('options', waiting)
       const { waitMs = 0, signal } = waiting ?? {}
       requireInteger('waitMs', waitMs, 0, 86_400_000)
-      checkOptionNames(node, subjects.tryAcquire, waiting, tryNames)
+      checkCallOptions(node, subjects.tryAcquire, waiting, tryNames)
       const using = opened.current ?? (await opened())
       const lease = await using.tryAcquire(path, { waitMs, signal })
       return lease === undefined ? undefined : rightOf(key, lease)

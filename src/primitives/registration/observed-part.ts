@@ -4,13 +4,12 @@
 
 import { requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
-import { checkOptionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { waitingNames } from '../waiting-names.ts'
 
 /** What is followed: a list of endpoints, of members. */
 export interface Followed<State> {
@@ -66,7 +65,7 @@ export function observedPart<State, Source extends Followed<State>>(
     },
     async *watch(options) {
       requireOptions('options', options)
-      checkOptionNames(node, `watch() of the ${subject}`, options, waitingNames)
+      checkSignalOption(node, `watch() of the ${subject}`, options)
       const { signal } = options ?? {}
       const ends = signal === undefined ? life.signal : AbortSignal.any([signal, life.signal])
       if (ends.aborted) return

@@ -19,6 +19,7 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { type Fallback, fallbackOf, type Outage } from './outage.ts'
@@ -135,7 +136,7 @@ function limiterPart(
     },
     async wait(key, options) {
       ask(key, costOf(options))
-      checkOptionNames(node, subjects.wait, options, waitNames)
+      checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
       await turns.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))

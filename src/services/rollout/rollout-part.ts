@@ -6,13 +6,13 @@ import { KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
 import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
+import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { persist } from '../../primitives/decision/conditional-write.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { waitingNames } from '../../primitives/waiting-names.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { byRelease } from '../endpoint.ts'
@@ -116,7 +116,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       requireGiven(`input of the rollout "${name}"`, input)
       requireText('release', input.release, 200)
       requireOptions('options', options)
-      checkOptionNames(node, `begin() or run() of ${subject}`, options, runNames)
+      checkCallOptions(node, `begin() or run() of ${subject}`, options, runNames)
       const { id = runtime.random.id('rollout') } = options ?? {}
       requireText('id', id, 200)
       const state = firstState(input.release, percents, runtime.random.id('rollout'))
@@ -138,7 +138,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     },
     async wait(id, options) {
       requireOptions('options', options)
-      checkOptionNames(node, `wait() of ${subject}`, options, waitingNames)
+      checkSignalOption(node, `wait() of ${subject}`, options)
       return waiters.wait(keyOf(id), options?.signal)
     },
     async find(id) {

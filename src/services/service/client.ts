@@ -2,6 +2,7 @@
  * The client of a service: an object with a method for each procedure. It finds the service through the registry, spreads
  * its calls, and tries again what may be tried again.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import {
@@ -16,6 +17,7 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nextPauseMs } from '../../resilience/backoff.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
@@ -221,7 +223,7 @@ function clientPart<P extends Procedures>(
     }
     async function method(input: unknown, given?: CallOptions): Promise<unknown> {
       if (life.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
-      checkOptionNames(node, subject, given, callNames)
+      checkCallOptions(node, subject, given, callNames)
       calls.begin()
       try {
         if (options.interceptors === undefined) return await send(input, given)
