@@ -14,6 +14,8 @@
  *
  * Durations are whole milliseconds; text and errors are as in `QueueStore`.
  */
+import type { Outage } from '../runtime/lifecycle/outage.ts'
+
 export interface LogStore {
   readonly capabilities: LogCapabilities
 
@@ -135,6 +137,8 @@ export interface JoinOptions {
   readonly ttlMs: number
   /** Where a group begins that nobody has ever joined; a `Date` as `at` finds it. Default `oldest`. */
   readonly begin?: 'oldest' | 'newest' | Date
+  /** Is told when heartbeats fail or get no answer, and when they work again. */
+  readonly outage?: Outage | undefined
 }
 
 export interface Partition {

@@ -15,6 +15,8 @@
  * `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (out of range),
  * `CapabilityMissingError` (asked for what the engine refuses) or `ClosedError`, and nothing else.
  */
+import type { Outage } from '../runtime/lifecycle/outage.ts'
+
 export interface QueueStore {
   readonly capabilities: QueueCapabilities
 
@@ -46,11 +48,17 @@ export interface QueueStore {
 
   /**
    * Takes back a message that waits: ready, delayed, or behind another one of its key. Of two with one
-   * id it takes the older. The id stays remembered, if it was published with `once: 'remembered'`.
+   * id it takes the older. It forgets the id, so that a new message with it is stored.
    * @returns `false` once it was delivered, or if it is unknown.
    * @throws {CapabilityMissingError} where `capabilities.cancel` is `refused`.
    */
   cancel(queue: string, id: string): Promise<boolean>
+
+  /**
+   * How long ago a message with this id was cancelled, for a sender that may be repeating an older publication. Known for
+   * `retainMs`, or until the id is published again. Absent where the engine keeps no such note.
+   */
+  cancelledAgoMs?(queue: string, id: string): Promise<number | undefined>
 
   /** Looks at dead letters without receiving them. Absent where the engine cannot. */
   readonly inspection?: QueueInspection
@@ -108,6 +116,8 @@ export interface ReceiveOptions {
    * whole queue takes the longest that was asked for. `ttlMinMs` to 86_400_000.
    */
   readonly ttlMs: number
+  /** Is told when the engine fails or stops answering, and when it works again. */
+  readonly outage?: Outage | undefined
 }
 
 export interface Receiver {

@@ -27,6 +27,11 @@ export interface Timers {
    * can travel together. Does not keep the process alive longer than that turn.
    */
   defer(callback: () => void): void
+  /**
+   * As `defer`, but in the async context in which the runtime was created, so the callback inherits no `AsyncLocalStorage`
+   * value from its caller. Absent where `defer` passes on no context.
+   */
+  readonly deferIsolated?: (callback: () => void) => void
 }
 
 export interface TimerOptions {

@@ -24,7 +24,10 @@ export type Worker = (
 export type RunOnceOptions = Omit<ScheduleOptions, 'cron' | 'timeZone' | 'run'>
 
 /** The method is the handler of `queue.consume`. */
-export function Consume<Payload>(queue: Queue<Payload>, options: ConsumeOptions): MethodDecorator {
+export function Consume<Payload>(
+  queue: Queue<Payload, never>,
+  options: ConsumeOptions,
+): MethodDecorator {
   requireFunction('consume of the queue', queue?.consume)
   requireGiven('options of Consume', options)
   return marking((method) => queue.consume(method, options))

@@ -30,7 +30,7 @@ import { checkedWindow, durationMsMax, type Window } from './window.ts'
 
 export interface AggregationOptions<Event, Value, Result> {
   /** Read from its oldest message on. */
-  readonly from: Topic<Event>
+  readonly from: Topic<Event, never>
   /** When it happened, not when it came: a `Date`, its milliseconds, or ISO 8601 text with a time zone. */
   readonly at: (event: Event) => Date | string | number
   /** What belongs together; up to 180 characters. Default: `''` for all. */
@@ -126,7 +126,7 @@ export function aggregation<Event, Value, Result>(
     const results = topic(node, name, { schema: resultSchema as Schema<WindowResult<Result>> })
     const late = topic(node, `${name}.late`, { ...source.options, partitions: 1 })
     const rejected = topic<RejectedEvent>(node, `${name}.rejected`, { partitions: 1 })
-    const logOf = (of: Topic<unknown>) => internalsOf(subject, of).log
+    const logOf = (of: Topic<unknown, never>) => internalsOf(subject, of).log
     const logs = { results: logOf(results), late: logOf(late), rejected: logOf(rejected) }
     const limits = { lateMaxMs, quietMs, windowsMax, ttlMs }
     return {

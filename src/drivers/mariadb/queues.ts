@@ -5,6 +5,7 @@
  * Weaker than the port in one case: after a failover to an asynchronous replica, messages that were stored can be
  * missing, and settled ones can come again.
  */
+
 import type {
   Published,
   QueueCapabilities,
@@ -23,6 +24,7 @@ import {
 } from '../shared/queue-arguments.ts'
 import type { MariadbConnection } from './client.ts'
 import { nowUs } from './procedure.ts'
+import { cancelledStatement } from './queue/cancel.ts'
 import { mariadbConsumer } from './queue/consumer.ts'
 import { mariadbQueueInspection } from './queue/inspection.ts'
 import { mariadbPublisher } from './queue/publisher.ts'
@@ -64,7 +66,7 @@ const statsStatement = `select ${countOf('r')} as ready, ${countOf('l')} as held
     where queue = q.id and state = 'r'), ${nowUs})) / 1000 as double) as oldest
   from holdfast_queue q where q.id = ?`
 
-/** The connection must have `queueTables`. */
+/** The connection must have `queueTables` and `cancelProcedure`. */
 export function mariadbQueues(
   connection: MariadbConnection,
   { runtime, namespace }: MariadbQueuesOptions,
@@ -131,8 +133,15 @@ export function mariadbQueues(
     async cancel(queue, id) {
       requireId(id)
       const values = [await queueId(queue), id]
-      const [rows = []] = await connection.call('holdfast_queue_cancel', values)
+      const [rows = []] = await connection.call('holdfast_queue_cancel_and_forget', values)
       return Number((rows[0] as { readonly cancelled: number }).cancelled) === 1
+    },
+    async cancelledAgoMs(queue, id) {
+      const [row] = await connection.query<{ ago: number }>(cancelledStatement, [
+        await queueId(queue),
+        id,
+      ])
+      return row === undefined ? undefined : Number(row.ago)
     },
     inspection: mariadbQueueInspection({ connection, queueId, notify }),
     close: () => inflows.close(),

@@ -26,7 +26,13 @@ import type { PostgresConnection } from './client.ts'
 import { postgresConsumer } from './queue/consumer.ts'
 import { postgresQueueInspection } from './queue/inspection.ts'
 import { postgresPublisher } from './queue/publisher.ts'
-import { declareStatement, statsStatement, wakeStatement } from './queue/statements.ts'
+import {
+  cancelledStatement,
+  cancelStatement,
+  declareStatement,
+  statsStatement,
+  wakeStatement,
+} from './queue/statements.ts'
 
 export interface PostgresQueuesOptions {
   readonly runtime: Runtime
@@ -119,10 +125,14 @@ export function postgresQueues(
     },
     async cancel(queue, id) {
       requireId(id)
-      const statement = 'select holdfast_queue_cancel($1::int, $2) as cancelled'
       const values = [await queueId(queue), id]
-      const [row] = await connection.query<{ cancelled: boolean }>(statement, values)
+      const [row] = await connection.query<{ cancelled: boolean }>(cancelStatement, values)
       return row?.cancelled ?? false
+    },
+    async cancelledAgoMs(queue, id) {
+      const values = [await queueId(queue), id]
+      const [row] = await connection.query<{ agoMs: number }>(cancelledStatement, values)
+      return row === undefined ? undefined : Number(row.agoMs)
     },
     inspection: postgresQueueInspection({ connection, queueId, wake: sleepers.wake }),
     async close() {

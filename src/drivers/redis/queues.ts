@@ -29,7 +29,13 @@ import { type RedisClient, redisConnection } from './client.ts'
 import { redisConsumer } from './queue/consumer.ts'
 import { redisQueueInspection } from './queue/inspection.ts'
 import { encodeMessage } from './queue/message.ts'
-import { cancelScript, publishScript, queueKeys, statsScript } from './queue/scripts.ts'
+import {
+  cancelledScript,
+  cancelScript,
+  publishScript,
+  queueKeys,
+  statsScript,
+} from './queue/scripts.ts'
 
 export interface RedisQueuesOptions {
   readonly runtime: Runtime
@@ -142,6 +148,10 @@ export function redisQueues(client: RedisClient, options: RedisQueuesOptions): C
       requireQueue(queue)
       requireId(id)
       return (await ask(queue, cancelScript, [id])) === 1
+    },
+    async cancelledAgoMs(queue, id) {
+      const agoMs = Number(await ask(queue, cancelledScript, [id]))
+      return agoMs < 0 ? undefined : agoMs
     },
     inspection: redisQueueInspection(ask),
     async close() {

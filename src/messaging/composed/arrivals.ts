@@ -2,10 +2,12 @@
  * Arrivals: what the broker delivers is looked at before a consumer gets it. Was it taken back, is another copy of it
  * there already, is the rest of a long delay still to come?
  */
+
 import type { Delivery, QueueMessage, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { sleep } from '../../runtime/index.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { IdNotes } from './id-notes.ts'
 import { attemptsHeader, noteHeader, type OwnHeaders, withoutOwnHeaders } from './own-headers.ts'
 
@@ -13,6 +15,7 @@ export interface ArrivalOptions {
   readonly runtime: Runtime
   readonly notes: IdNotes
   readonly receiver: Receiver
+  readonly outage?: Outage | undefined
   keyOf(id: string): string
   publish(message: QueueMessage): Promise<unknown>
   settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
@@ -42,7 +45,7 @@ const giveBack = { outcome: 'retry', delayMs: 0, counts: false } as const
 const backoff = { baseMs: 20, capMs: 2_000, jitter: 'equal' } as const
 
 export function arrivals(options: ArrivalOptions): Arrival {
-  const { runtime, notes, receiver, keyOf, publish, retryMaxMs } = options
+  const { runtime, notes, receiver, keyOf, publish, retryMaxMs, outage } = options
   const { clock, timers, random } = runtime
   /** Not yet given to the consumer. */
   const looking = new Set<string>()
@@ -56,8 +59,9 @@ export function arrivals(options: ArrivalOptions): Arrival {
   ): Promise<Value | undefined> {
     for (let failures = 1; looking.has(receipt) && !isStopped; failures++) {
       try {
-        return await ask()
+        return await (outage?.track(ask()) ?? ask())
       } catch {
+        // `track` has reported it.
         await sleep(timers, backoffMs(backoff, random, 'queue-note', failures))
       }
     }
@@ -104,6 +108,7 @@ export function arrivals(options: ArrivalOptions): Arrival {
       [attemptsHeader]: String(counts ? attempt : attempt - 1),
       ...(noted === undefined ? {} : { [noteHeader]: noted.copy }),
     }
+    // If it fails, the message is retried after the longest delay that the broker has.
     const published = await publish({ ...message, headers, delayMs }).catch(() => undefined)
     return published === 'stored'
   }
@@ -113,7 +118,7 @@ export function arrivals(options: ArrivalOptions): Arrival {
     held.delete(receipt)
     if (own === undefined || how.outcome !== 'retry') return options.settle(receipt, how)
     const { noted } = own
-    // First the note: a message that is back in the queue can be taken at once.
+    // First the note: a message that is back in the queue can be taken at once. If that fails, `cancel` answers `false` for it.
     if (noted !== undefined) await notes.returned(noted.key, noted.copy).catch(() => {})
     if (how.delayMs <= retryMaxMs) return options.settle(receipt, how)
     const isStored = await retryLate(own, how.delayMs, how.counts !== false)

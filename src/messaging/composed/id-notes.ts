@@ -5,6 +5,7 @@
  * A broker cannot be asked whether a message is there whose confirmation was lost. So each publication is a copy with a
  * name of its own. Of the copies that may be there the first to come is delivered, and the others are dropped.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
@@ -28,6 +29,7 @@ export interface IdNotes {
   returned(key: string, copy: string): Promise<void>
   /** @returns `false` unless it waits. */
   cancel(key: string): Promise<boolean>
+  cancelledAgoMs(key: string): Promise<number | undefined>
 }
 
 /**
@@ -41,6 +43,8 @@ interface Note {
   readonly dropped: readonly string[]
   /** The life of the note, which covers the delay of its copies. */
   readonly keptMs?: number
+  /** Wall time. Absent in 0.2. */
+  readonly cancelledAtMs?: number
 }
 
 const space = 'queue-ids'
@@ -149,13 +153,23 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
       const isCancelled = await update(key, (note) => {
         last = note
         const waits = ['waiting', 'storing', 'unknown'].includes(note.state)
-        return waits ? { ...note, state: 'cancelled' } : undefined
+        return waits
+          ? { ...note, state: 'cancelled', cancelledAtMs: Math.floor(clock.wallMs()) }
+          : undefined
       })
       if (!isCancelled || last === undefined) return false
       await bury(key, last).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(`the message is perhaps not cancelled: ${cause}`, { cause })
+        throw new OutcomeUnknownError(
+          `the message is perhaps not cancelled: ${errorMessage(cause)}`,
+          { cause },
+        )
       })
       return true
+    },
+    async cancelledAgoMs(key) {
+      const found = await records.get(space, key)
+      const atMs = found && (JSON.parse(found.value) as Note).cancelledAtMs
+      return atMs === undefined ? undefined : Math.max(0, clock.wallMs() - atMs)
     },
   }
 }
@@ -164,7 +178,7 @@ const bounded = (copies: readonly string[]): readonly string[] => copies.slice(-
 
 function isTaken({ state }: Note, once: Once): boolean {
   if (state === 'waiting') return true
-  return once === 'remembered' && (state === 'taken' || state === 'cancelled')
+  return once === 'remembered' && state === 'taken'
 }
 
 /** The note of the next copy. */

@@ -114,6 +114,7 @@ export function composedQueues(
         runtime,
         notes,
         receiver,
+        outage: options.outage,
         keyOf: (id) => noteKey(queue, id),
         publish: (message) => publishPart(queue, message),
         settle: async (receipt, how) => (await inflow?.settle(receipt, how)) ?? 'lost',
@@ -131,6 +132,10 @@ export function composedQueues(
     stats: (queue) => (ages ?? inner).stats(queue),
     cancel: (queue, id) =>
       lacks.has('cancel') ? notes.cancel(noteKey(queue, id)) : inner.cancel(queue, id),
+    cancelledAgoMs: async (queue, id) =>
+      lacks.has('cancel')
+        ? notes.cancelledAgoMs(noteKey(queue, id))
+        : inner.cancelledAgoMs?.(queue, id),
     ...(inspection === undefined ? {} : { inspection }),
   }
 }

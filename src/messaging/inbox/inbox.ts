@@ -7,10 +7,10 @@
  * comes later than `retainMs`.
  */
 
-import { ClosedError, outcomeOf } from '../../errors.ts'
 import { requireInteger, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type {
   Joined,
   PartStatement,
@@ -20,9 +20,11 @@ import type {
 } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import { sleep } from '../../runtime/sleep.ts'
 
 export interface InboxOptions {
   /**
@@ -77,6 +79,11 @@ CREATE TABLE IF NOT EXISTS holdfast_inbox (
 
 export const inboxSchema: SqlSchema = { name: 'inbox', baseline: inboxTables, migrations: [] }
 
+const inboxNames = optionNames<InboxOptions>(
+  { retainMs: true },
+  { ttl: 'retainMs', ttlMs: 'retainMs' },
+)
+const afterFailure = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 const weekMs = 604_800_000
 /** Deleted in one statement: small enough to hold up nobody. */
 const forgottenMax = 1_000
@@ -86,39 +93,41 @@ export function inbox(node: HoldfastNode, name: string, options: InboxOptions = 
   requireNode(node)
   requireText('name of the inbox', name, 100)
   requireOptions(`options of the inbox "${name}"`, options)
+  checkOptionNames(node, `inbox "${name}"`, options, inboxNames)
   const { retainMs = weekMs } = options
   requireInteger(`retainMs of the inbox "${name}"`, retainMs, 60_000, 31_536_000_000)
   return node.part('inbox', name, options, () => inboxPart(node, name, retainMs))
 }
 
 function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & Part {
-  const { clock, random, timers, tasks } = node.runtime
-  const over = new AbortController()
+  const { clock, random, tasks } = node.runtime
+  const life = lifecycle(`inbox "${name}"`)
+  const { signal } = life
   const path = `${node.namespace}/${name}`
 
   async function forgetForever(database: DatabaseStore): Promise<void> {
     const everyMs = Math.min(retainMs / 4, 3_600_000)
-    while (!over.signal.aborted) {
-      await forget(database).catch((error: unknown) => {
-        if (outcomeOf(error) === 'invalid') throw error
-        node.observer.event('inboxNotForgotten', { inbox: name, error: String(error) })
-      })
-      const pauseMs = spreadMs(everyMs, 0.2, random, 'inbox-forget')
-      await sleep(timers, pauseMs, { signal: over.signal, background: true }).catch(() => {})
+    const task = `the cleanup of inbox "${name}"`
+    const failing = outage(node, {
+      task,
+      fields: { inbox: name },
+      failedEvent: 'inboxNotForgotten',
+      signal,
+    })
+    const loop = {
+      outage: failing,
+      signal,
+      backoff: afterFailure,
+      stream: 'inbox-retry',
+      background: true,
     }
+    await repeatUntilStopped(node.runtime, loop, async () => {
+      const beforeMs = Math.round(clock.wallMs()) - retainMs
+      const { changed } = await database.run(forgetOld(database.dialect, path, beforeMs))
+      return changed === forgottenMax ? 0 : spreadMs(everyMs, 0.2, random, 'inbox-forget')
+    })
   }
 
-  async function forget(database: DatabaseStore): Promise<void> {
-    const beforeMs = Math.round(clock.wallMs()) - retainMs
-    let forgotten = forgottenMax
-    while (forgotten === forgottenMax && !over.signal.aborted) {
-      forgotten = (await database.run(forgetOld(database.dialect, path, beforeMs))).changed
-    }
-  }
-
-  const stop = async (): Promise<void> => {
-    over.abort(new ClosedError(`the node stops, and with it the inbox "${name}"`))
-  }
   return {
     first<Tx extends Transaction>(tx: Tx, id: string): Joined<Tx, boolean> {
       requireText(`id for the inbox "${name}"`, id, 200)
@@ -133,14 +142,12 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
         return (yield { text, values }).rows.length === 1
       })
     },
-    signal: over.signal,
+    ...life.running,
     async start() {
       const database = await node.port('database')
       await ensureSchema(node, database, inboxSchema)
       tasks.spawn(`inbox ${name}`, () => forgetForever(database))
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
 }
 

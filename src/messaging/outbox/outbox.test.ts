@@ -113,7 +113,7 @@ describe('outbox', () => {
               : { issues: [{ message: 'no number' }] },
         },
       }
-      let isMended = false
+      let isMended = true
       const numbers = queue<number>(node, 'numbers', { schema })
       const mail = outbox(node, 'mail')
       await node.start()
@@ -121,6 +121,7 @@ describe('outbox', () => {
         mail.send(tx, numbers, 'one' as never, { key: 'a', id: 'bad' })
         mail.send(tx, numbers, 2, { key: 'a' })
       })
+      isMended = false // a deploy has made the schema stricter
       await sleep(node.runtime.timers, 200)
       expect((await numbers.stats()).waiting).toBe(1)
       const letters: unknown[] = []
@@ -141,7 +142,7 @@ describe('outbox', () => {
     const observe = [{ event: (name: string) => void events.push(name) }]
     const body = withNode(
       async ({ node }) => {
-        let isDown = true
+        let isDown = false
         const validate = (value: unknown) => {
           if (isDown) throw new UnavailableError('nobody can say what a number is')
           return { value: value as number }
@@ -155,17 +156,19 @@ describe('outbox', () => {
           for (let number = 0; number < 400; number++) mail.send(tx, small, number, { key: 'a' })
           mail.send(tx, orders, 'another')
         })
+        isDown = true
         await sleep(node.runtime.timers, 60_000)
         expect((await orders.stats()).waiting).toBe(1)
         expect((await small.stats()).waiting).toBe(0)
         const blocked = events.filter((name) => name === 'outboxBlocked').length
-        expect(blocked).toBeGreaterThan(2)
+        expect(blocked).toBeGreaterThan(1)
         expect(blocked).toBeLessThan(20)
         isDown = false
         const numbers: number[] = []
         small.consume((number) => void numbers.push(number), { concurrency: 1 })
         await sleep(node.runtime.timers, 60_000)
         expect(numbers).toEqual(Array.from({ length: 400 }, (_, number) => number))
+        expect(events.filter((name) => name === 'backgroundRecovered')).toHaveLength(1)
       },
       { database: sqlite(database as never), observe },
     )

@@ -8,50 +8,46 @@
  * relay is interrupted for longer than the queue remembers ids. Handlers that must not repeat have an inbox.
  */
 
-import { ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
-import { creationContext } from '../../observability/tracing/propagation.ts'
+import { ClosedError, ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import {
-  drainMsOf,
   requireFunction,
   requireInteger,
-  requireLength,
   requireList,
   requireNode,
   requireOptions,
-  requirePage,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
-import {
-  type Encryption,
-  encryptedBodyBytesMax,
-  requireEncryptable,
-} from '../../ports/data/encryption.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
+import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
-import { checkMessage, messageId } from '../queue/message-options.ts'
+import { checkPage } from '../queue/dead-letters.ts'
+import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { inBatch, storeOfBatches } from './batch-database.ts'
 import { commitWakes } from './commit-wakes.ts'
 import { identityOf } from './database-identity.ts'
 import { addressOf, type Destination, type SentLater } from './destination.ts'
 import { insertRow, moveRow, oldestRows, outboxSchema, rowOf } from './outbox-table.ts'
-import type { StoredMessage } from './relay.ts'
 import { relayLoop } from './relay-loop.ts'
+import { checkLaterOptions, prepareMessage } from './stored-message.ts'
 
 export interface Outbox {
   /**
    * Writes the message in your transaction: it is sent if and only if you commit. What is not given in `options` is as
-   * in `send` of the queue or topic; a delay counts from here.
+   * in `send` of the queue or topic; a delay counts from here. The payload is validated with the destination's schema and
+   * encoded with its codec. A synchronous transaction cannot wait for an asynchronous schema: there, a mismatch becomes a dead letter.
    */
   send<Tx extends Transaction, Payload, Options extends EntryOptions>(
     tx: Tx,
@@ -66,7 +62,7 @@ export interface Outbox {
     payload: Payload,
     options?: SentLater<Options>,
   ): Promise<SqlOutcome>
-  /** What its queue or topic will never take: a payload that does not match the schema, say. */
+  /** What its queue or topic will never take: a payload that the relay's schema rejects, for example. */
   deadLetters(page?: Page): AsyncIterable<OutboxDeadLetter>
   /** Sends dead letters again. @returns how many there were. */
   redrive(ids: readonly string[] | 'all'): Promise<number>
@@ -88,8 +84,10 @@ export interface OutboxDeadLetter {
   readonly reason: string
 }
 
-/** As long as the body of a message may be. */
-const messageLengthMax = 262_144
+const outboxNames = optionNames<OutboxOptions>(
+  { from: true, database: true, everyMs: true },
+  { pollInterval: 'everyMs' },
+)
 const pageMax = 100
 /** How long after the death of a relay another process takes over. */
 const ttlMs = 10_000
@@ -99,6 +97,7 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
   requireNode(node)
   requireText('name of the outbox', name, 100)
   requireOptions(`options of the outbox "${name}"`, options)
+  checkOptionNames(node, `outbox "${name}"`, options, outboxNames)
   const { from, database, everyMs = 0 } = options
   requireInteger(`everyMs of the outbox "${name}"`, everyMs, 0, 5_000)
   if (database !== undefined) requireFunction(`database.run of the outbox "${name}"`, database?.run)
@@ -116,7 +115,8 @@ function outboxPart(
   { from: stream, database: batches, everyMs = 0 }: OutboxOptions,
 ): Outbox & Part {
   const { runtime, observer, encryption } = node
-  const over = new AbortController()
+  const life = lifecycle(`outbox "${name}"`, { close })
+  const sendSubject = `a message for outbox "${name}"`
   const path = `${node.namespace}/${name}`
   const own = batches && storeOfBatches(batches)
   const store = (): Promise<DatabaseStore> => (own ? Promise.resolve(own) : node.port('database'))
@@ -139,7 +139,7 @@ function outboxPart(
   })
 
   async function* deadLetters(page?: Page) {
-    requirePage(page)
+    checkPage(node, page)
     const database = await open()
     let left = page?.limit ?? Number.POSITIVE_INFINITY
     let isSkipping = page?.after !== undefined
@@ -158,16 +158,22 @@ function outboxPart(
     }
   }
 
-  function rowFor(to: { readonly name: string }, payload: unknown, options: SentLater = {}) {
-    if (over.signal.aborted) throw over.signal.reason
+  function rowFor(to: Destination<never, never>, payload: unknown, options: SentLater = {}) {
+    if (life.signal.aborted) throw life.signal.reason
     const target = addressOf(node, to)
-    requireOptions('options', options)
-    checkMessage(to.name, options)
-    const { id = messageId(runtime), ...others } = options
-    const text = storedText(node, to.name, id, { payload, options: others })
+    checkLaterOptions(node, sendSubject, to, options)
+    const { id = messageId(runtime) } = options
+    const { text, checking } = prepareMessage(node, to, { id, payload, options })
     const message = encryption.encrypt(text, ['outbox', name, target, id])
     const at = Math.round(runtime.clock.wallMs())
-    return { target, id, message, at }
+    return { target, id, message, at, checking }
+  }
+
+  async function close(reason: Error, drainMs: number): Promise<void> {
+    wakes.stop()
+    // What is being sent is sent again by others, under the same id.
+    if (relaying !== undefined) await settledWithin(runtime.timers, drainMs, relaying)
+    await leases?.close(new ClosedError(reason.message))
   }
 
   return {
@@ -177,13 +183,29 @@ function outboxPart(
       payload: unknown,
       options: SentLater = {},
     ): Joined<Tx, void> {
-      const row = rowFor(to, payload, options)
-      return join(tx, function* (): TransactionPart<void> {
+      let row: ReturnType<typeof rowFor>
+      try {
+        row = rowFor(to, payload, options)
+      } catch (error) {
+        // So that `outbox.send(…).catch(…)` sees a bad payload.
+        if (isAsync(tx) && isHoldfastError(error) && error.code === 'schema-mismatch') {
+          return Promise.reject(error) as Joined<Tx, void>
+        }
+        throw error
+      }
+      function* write(): TransactionPart<void> {
         const known = identity
         const { changed } = yield insertRow(path, row, known)
         if (known !== undefined && changed === 0) throw otherDatabase(name)
         if (stream === undefined) wakes.written()
-      })
+      }
+      const { checking } = row
+      if (checking === undefined || !isAsync(tx)) return join(tx, write)
+      // The insert does not wait for the schema: it must not come after a commit or rollback that did not await it.
+      return Promise.resolve(join(tx, write)).then(async () => void (await checking)) as Joined<
+        Tx,
+        void
+      >
     },
     async sendWith(statements, to, payload, options) {
       requireList('statements', statements, 999)
@@ -193,6 +215,7 @@ function outboxPart(
           `the outbox "${name}" has no option database; expected a sqliteDatabase for sendWith`,
         )
       }
+      await row.checking
       await open()
       const insert = inBatch(insertRow(path, row, undefined))
       const outcome = await batches.run({ statements: [...statements, insert] })
@@ -224,7 +247,7 @@ function outboxPart(
       return count
     },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     async start() {
       const database = await open()
       await stream?.prepare(runtime, String(identity))
@@ -237,20 +260,8 @@ function outboxPart(
         stream,
         everyMs,
         leases,
-        over: over.signal,
+        over: life.signal,
       })
-    },
-    async stop(options) {
-      const drainMs = drainMsOf(options)
-      const reason = new ClosedError(`the node stops, and with it the outbox "${name}"`)
-      over.abort(reason)
-      wakes.stop()
-      // What is being sent is sent again by others, under the same id.
-      if (relaying !== undefined) await settledWithin(runtime.timers, drainMs, relaying)
-      await leases?.close(reason)
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }
@@ -262,34 +273,4 @@ function otherDatabase(name: string): ConfigurationError {
   )
 }
 
-/** @throws {InvalidArgumentError} it is no JSON, or too long. */
-export function storedText(
-  { observer, encryption }: HoldfastNode,
-  to: string,
-  id: string,
-  message: StoredMessage,
-): string {
-  const trace = creationContext(observer, to, id)
-  try {
-    if (trace !== undefined) return checkedText({ ...message, trace }, encryption)
-  } catch {
-    // A message that leaves no room for its trace goes without it.
-  }
-  return checkedText(message, encryption)
-}
-
-function checkedText(message: StoredMessage, { isOn }: Encryption): string {
-  const { payload } = message
-  let text: string | undefined
-  try {
-    text = JSON.stringify(payload) === undefined ? undefined : JSON.stringify(message)
-  } catch (cause) {
-    throw new InvalidArgumentError(`payload is no JSON: ${cause}`, { cause })
-  }
-  if (text === undefined || payload instanceof Promise) {
-    throw new InvalidArgumentError(`payload is ${typeof payload}; expected a JSON value`)
-  }
-  requireLength('payload, as JSON', text, messageLengthMax)
-  if (isOn) requireEncryptable('payload, as JSON', text, encryptedBodyBytesMax)
-  return text
-}
+const isAsync = (tx: Transaction): boolean => !statementRunner(tx).sync

@@ -1,14 +1,17 @@
 /**
  * The relay's life: of all processes that define an outbox one sends, and another takes over when it dies.
  */
+
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { LeaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
 import { grownMs } from '../../runtime/backoff.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { answerWithinMs } from '../queue/consumer.ts'
 import { batchMax, outboxRelay, type Relay } from './relay.ts'
 import { streamedRelay } from './streamed-relay.ts'
 
@@ -34,7 +37,11 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const { node, name, path, database, stream, everyMs, leases, over } = options
   const { timers } = node.runtime
   const wakes = notifier(timers)
-  const relay = outboxRelay(node, name, path, database)
+  const task = `the relay of outbox "${name}"`
+  const reported = { task, fields: { outbox: name }, answerWithinMs, signal: over }
+  const relaying = outage(node, { ...reported, failedEvent: 'outboxRelayFailed' })
+  const run: DatabaseStore['run'] = (statement) => relaying.watch(database.run(statement))
+  const relay = outboxRelay(node, name, path, { run }, over)
   const unlisten = database.listen(path, wakes.notify)
   await leasedLoop(node.runtime, {
     leases,
@@ -42,6 +49,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     over,
     label: 'outbox-relay',
     async work(isHeld) {
+      relay.tookOver()
       if (stream === undefined) return relayWhile(isHeld, () => relay.send(isHeld))
       const streamed = streamedRelay({
         node,
@@ -54,8 +62,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       })
       await relayWhile(isHeld, streamed.send).finally(streamed.stop)
     },
-    failed: (error, retryMs) =>
-      node.observer.event('outboxRelayFailed', { outbox: name, error: String(error), retryMs }),
+    failed: (error, retryMs) => relaying.failed(error, { retryMs }),
   })
   unlisten()
 
@@ -63,6 +70,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     for (let emptyLooks = 0; isHeld(); ) {
       wakes.clear()
       const found = await send()
+      relaying.recovered()
       emptyLooks = found > 0 ? 0 : emptyLooks + 1
       if (everyMs > 0 && found > 0 && found < batchMax) await pause(everyMs)
       if (found > 0) continue

@@ -5,13 +5,15 @@
  * while an old one has not noticed that it is over, send the same in the same order, and the queue keeps each id once.
  */
 
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
-import { causedBy, type TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
-import { type Destination, destinationOf, type SentLater } from './destination.ts'
+import { reasonOf } from '../dispatch/failure-reason.ts'
+import { destinationOf } from './destination.ts'
 import {
   deleteRows,
   moveRow,
@@ -20,6 +22,7 @@ import {
   oldestRows,
   rowOf,
 } from './outbox-table.ts'
+import { type StoredMessage, sendStored } from './stored-message.ts'
 
 /** Rows of one look. */
 export const batchMax = 256
@@ -28,6 +31,8 @@ const pauseAfterFailure = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as con
 export interface Relay {
   /** Sends the oldest, or the rows with these numbers. @returns how many were found. */
   send(isHeld: () => boolean, numbers?: readonly SqlValue[]): Promise<number>
+  /** This process has become the relay, so the oldest rows may have been sent by the last one. */
+  tookOver(): void
   /** How long until the first queue that was left alone is tried again. `Infinity` if there is none. */
   pausedMs(): number
   /** Has this process met a queue that it has not defined? Another may know it. */
@@ -44,11 +49,23 @@ export function outboxRelay(
   node: HoldfastNode,
   name: string,
   path: string,
-  database: DatabaseStore,
+  database: Pick<DatabaseStore, 'run'>,
+  signal: AbortSignal,
 ): Relay {
   const { clock, random } = node.runtime
   const { observer, encryption } = node
   const pauses = new Map<string, Pause>()
+  const outages = new Map<string, Outage>()
+  /** The next round may find rows that were sent and not deleted. */
+  let isInDoubt = true
+
+  function outageOf(to: string): Outage {
+    const task = `the relay of outbox "${name}" to ${to}`
+    const options = { task, fields: { outbox: name, to }, failedEvent: 'outboxBlocked', signal }
+    const known = outages.get(to) ?? outage(node, options)
+    outages.set(to, known)
+    return known
+  }
 
   function pause(target: string, error: unknown): void {
     const known = pauses.get(target)
@@ -58,18 +75,17 @@ export function outboxRelay(
     const pauseMs = backoffMs(pauseAfterFailure, random, 'outbox-pause', failures)
     const isUnknown = isHoldfastError(error) && error.code === 'configuration'
     pauses.set(target, { untilMs: clock.monotonicMs() + pauseMs, failures, isUnknown })
-    observer.event('outboxBlocked', {
-      outbox: name,
-      to: target,
-      error: String(error),
-      retryMs: Math.round(pauseMs),
-    })
+    outageOf(target).failed(error, { retryMs: Math.round(pauseMs) })
   }
 
   /** @returns `done`: it is sent. `blocked`: those behind it must wait. */
-  async function sendRow(row: OutboxRow): Promise<'done' | 'parked' | 'blocked'> {
+  async function sendRow(
+    row: OutboxRow,
+    mayRepeat: boolean,
+  ): Promise<'done' | 'parked' | 'blocked'> {
     try {
-      await sendStored(node, destinationOf(node, row.target), row)
+      const sending = outageOf(row.target)
+      await sending.watch(sendStored(node, destinationOf(node, row.target), row, mayRepeat))
       return 'done'
     } catch (error) {
       const isFinal = isRefusal(error) || outcomeOf(error) === 'invalid'
@@ -83,10 +99,10 @@ export function outboxRelay(
   }
 
   async function park({ seq, target, id }: OutboxRow, error: unknown): Promise<void> {
-    const reason = String(error).slice(0, 4_096)
+    const reason = reasonOf(error)
     const stored = encryption.encrypt(reason, ['reason', path])
     await database.run(moveRow(path, `${path}.dead`, seq, stored))
-    observer.event('outboxMessageParked', { outbox: name, to: target, id, error: reason })
+    observer.event('outboxMessageParked', { outbox: name, to: target, id, ...errorFields(error) })
   }
 
   /** A row of an unknown secret hides its key, so all behind it to the same target wait. A forged one is parked. */
@@ -106,7 +122,7 @@ export function outboxRelay(
         else {
           blocked.add(target)
           // As with a queue that is not defined here, another process may do better.
-          pause(target, new ConfigurationError((error as Error).message))
+          pause(target, new ConfigurationError(errorMessage(error), { cause: error }))
         }
       }
     }
@@ -117,10 +133,11 @@ export function outboxRelay(
     rows: readonly OutboxRow[],
     isHeld: () => boolean,
     sent: SqlValue[],
+    mayRepeat: boolean,
   ): Promise<void> {
     for (const row of rows) {
       if (!isHeld()) return
-      const end = await sendRow(row)
+      const end = await sendRow(row, mayRepeat || pauses.has(row.target))
       if (end === 'blocked') return
       if (end === 'done') sent.push(row.seq)
     }
@@ -134,13 +151,18 @@ export function outboxRelay(
       const { rows: found } = await database.run(
         numbers ? numberedRows(path, numbers) : oldestRows(path, targets, { limit: batchMax }),
       )
+      const mayRepeat = isInDoubt
+      isInDoubt = true
       const rows = found.map(rowOf)
       const sent: SqlValue[] = []
       const groups = [...inOrder(await decrypted(rows)).values()]
-      const ends = await Promise.allSettled(groups.map((group) => sendInOrder(group, isHeld, sent)))
+      const ends = await Promise.allSettled(
+        groups.map((group) => sendInOrder(group, isHeld, sent, mayRepeat)),
+      )
       // If this fails they are sent again, under the same ids.
       if (sent.length > 0) await database.run(deleteRows(path, sent))
       for (const end of ends) if (end.status === 'rejected') throw end.reason
+      isInDoubt = false
       observer.count('outboxSent', { outbox: name }, sent.length)
       // Another relay may have sent what a pause was for.
       const tried = rows.length < batchMax ? [...pauses.keys()] : rows.map(({ target }) => target)
@@ -148,7 +170,11 @@ export function outboxRelay(
         const since = pauses.get(target)
         if (since !== undefined && since.untilMs <= nowMs) pauses.delete(target)
       }
+      for (const [target, sending] of outages) if (!pauses.has(target)) sending.recovered()
       return rows.length
+    },
+    tookOver() {
+      isInDoubt = true
     },
     pausedMs() {
       const ends = [...pauses.values()].map(({ untilMs }) => untilMs)
@@ -170,26 +196,4 @@ function inOrder(rows: readonly OutboxRow[]): ReadonlyMap<string, readonly Outbo
     else known.push(row)
   }
   return groups
-}
-
-export interface StoredMessage {
-  readonly payload: unknown
-  readonly options: SentLater
-  readonly trace?: TraceHeaders
-}
-
-/** Sends it in the trace of the transaction that wrote it. A delay counts from the call of `send`, not from here. */
-export function sendStored(
-  { runtime, observer }: HoldfastNode,
-  to: Destination<unknown>,
-  row: Pick<OutboxRow, 'id' | 'message' | 'at'>,
-): Promise<unknown> {
-  const nowMs = runtime.clock.wallMs()
-  const { payload, options, trace } = JSON.parse(row.message) as StoredMessage
-  const { delayMs = 0, ...others } = options
-  const leftMs = Math.max(0, Math.round(delayMs - Math.max(0, nowMs - row.at)))
-  const span = causedBy(trace, 'consumer', { 'messaging.message.id': row.id })
-  return observer.span(`relay ${to.name}`, span, () =>
-    to.send(payload, { ...others, id: row.id, ...(leftMs === 0 ? {} : { delayMs: leftMs }) }),
-  )
 }

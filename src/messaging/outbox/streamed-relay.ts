@@ -4,9 +4,11 @@
  * The table stays the truth. When the stream is down, a queue is blocked or too much waits, the relay searches the table
  * as usual. It goes back to the stream after a search that began while the stream was ready and left nothing behind.
  */
+
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { batchMax, type Relay } from './relay.ts'
 
@@ -44,6 +46,8 @@ export function streamedRelay(options: StreamedRelayOptions): StreamedRelay {
   let searchAtMs = 0
   let walBytes = 0
   let failures = 0
+  const task = `the commit stream of outbox "${name}"`
+  const following = outage(node, { task, fields: labels, failedEvent: 'outboxStreamLost', signal })
   const withdraw = observer.snapshot(`outboxes/${name}`, () => ({
     reads: isComplete ? 'stream' : 'table',
     walBytes,
@@ -53,6 +57,7 @@ export function streamedRelay(options: StreamedRelayOptions): StreamedRelay {
   function ready(): void {
     isReady = true
     failures = 0
+    following.recovered()
     observer.event('outboxStreamStarted', labels)
     wake()
   }
@@ -73,7 +78,7 @@ export function streamedRelay(options: StreamedRelayOptions): StreamedRelay {
     failures += 1
     wake()
     const retryMs = backoffMs(afterFailure, runtime.random, 'outbox-stream', failures)
-    observer.event('outboxStreamLost', { ...labels, error: String(error), retryMs })
+    following.failed(error, { retryMs })
     await sleep(runtime.timers, retryMs, { signal, background: true }).catch(() => {})
   }
   runtime.tasks.spawn(`stream of outbox ${name}`, async () => {

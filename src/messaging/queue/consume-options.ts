@@ -1,8 +1,15 @@
 /**
  * Options of a consumer, with their defaults and limits.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction, requireGiven, requireInteger } from '../../ports/arguments.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../ports/options/option-names.ts'
 import { type Backoff, requireBackoff } from '../../resilience/backoff.ts'
 
 /** What single messages and batches share. */
@@ -42,6 +49,45 @@ export interface ConsumeAllOptions extends ConsumerOptions {
 
 export type KnownOptions = Required<Omit<ConsumerOptions, 'count' | 'everyMs'>> & {
   readonly pace: { readonly count: number; readonly everyMs: number } | undefined
+}
+
+const ofAll = { ttlMs: true, attemptsMax: true, holdMaxMs: true, backoff: true } as const
+const ofPace = { count: true, everyMs: true } as const
+const aliases = {
+  attempts: 'attemptsMax',
+  retries: 'attemptsMax',
+  retryLimit: 'attemptsMax',
+  retryDelay: 'backoff',
+  lockDuration: 'ttlMs',
+  visibilityTimeout: 'ttlMs',
+  timeout: 'holdMaxMs',
+  timeoutMs: 'holdMaxMs',
+} as const
+export const consumeNames: OptionNames = optionNames<ConsumeOptions>(
+  { ...ofAll, ...ofPace, concurrency: true },
+  { ...aliases, limiter: 'count', prefetch: 'concurrency' },
+)
+export const consumeAllNames: OptionNames = optionNames<ConsumeAllOptions>(
+  { ...ofAll, ...ofPace, batchMax: true },
+  { ...aliases, limiter: 'count', batchSize: 'batchMax' },
+)
+export const groupConsumeNames: OptionNames = optionNames<
+  Omit<ConsumeOptions, 'count' | 'everyMs'>
+>({ ...ofAll, concurrency: true }, aliases)
+const backoffNames = optionNames<Backoff>(
+  { baseMs: true, capMs: true, jitter: true },
+  { delay: 'baseMs', maxDelay: 'capMs' },
+)
+
+/** @param subject `consume() of queue "orders"`. @throws {InvalidArgumentError} the node is strict. */
+export function checkConsumerNames(
+  context: MisuseContext,
+  subject: string,
+  options: ConsumerOptions | undefined,
+  names: OptionNames,
+): void {
+  checkOptionNames(context, subject, options, names)
+  checkOptionNames(context, `backoff in ${subject}`, options?.backoff, backoffNames)
 }
 
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */

@@ -2,6 +2,7 @@
  * Dead letters: messages that were given up, listed page by page, and put back all at once or at a pace that their
  * consumers can bear.
  */
+
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireInteger,
@@ -11,14 +12,17 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { Page } from '../../ports/node.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { QueueInspection, DeadLetter as StoredLetter } from '../../ports/queue-store.ts'
 import { sleep } from '../../runtime/index.ts'
 import type { OpenedQueue } from './opened-queue.ts'
+import type { Payloads } from './payloads.ts'
 
 export interface DeadLetter {
   readonly id: string
   readonly key: string | undefined
-  /** What the last handler said, with the first lines of a fault's stack. At most 4_096 characters. */
+  /** The last failure: what a refusal says, or an error with its code, stack and causes. At most 4_096 characters. */
   readonly reason: string
   readonly attempts: number
   readonly diedAt: Date
@@ -45,6 +49,18 @@ const redriveMax = 1_000
 /** Ids that one call keeps in memory. What is left takes another call. */
 const chosenMax = 100_000
 
+const paceNames = optionNames<RedriveOptions>({ count: true, everyMs: true })
+const pageNames = optionNames<Page>(
+  { after: true, limit: true, signal: true },
+  { cursor: 'after', count: 'limit' },
+)
+
+/** For every `deadLetters()`. @throws {InvalidArgumentError} */
+export function checkPage(context: MisuseContext, page: Page | undefined): void {
+  requirePage(page)
+  checkOptionNames(context, 'deadLetters()', page, pageNames)
+}
+
 async function inspectionOf(queue: OpenedQueue): Promise<QueueInspection> {
   const { inspection } = (await queue.open()).store
   if (inspection !== undefined) return inspection
@@ -56,8 +72,12 @@ async function inspectionOf(queue: OpenedQueue): Promise<QueueInspection> {
 }
 
 /** All of them, oldest first; with `limit` at most so many. */
-export async function* deadLettersOf(queue: OpenedQueue, page?: Page): AsyncIterable<DeadLetter> {
-  requirePage(page)
+export async function* deadLettersOf(
+  queue: OpenedQueue,
+  payloads: Payloads<unknown>,
+  page?: Page,
+): AsyncIterable<DeadLetter> {
+  checkPage(queue.node, page)
   const { after, limit = Number.POSITIVE_INFINITY, signal } = page ?? {}
   const inspection = await inspectionOf(queue)
   let left = limit
@@ -68,38 +88,34 @@ export async function* deadLettersOf(queue: OpenedQueue, page?: Page): AsyncIter
     const letters = await inspection.deadLetters(queue.name, from)
     for (const letter of letters) {
       signal?.throwIfAborted()
-      yield letterOf(letter)
+      yield letterOf(letter, payloads)
     }
     last = letters.at(-1)?.position
     left = letters.length < size ? 0 : left - size
   }
 }
 
-function letterOf({ message, reason, attempts, diedAtMs, position }: StoredLetter): DeadLetter {
-  const { id, key, headers = {}, body } = message
+function letterOf(
+  { message, reason, attempts, diedAtMs, position }: StoredLetter,
+  payloads: Payloads<unknown>,
+): DeadLetter {
+  const { id, key, headers = {} } = message
   const diedAt = new Date(diedAtMs)
-  return { id, key, reason, attempts, diedAt, headers, payload: payloadOf(body), position }
-}
-
-function payloadOf(body: string): unknown {
-  try {
-    return JSON.parse(body)
-  } catch {
-    return body
-  }
+  return { id, key, reason, attempts, diedAt, headers, payload: payloads.shown(message), position }
 }
 
 /** @returns how many were put back. Ends early when `over` aborts. */
 export async function redrive(
   queue: OpenedQueue,
+  payloads: Payloads<unknown>,
   which: Redriven,
   pace: RedriveOptions | undefined,
   over: AbortSignal,
 ): Promise<number> {
-  checkRedrive(which, pace)
+  checkRedrive(queue.node, which, pace)
   const inspection = await inspectionOf(queue)
   if (which === 'all' && pace === undefined) return inspection.redrive(queue.name, 'all')
-  const ids = typeof which === 'object' ? [...new Set(which)] : await chosen(queue, which)
+  const ids = typeof which === 'object' ? [...new Set(which)] : await chosen(queue, payloads, which)
   const count = pace?.count ?? redriveMax
   let moved = 0
   for (let start = 0; start < ids.length && !over.aborted; start += count) {
@@ -114,7 +130,11 @@ export async function redrive(
 }
 
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */
-export function checkRedrive(which: Redriven, pace: RedriveOptions | undefined): void {
+export function checkRedrive(
+  context: MisuseContext,
+  which: Redriven,
+  pace: RedriveOptions | undefined,
+): void {
   if (which !== 'all' && typeof which !== 'function' && !Array.isArray(which)) {
     throw new InvalidArgumentError(
       `redrive got ${shownValue(which)}; expected a list of ids, 'all' or a function of a letter`,
@@ -123,6 +143,7 @@ export function checkRedrive(which: Redriven, pace: RedriveOptions | undefined):
   if (Array.isArray(which)) for (const id of which) requireText('id of a dead letter', id, 200)
   if (pace === undefined) return
   requireOptions('options', pace)
+  checkOptionNames(context, 'redrive()', pace, paceNames)
   requireInteger('count', pace.count, 1, redriveMax)
   requireInteger('everyMs', pace.everyMs, 1, 86_400_000)
 }
@@ -130,10 +151,11 @@ export function checkRedrive(which: Redriven, pace: RedriveOptions | undefined):
 /** Chosen before the first is moved: one that dies again meanwhile would otherwise go round for ever. */
 async function chosen(
   queue: OpenedQueue,
+  payloads: Payloads<unknown>,
   which: 'all' | ((letter: DeadLetter) => boolean),
 ): Promise<readonly string[]> {
   const ids = new Set<string>()
-  for await (const letter of deadLettersOf(queue)) {
+  for await (const letter of deadLettersOf(queue, payloads)) {
     if (which === 'all' || which(letter)) ids.add(letter.id)
     if (ids.size === chosenMax) break
   }

@@ -2,10 +2,13 @@
  * What follows from a failed attempt: the message comes again after a growing pause, or becomes a dead letter with
  * the reason. There is one rule for all queues.
  */
+import { type ErrorFields, errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { DeadlineExceededError, isHoldfastError, isRefusal } from '../../errors.ts'
 import type { Delivery, Settlement } from '../../ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../runtime/backoff.ts'
+import { reasonOf, verdictOf } from '../dispatch/failure-reason.ts'
 import type { QueueIdentity } from './opened-queue.ts'
+import { isUnreadable } from './payloads.ts'
 
 export interface FailureRule {
   readonly queue: QueueIdentity
@@ -15,18 +18,17 @@ export interface FailureRule {
   readonly parksKey: boolean
 }
 
-const reasonMax = 4_000
 const dayMs = 86_400_000
 
 export function afterFailure(rule: FailureRule, delivery: Delivery, error: unknown): Settlement {
   const { queue, attemptsMax, parksKey } = rule
   const { observer } = queue.node
   const { attempt, message } = delivery
-  const told = { queue: queue.name, id: message.id, attempt, attemptsMax, error: textOf(error) }
+  const told = { queue: queue.name, id: message.id, attempt, attemptsMax, ...failureFields(error) }
   if (attempt >= attemptsMax || isFinal(error)) {
     observer.event('messageFailed', { ...told, next: 'dead letter' })
     observer.count('queueDead', { queue: queue.name })
-    const reason = reasonOf(error)
+    const reason = isVerdict(error) ? verdictOf(error) : reasonOf(error)
     return {
       outcome: 'dead',
       reason,
@@ -42,7 +44,19 @@ export function afterFailure(rule: FailureRule, delivery: Delivery, error: unkno
 /** Nobody was there to say why: each time the process died, or was cut off from the store. */
 export function endedWithoutAnswer(deliveries: number): DeadlineExceededError {
   const message = `${deliveries} deliveries ended without an answer; perhaps the message kills its process`
-  return new DeadlineExceededError('unknown', message)
+  return timedOut(message)
+}
+
+export function overdue(holdMaxMs: number): DeadlineExceededError {
+  return timedOut(`the handler did not end within ${holdMaxMs} ms`)
+}
+
+const timeouts = new WeakSet<object>()
+
+function timedOut(message: string): DeadlineExceededError {
+  const error = new DeadlineExceededError('unknown', message)
+  timeouts.add(error)
+  return error
 }
 
 /** Who refused because of load may know a better time than we do. */
@@ -53,28 +67,19 @@ function pauseMs({ queue, backoff }: FailureRule, attempt: number, error: unknow
   return Math.round(Math.max(ownMs, asked > 0 ? Math.min(asked, dayMs) : 0))
 }
 
-/** What cannot be read now, or was refused by the business, will not do better later. */
+/** A message that cannot be read now, or that was refused, will not do better later. */
 function isFinal(error: unknown): boolean {
-  return isRefusal(error) || (isHoldfastError(error) && error.code === 'schema-mismatch')
+  return isRefusal(error) || isUnreadable(error)
 }
 
-/** Kept with a dead letter: what a refusal says; of a fault also the first lines of its stack. */
-function reasonOf(error: unknown): string {
-  const isFault = error instanceof Error && !isHoldfastError(error)
-  const stack: unknown = isFault ? error.stack : undefined
-  return storable(typeof stack === 'string' ? stack : textOf(error))
+/** It is about the message, and not a fault in the handler's code. */
+function isVerdict(error: unknown): error is Error {
+  return isFinal(error) || timeouts.has(error as object)
 }
 
-/** Anything can be thrown, even what has no text. */
-function textOf(error: unknown): string {
-  try {
-    return storable(isHoldfastError(error) ? error.message : String(error)).slice(0, 1_000)
-  } catch {
-    return `a thrown ${typeof error} without a text`
-  }
-}
-
-/** Stores take neither NUL nor half a letter, and a reason must not cost the message its settlement. */
-function storable(text: string): string {
-  return text.slice(0, reasonMax).replaceAll('\0', '').toWellFormed()
+function failureFields(error: unknown): ErrorFields {
+  const fields = errorFields(error)
+  if (!isHoldfastError(error)) return fields
+  const shown = { error: errorMessage(error), errorCode: error.code }
+  return isVerdict(error) && error.cause === undefined ? shown : { ...fields, ...shown }
 }

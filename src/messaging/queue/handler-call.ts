@@ -2,21 +2,22 @@
  * A call of a handler, with the deliveries it works on. There is one for each message, so it is light: its abort
  * signal exists only if the handler asks for it.
  */
+
 import type { Delivery } from '../../ports/queue-store.ts'
+import type { Deadline } from '../../runtime/lifecycle/deadlines.ts'
 
 export class HandlerCall {
   readonly deliveries: readonly Delivery[]
-  /** Local monotonic time. */
-  readonly beganMs: number
+  /** When `holdMaxMs` is over. Absent until the handler starts. */
+  deadline: Deadline | undefined
   /** Settled or given back: what the handler still says does not count. */
   isOver = false
   /** Why it should stop. */
   reason: Error | undefined
   #abort: AbortController | undefined
 
-  constructor(deliveries: readonly Delivery[], beganMs: number) {
+  constructor(deliveries: readonly Delivery[]) {
     this.deliveries = deliveries
-    this.beganMs = beganMs
   }
 
   get signal(): AbortSignal {
@@ -37,6 +38,10 @@ export class HandlerCall {
   /** A handler that fails because it was told to stop says nothing new. */
   isToldReason(error: unknown): boolean {
     if (this.reason === undefined) return false
-    return error === this.reason || (error instanceof Error && error.cause === this.reason)
+    try {
+      return error === this.reason || (error instanceof Error && error.cause === this.reason)
+    } catch {
+      return false // a getter or a proxy threw; the caller reports it as a failure
+    }
   }
 }

@@ -64,6 +64,9 @@ export type CallResult = Failure | undefined | readonly (Failure | undefined)[]
 export type Work = (call: HandlerCall) => Promise<CallResult>
 
 const noHeaders: Readonly<Record<string, string>> = Object.freeze({})
+/** A copy, because the stored headers are used again for a retry or a dead letter. */
+const headersOf = ({ headers }: Delivered['message']): MessageInfo['headers'] =>
+  headers === undefined ? noHeaders : { ...headers }
 const refusalIn = (answer: unknown): Failure | undefined =>
   isRefusal(answer) ? { error: answer } : undefined
 
@@ -104,12 +107,12 @@ export function singleWork<Payload>(
 
 function deliveryOf(call: HandlerCall): Delivery {
   const { message, attempt } = call.deliveries[0] as Delivered
-  const { id, key, headers = noHeaders } = message
+  const { id, key } = message
   return {
     id,
     key,
     attempt,
-    headers,
+    headers: headersOf(message),
     get signal() {
       return call.signal
     },
@@ -128,7 +131,7 @@ export function batchWork<Payload>(
     const items: BatchItem<Payload>[] = []
     const places: number[] = []
     for (const [place, { message, attempt }] of deliveries.entries()) {
-      const { id, key, headers = noHeaders } = message
+      const { id, key } = message
       try {
         const decoded = payloads.decode(message)
         items.push({
@@ -136,7 +139,7 @@ export function batchWork<Payload>(
           id,
           key,
           attempt,
-          headers,
+          headers: headersOf(message),
         })
         places.push(place)
       } catch (error) {
@@ -155,9 +158,9 @@ export function batchWork<Payload>(
       .filter((link) => link !== undefined)
     const answers = await node.observer
       .span(spanName, { kind: 'consumer', attributes, links }, async () =>
-        answersOf(name, items.length, await handler(items, batch)),
+        answersOf(name, places.length, await handler(items, batch)),
       )
-      .catch((error: unknown) => items.map(() => ({ error })))
+      .catch((error: unknown) => places.map(() => ({ error })))
     for (const [index, place] of places.entries()) results[place] = answers[index]
     return results
   }

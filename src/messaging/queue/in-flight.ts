@@ -2,22 +2,26 @@
  * In-flight messages of a consumer: each is given to the handler, and settled by its answer. One timer for all finds
  * handlers that do not end; nothing else is kept for a message.
  */
-import { DeadlineExceededError, LeaseLostError } from '../../errors.ts'
+import { errorFields } from '../../errors/describe-error.ts'
+import { LeaseLostError } from '../../errors.ts'
 import type { Delivery, Inflow, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
+import { deadlineOf, deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { handlerTurnsOf } from '../dispatch/handler-turns.ts'
 import type { KnownOptions } from './consume-options.ts'
-import { afterFailure, endedWithoutAnswer } from './failure.ts'
+import { afterFailure, endedWithoutAnswer, overdue } from './failure.ts'
 import type { CallResult, Failure, Work } from './handler.ts'
 import { HandlerCall } from './handler-call.ts'
 import { type Intake, intake } from './intake.ts'
 import type { OpenedQueue } from './opened-queue.ts'
+import { type Payloads, unknownEventOf } from './payloads.ts'
 
 export interface ConsumerPlan extends KnownOptions {
   readonly queue: OpenedQueue
   /** For the console: the queue's name, with a number if there are several. */
   readonly label: string
   readonly work: Work
-  readonly knows: (message: Delivery['message']) => boolean
+  readonly payloads: Payloads<unknown>
   readonly parksKey: boolean
   /** Messages in hand at most. */
   readonly inFlightMax: number
@@ -36,6 +40,7 @@ export interface InFlight extends Receiver {
 const done: Settlement = { outcome: 'done' }
 const comeAgain: Settlement = { outcome: 'retry', delayMs: 0 }
 const giveBack: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
+const notStarted: Settlement = { ...giveBack }
 /** A message of an unknown version waits for a process that knows it: half as long as it is old. */
 const unknownMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
@@ -45,17 +50,15 @@ export function inFlight(
   delayMaxMs: number,
   inflow: () => Inflow | undefined,
 ): InFlight {
-  const { queue, work, knows, attemptsMax } = plan
+  const { queue, work, payloads, attemptsMax, holdMaxMs } = plan
   const { name, node } = queue
   const { runtime, observer } = node
   const { clock } = runtime
   const labels = { queue: name }
-  /** By receipt, in the order in which they began. */
+  /** By receipt. Also those whose handler has not had its turn. */
   const calls = new Map<string, HandlerCall>()
-  const watchOverdue = overdueWatch(plan, calls, (call, error) => {
-    finish(call, { error })
-    call.abort(error)
-  })
+  const limits = deadlines(clock, runtime.timers)
+  const inTurn = handlerTurnsOf(runtime)
   const waiting = intakeOf(plan, begin)
 
   function settle(delivery: Delivery, how: Settlement): void {
@@ -65,13 +68,15 @@ export function inFlight(
       ?.settle(receipt, how)
       .then(
         (answer) => {
-          if (answer === 'lost') observer.event('settlementLost', { queue: name, id: message.id })
-          else if (how.outcome === 'dead') {
+          if (answer === 'lost') {
+            if (how !== notStarted)
+              observer.event('settlementLost', { queue: name, id: message.id })
+          } else if (how.outcome === 'dead') {
             node.emit('messageDeadLettered', { queue: name, id: message.id, reason: how.reason })
           }
         },
         (error: unknown) => {
-          observer.event('settlementFailed', { queue: name, id: message.id, error: String(error) })
+          observer.event('settlementFailed', { queue: name, id: message.id, ...errorFields(error) })
         },
       )
   }
@@ -88,22 +93,45 @@ export function inFlight(
     const aimMs = Math.min(unknownMs.max, Math.max(unknownMs.min, ageMs * unknownMs.share))
     const retryMs = Math.round(spreadMs(aimMs, 0.2, runtime.random, 'queue-unknown'))
     const { id } = delivery.message
-    observer.event('messageVersionUnknown', { queue: name, id, retryMs })
+    observer.event(unknownEventOf(payloads, delivery.message), { queue: name, id, retryMs })
     const delayMs = Math.min(delayMaxMs, retryMs)
     settle(delivery, { outcome: 'retry', delayMs, counts: false })
   }
 
   function begin(deliveries: readonly Delivery[]): void {
-    const call = new HandlerCall(deliveries, clock.monotonicMs())
+    const call = new HandlerCall(deliveries)
     for (const { receipt } of deliveries) calls.set(receipt, call)
-    watchOverdue()
+    inTurn(() => {
+      if (!call.isOver) start(call)
+    })
+  }
+
+  function start(call: HandlerCall): void {
+    call.deadline = deadlineOf(clock.monotonicMs() + holdMaxMs, () => {
+      const error = overdue(holdMaxMs)
+      finish(call, { error })
+      call.abort(error)
+    })
+    limits.add(call.deadline)
     void work(call).then((result) => {
       if (!call.isOver) finish(call, result)
     })
   }
 
-  function finish(call: HandlerCall, result: CallResult): void {
+  function end(call: HandlerCall): void {
     call.isOver = true
+    if (call.deadline !== undefined) limits.remove(call.deadline)
+  }
+
+  /** The attempt does not count. */
+  function withdraw(call: HandlerCall): void {
+    end(call)
+    for (const delivery of call.deliveries) settle(delivery, notStarted)
+    waiting?.ended()
+  }
+
+  function finish(call: HandlerCall, result: CallResult): void {
+    end(call)
     let place = 0
     for (const delivery of call.deliveries) {
       const failure = isList(result) ? result[place++] : result
@@ -120,7 +148,7 @@ export function inFlight(
     size: () => calls.size,
     delivered(delivery) {
       const { message, attempt, publishedAtMs } = delivery
-      if (!knows(message)) returnUnknown(delivery)
+      if (!payloads.knows(message)) returnUnknown(delivery)
       else if (attempt > attemptsMax) fail(delivery, endedWithoutAnswer(attempt - 1))
       else {
         if (attempt === 1) {
@@ -136,54 +164,26 @@ export function inFlight(
       const call = calls.get(receipt)
       const delivery = left ?? call?.deliveries.find((one) => one.receipt === receipt)
       const id = delivery?.message.id
-      const why = new LeaseLostError(`message ${id} is no longer ours: its consumer was silent`)
+      const why = new LeaseLostError(
+        `lost the lease on message "${id}" of queue "${name}": the consumer missed its heartbeat or lost its connection`,
+      )
+      if (delivery === undefined) return // the rest of its batch was lost first, and all went back
       observer.event('deliveryLost', { queue: name, id, error: why.message })
-      if (left !== undefined) settle(left, giveBack)
-      call?.abort(why)
+      if (left !== undefined) settle(left, notStarted)
+      else if (call?.deadline !== undefined) call.abort(why)
+      else if (call !== undefined) withdraw(call)
     },
     giveBackWaiting() {
-      for (const delivery of waiting?.close() ?? []) settle(delivery, giveBack)
+      for (const delivery of waiting?.close() ?? []) settle(delivery, notStarted)
+      for (const call of new Set(calls.values())) if (call.deadline === undefined) withdraw(call)
     },
     giveBackAll(why) {
       for (const call of new Set(calls.values())) {
-        call.isOver = true
+        end(call)
         for (const delivery of call.deliveries) settle(delivery, giveBack)
         call.abort(why)
       }
     },
-  }
-}
-
-/**
- * A handler that never ends would keep its message and its place for ever. The oldest stand in front, so one timer
- * and one look are enough.
- */
-function overdueWatch(
-  { queue, holdMaxMs }: ConsumerPlan,
-  calls: ReadonlyMap<string, HandlerCall>,
-  end: (call: HandlerCall, error: Error) => void,
-): () => void {
-  const { clock, timers } = queue.node.runtime
-  let isWatching = false
-  const look = (): void => {
-    isWatching = false
-    const nowMs = clock.monotonicMs()
-    for (const call of calls.values()) {
-      const leftMs = call.beganMs + holdMaxMs - nowMs
-      if (leftMs > 0) {
-        watch(leftMs)
-        return
-      }
-      const message = `the handler did not end within ${holdMaxMs} ms`
-      end(call, new DeadlineExceededError('unknown', message))
-    }
-  }
-  function watch(delayMs: number): void {
-    isWatching = true
-    timers.schedule(delayMs, look, { background: true })
-  }
-  return () => {
-    if (!isWatching) watch(holdMaxMs)
   }
 }
 

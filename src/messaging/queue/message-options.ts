@@ -1,9 +1,11 @@
 /**
  * Options of a message: what the sender says about it, checked, and how the store is asked to keep it.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireBoolean, requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
+import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
@@ -35,6 +37,39 @@ export interface RoomOptions extends Waiting {
    */
   readonly waitMs?: number
 }
+
+const ofMessage = {
+  key: true,
+  id: true,
+  delayMs: true,
+  urgent: true,
+  coalesce: true,
+  headers: true,
+} as const
+const ofRoom = { waitMs: true, signal: true } as const
+const aliases = {
+  jobId: 'id',
+  jobKey: 'id',
+  messageId: 'id',
+  deduplication: 'id',
+  singletonKey: 'id',
+  idempotencyKey: 'id',
+  priority: 'urgent',
+  startAfter: 'delayMs',
+  runAt: 'delayMs',
+  groupId: 'key',
+  orderingKey: 'key',
+} as const
+export const messageOptionNames: OptionNames = optionNames<MessageOptions>(ofMessage, aliases)
+export const roomOptionNames: OptionNames = optionNames<RoomOptions>(ofRoom)
+export const sendOptionNames: OptionNames = optionNames<MessageOptions & RoomOptions>(
+  { ...ofMessage, ...ofRoom },
+  aliases,
+)
+export const listedMessageNames: OptionNames = optionNames<MessageOptions & { payload: unknown }>(
+  { ...ofMessage, payload: true },
+  { ...aliases, data: 'payload' },
+)
 
 const centuryMs = 36_525 * 86_400_000
 const headersMax = 30
@@ -85,6 +120,12 @@ function checkHeaders(queue: string, headers: Readonly<Record<string, string>>):
 export function fits(headers: Readonly<Record<string, string>>): boolean {
   const pairs = Object.entries(headers)
   return pairs.length <= headersMax && pairs.flat().join('').length <= headersLengthMax
+}
+
+/** For options that are read after an `await`, when the caller may have changed them. */
+export function copyOf<Options extends MessageOptions>(options: Options): Options {
+  const { headers } = options
+  return { ...options, ...(headers !== undefined && { headers: { ...headers } }) }
 }
 
 type Stored = { -readonly [Name in keyof QueueMessage]: QueueMessage[Name] }

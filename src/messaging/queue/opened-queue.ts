@@ -2,9 +2,11 @@
  * Lazy opening of a queue: its store is opened and the queue declared when somebody first needs it, and both are
  * tried again if they fail. What sends, consumes and shows dead letters shares one of these.
  */
+
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { QueueSettings, QueueStore } from '../../ports/queue-store.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { openComposedQueues } from '../composed/open.ts'
 import { requireSupport } from './support.ts'
 
@@ -49,7 +51,6 @@ export function openedQueue(
   name: string,
   definition: QueueDefinition,
 ): OpenedQueue {
-  let opening: Promise<OpenedStore> | undefined
   let opened: OpenedStore | undefined
   let withdraw = (): void => {}
   let isClosed = false
@@ -78,13 +79,7 @@ export function openedQueue(
     return opened
   }
 
-  function open(): Promise<OpenedStore> {
-    opening ??= openNow().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
-  }
+  const open = openOnce(openNow)
 
   return {
     node,
@@ -94,6 +89,7 @@ export function openedQueue(
     async start() {
       const store = await openQueueStore(node)
       await open().catch((error: unknown) => {
+        // Other failures are reported by the consumer or sender that tries again.
         if (outcomeOf(error) === 'invalid') throw error
       })
       return store

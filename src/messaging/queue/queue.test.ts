@@ -43,6 +43,7 @@ describe('consuming', () => {
         attempt: 1,
         attemptsMax: 10,
         error: 'Error: not yet',
+        errorStack: expect.stringContaining('queue.test.ts'),
         next: 'retry',
         retryMs: expect.any(Number),
       })

@@ -3,6 +3,7 @@
  * together, and wait for room in a full queue if asked to.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
   type HoldfastError,
@@ -14,19 +15,24 @@ import type { Span } from '../../observability/observer.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireList, requireOptions } from '../../ports/arguments.ts'
+import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
 import {
   checkMessage,
+  copyOf,
   fits,
+  listedMessageNames,
   type MessageOptions,
   messageId,
   type RoomOptions,
+  roomOptionNames,
+  sendOptionNames,
   storedAs,
 } from './message-options.ts'
 import type { OpenedQueue } from './opened-queue.ts'
-import { type Payloads, versionHeader } from './payloads.ts'
+import { Body, encodeAll, type Payloads, versionHeader } from './payloads.ts'
 import { requireMessageSupport } from './support.ts'
 
 export type MessageToSend<Payload> = MessageOptions & { readonly payload: Payload }
@@ -44,7 +50,7 @@ const roomPause = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
 /** @param over ends all waits for room. */
 export function sender<Payload>(
   queue: OpenedQueue,
-  payloads: Payloads<Payload>,
+  payloads: Payloads<unknown>,
   over: AbortSignal,
 ): Sender<Payload> {
   const { name, node } = queue
@@ -52,16 +58,19 @@ export function sender<Payload>(
   const labels = { queue: name }
   const spanName = `send ${name}`
   const publish = publisher(queue)
+  const sendSubject = `send() of queue "${name}"`
+  const sendAllSubject = `sendAll() of queue "${name}"`
+  const listedSubject = `a message in ${sendAllSubject}`
 
   function message(
     id: string,
-    body: string,
+    { text, form }: Body,
     options: MessageOptions,
     { traceparent, tracestate }: Span,
   ): QueueMessage {
-    const stored = storedAs(id, body, options)
+    const stored = storedAs(id, text, options)
     const { headers } = options
-    const { version } = payloads
+    const version = form === '1' ? undefined : form
     if (headers !== undefined || version !== undefined || traceparent !== undefined) {
       stored.headers = {
         ...headers,
@@ -107,14 +116,15 @@ export function sender<Payload>(
     if (signal?.aborted) throw new CancelledError('aborted before it was sent')
   }
 
-  function sendOne(id: string, payload: Payload, options: MessageOptions & RoomOptions) {
+  function sendOne(id: string, payload: Payload, given: MessageOptions & RoomOptions) {
     const body = payloads.encode(payload)
+    const options = body instanceof Body ? given : copyOf(given)
     const attributes = messageAttributes('send', name, id)
     return observer.span(spanName, causedBy(options.headers, 'producer', attributes), (span) => {
       const toSend =
-        typeof body === 'string'
+        body instanceof Body
           ? message(id, body, options, span)
-          : body.then((text) => message(id, text, options, span))
+          : body.then((checked) => message(id, checked, options, span))
       return store(toSend, options)
     })
   }
@@ -122,6 +132,7 @@ export function sender<Payload>(
   return {
     async send(payload, options = {}) {
       checkRoom(options)
+      checkOptionNames(node, sendSubject, options, sendOptionNames)
       checkMessage(name, options)
       const { id = messageId(runtime) } = options
       try {
@@ -136,18 +147,21 @@ export function sender<Payload>(
     async sendAll(list, options = {}) {
       requireList(`messages for queue "${name}"`, list, 1_000)
       checkRoom(options)
+      checkOptionNames(node, sendAllSubject, options, roomOptionNames)
       // All are checked before the first is stored.
       for (const one of list) requireOptions(`a message for queue "${name}"`, one ?? null)
-      for (const one of list) checkMessage(name, one)
+      for (const one of list) {
+        checkOptionNames(node, listedSubject, one, listedMessageNames)
+        checkMessage(name, one)
+      }
       const ids = list.map(({ id }) => id ?? messageId(runtime))
-      const bodies = list.map(({ payload }) => payloads.encode(payload))
-      const isSoon = bodies.some((body) => typeof body !== 'string')
-      const checked = isSoon ? Promise.all(bodies) : (bodies as readonly string[])
+      const checked = encodeAll(payloads, list)
+      const listed = checked instanceof Promise ? list.map(copyOf) : list
       const attributes = messageAttributes('send', name, list.length)
       await observer.span(spanName, { kind: 'producer', attributes }, async (span) => {
-        const stored = list.map((one, index) => {
-          const made = (texts: readonly string[]): QueueMessage =>
-            message(ids[index] ?? '', texts[index] ?? '', one, span)
+        const stored = listed.map((one, index) => {
+          const made = (bodies: readonly Body[]): QueueMessage =>
+            message(ids[index] ?? '', bodies[index] as Body, one, span)
           return store(checked instanceof Promise ? checked.then(made) : made(checked), options)
         })
         const results = await Promise.allSettled(stored)
@@ -156,7 +170,7 @@ export function sender<Payload>(
         )
         if (failed.length > 0) throw ofAll(name, ids, failed)
       })
-      observer.count('queueSent', labels, list.length)
+      observer.count('queueSent', labels, ids.length)
     },
   }
 }
@@ -217,7 +231,7 @@ function perhapsSent(
   cause: unknown,
 ): HoldfastError {
   return new OutcomeUnknownError(
-    `${which.length} perhaps not sent to queue "${queue}"; send again with the same id: ${cause}`,
+    `${which.length} perhaps not sent to queue "${queue}"; send again with the same id: ${errorMessage(cause)}`,
     {
       cause,
       details: { queue, ids: which.map(([, id]) => id), indexes: which.map(([index]) => index) },

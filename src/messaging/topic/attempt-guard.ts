@@ -2,9 +2,10 @@
  * Ends the wait for a handler that hangs, or whose partition is lost. A partition has one handler at a time, so one timer
  * and one listener do for all its messages.
  */
-import { DeadlineExceededError } from '../../errors.ts'
+
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { overdue } from '../queue/failure.ts'
 import type { CallResult } from '../queue/handler.ts'
 import type { HandlerCall } from '../queue/handler-call.ts'
 
@@ -38,10 +39,7 @@ export function attemptGuard(
     if (current === undefined) return
     const leftMs = current.endMs - clock.monotonicMs()
     if (leftMs > 0) timer = timers.schedule(leftMs, watch, { background: true })
-    else {
-      const message = `the handler did not end within ${holdMaxMs} ms`
-      give(new DeadlineExceededError('unknown', message))
-    }
+    else give(overdue(holdMaxMs))
   }
   const lose = (): void => give(lost.reason)
   lost.addEventListener('abort', lose, { once: true })

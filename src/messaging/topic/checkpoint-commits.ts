@@ -3,11 +3,12 @@
  * this process: no message waits for the commit of the one before, and few round trips are made. What a process had
  * done since then is done again if it dies.
  */
+
 import type { Partition, Position } from '../../ports/log-store.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 
 export interface CheckpointCommits {
   /** All up to this position has had its effect. */
@@ -42,25 +43,23 @@ export function commitPace(timers: Timers): CommitPace {
 }
 
 export function checkpointCommits(
-  { timers, random }: Pick<Runtime, 'timers' | 'random'>,
+  node: HoldfastNode,
+  group: string,
   part: Partition,
   pace: CommitPace,
 ): CheckpointCommits {
-  const { lost } = part
+  const { lost: signal, number: partition } = part
+  const task = `the checkpoint of partition ${partition} of group "${group}"`
+  const fields = { name: group, partition }
+  const failing = outage(node, { task, fields, failedEvent: 'positionFlushFailed', signal })
+  const retry = { outage: failing, signal, backoff: retryPause, stream: 'topic-commit' }
   let wanted: Position | undefined
   let committing: Promise<void> | undefined
   let cancel: (() => void) | undefined
 
   async function commit(position: Position): Promise<void> {
-    for (let failures = 1; !lost.aborted; failures += 1) {
-      try {
-        await part.commit(position)
-        return
-      } catch {
-        const pauseMs = backoffMs(retryPause, random, 'topic-commit', failures)
-        await sleep(timers, pauseMs, { signal: lost }).catch(() => {}) // repeating is safe
-      }
-    }
+    // It rejects only when the partition is lost. Its next owner repeats what was not committed.
+    await retryUntilDone(node.runtime, retry, () => part.commit(position)).catch(() => {})
   }
   function begin(): void {
     cancel = undefined

@@ -4,7 +4,7 @@
  * has put back goes to the handler: a record says so.
  */
 
-import { refuse } from '../../errors.ts'
+import { FormatTooNewError, refuse } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import type { StoredEntry } from '../../ports/log-store.ts'
 import type { Page, Running } from '../../ports/node.ts'
@@ -16,7 +16,7 @@ import {
   type RedriveOptions,
 } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
-import { versionHeader } from '../queue/payloads.ts'
+import { Body, versionHeader } from '../queue/payloads.ts'
 import { queue } from '../queue/queue.ts'
 import type { GroupDefinition } from './group.ts'
 
@@ -61,7 +61,8 @@ export function deadQueue<Payload>({
     for await (const letter of made.deadLetters(page)) {
       const before = Number(letter.headers[attemptsHeader] ?? 1)
       // The first delivery by the queue was no attempt.
-      yield { ...withKey(letter), attempts: before + letter.attempts - 1 }
+      const payload = payloads.shown({ id: letter.id, body: JSON.stringify(letter.payload) })
+      yield { ...withKey(letter), payload, attempts: before + letter.attempts - 1 }
     }
   }
 
@@ -77,7 +78,7 @@ export function deadQueue<Payload>({
         ...(version === undefined ? {} : { [versionCopy]: version }),
       }
       const ordered = key !== undefined && hasKeys ? { key } : {}
-      await made.send(payloadOf(body), { id, ...ordered, headers: own })
+      await made.send(new Body(jsonOf(body), '1'), { id, ...ordered, headers: own })
     },
     consume(handler, options) {
       return made.consume(async (payload, delivery) => {
@@ -85,13 +86,18 @@ export function deadQueue<Payload>({
         if (!(await isReleased(id))) return refuse(headers[reasonHeader] ?? 'given up')
         const version = headers[versionCopy]
         const own = version === undefined ? {} : { headers: { [versionHeader]: version } }
-        const decoded = await payloads.decode({ id, body: JSON.stringify(payload), ...own })
-        return handler(decoded, withKey(delivery))
+        const message = { id, body: JSON.stringify(payload), ...own }
+        if (!payloads.knows(message)) {
+          throw new FormatTooNewError(
+            `message ${id} needs a version or a codec that this process lacks: ${version ?? 1}`,
+          )
+        }
+        return handler(await payloads.decode(message), withKey(delivery))
       }, options)
     },
     letters,
     async redrive(which, pace) {
-      checkRedrive(which, pace)
+      checkRedrive(node, which, pace)
       const ids: string[] = []
       if (Array.isArray(which)) ids.push(...which)
       else {
@@ -110,10 +116,11 @@ function withKey<Message extends Pick<DeadLetter, 'headers'>>(message: Message):
   return key === undefined ? message : { ...message, key }
 }
 
-function payloadOf(body: string): unknown {
+function jsonOf(body: string): string {
   try {
-    return JSON.parse(body)
+    JSON.parse(body)
+    return body
   } catch {
-    return body // somebody else wrote it; it is shown as it is
+    return JSON.stringify(body) // another program wrote it, and the letter's reason says so
   }
 }

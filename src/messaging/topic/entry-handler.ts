@@ -2,8 +2,10 @@
  * Handles one message of a partition in place: attempt after attempt, until the handler returns or the message is given
  * up. The rest of the partition waits, which keeps the order.
  */
+
 import type { StoredEntry } from '../../ports/log-store.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { handlerTurnsOf } from '../dispatch/handler-turns.ts'
 import { afterFailure, endedWithoutAnswer } from '../queue/failure.ts'
 import { type CallResult, type Failure, singleWork } from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'
@@ -30,22 +32,25 @@ export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleE
   const { plan, free, guard, notes, persist, revoked, lost } = handling
   const { log, label, payloads, handler, attemptsMax, backoff, dead } = plan
   const { node } = log
-  const { timers, clock } = node.runtime
+  const { timers } = node.runtime
+  const inTurn = handlerTurnsOf(node.runtime)
   const identity = { node, name: label }
   const work = singleWork(identity, payloads, handler, { destination: log.name, group: plan.name })
   const rule = { queue: identity, attemptsMax, backoff, parksKey: false }
 
   function attemptAt(message: StoredEntry, attempt: number): Promise<CallResult> {
     const delivery = { message, attempt, receipt: '', publishedAtMs: message.appendedAtMs }
-    const call = new HandlerCall([delivery], clock.monotonicMs())
+    const call = new HandlerCall([delivery])
     return guard.wait(call, work(call))
   }
 
-  /** @returns `revoked`: it waited for a slot until the partition was wanted elsewhere. */
+  /** @returns `revoked`: it waited for a slot or for its turn until the partition was wanted elsewhere. */
   async function inSlot(entry: StoredEntry, attempt: number): Promise<CallResult | 'revoked'> {
     await free.take()
     try {
-      return revoked.aborted ? 'revoked' : await attemptAt(entry, attempt)
+      return await new Promise((resolve) => {
+        inTurn(() => resolve(revoked.aborted ? 'revoked' : attemptAt(entry, attempt)))
+      })
     } finally {
       free.give()
     }

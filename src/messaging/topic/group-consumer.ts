@@ -1,12 +1,15 @@
 /**
  * The consumer of a group: a member of it from `start()` until `stop()`, which works on each partition that it is given.
  */
-import { ClosedError } from '../../errors.ts'
-import { drainMsOf, requireInteger } from '../../ports/arguments.ts'
+
+import { requireInteger } from '../../ports/arguments.ts'
 import type { Membership } from '../../ports/log-store.ts'
-import type { Part, Running, StopOptions } from '../../ports/node.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
-import { settledWithin, sleep } from '../../runtime/sleep.ts'
+import type { Part, Running } from '../../ports/node.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { answerWithinMs } from '../queue/consumer.ts'
 import { type GroupPlan, partitionWorker } from './partition-worker.ts'
 
 const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
@@ -20,18 +23,22 @@ export function groupConsumer<Payload>(
 ): Running & Part {
   const { log, name, label, ttlMs, start: begin = 'oldest', letters } = plan
   const { runtime, observer } = log.node
-  const { timers, random } = runtime
-  const stopping = new AbortController()
+  const { timers } = runtime
+  const task = `the consumer of group "${label}"`
+  const life = lifecycle(task, { drain })
+  const { stopping } = life
+  const reported = { task, fields: { queue: label }, answerWithinMs, signal: stopping }
+  const attending = outage(log.node, reported)
+  const opening = outage(log.node, { ...reported, failedEvent: 'consumerDelayed' })
   const halted = new AbortController()
-  const over = new AbortController()
   let membership: Membership | undefined
   let withdraw = (): void => {}
 
   async function join(): Promise<void> {
     const store = await log.open()
-    if (stopping.signal.aborted) return
+    if (stopping.aborted) return
     const worker = partitionWorker(plan, store, halted.signal)
-    membership = store.join(log.name, name, { ttlMs, begin }, worker.work)
+    membership = store.join(log.name, name, { ttlMs, begin, outage: attending }, worker.work)
     withdraw = observer.snapshot(`groups/${label}`, async () => {
       return {
         group: label,
@@ -44,46 +51,31 @@ export function groupConsumer<Payload>(
 
   /** For a store that was busy when the node started. */
   async function joinWhenOpen(): Promise<void> {
-    const { signal } = stopping
-    for (let failures = 1; !signal.aborted; failures++) {
-      const retryMs = Math.round(backoffMs(openPause, random, 'topic-open', failures))
-      await sleep(timers, retryMs, { signal, background: true }).catch(() => {})
-      try {
-        return await join()
-      } catch (error) {
-        observer.event('consumerDelayed', { queue: label, error: String(error), retryMs })
-      }
-    }
+    const retry = { signal: stopping, backoff: openPause, stream: 'topic-open', background: true }
+    // It rejects only when the consumer stops.
+    await retryUntilDone(runtime, { ...retry, outage: opening }, join).catch(() => {})
   }
 
-  async function stopNow(drainMs: number): Promise<void> {
-    const why = new ClosedError(`the consumer of group "${label}" was stopped`)
-    stopping.abort(why)
+  async function drain(drainMs: number, why: Error): Promise<void> {
     withdraw()
     const left = membership?.leave() ?? Promise.resolve()
     await Promise.all([settledWithin(timers, drainMs, left), letters.stop({ drainMs })])
     halted.abort(why)
     await settledWithin(timers, lastCommitsMs, left)
-    over.abort(why)
-  }
-  let stopped: Promise<void> | undefined
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    stopped ??= stopNow(drainMs)
-    await stopped
   }
 
   return {
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     async start() {
       const { capabilities } = await log.node.port('logs')
       requireInteger(`ttlMs of group "${label}"`, ttlMs, capabilities.ttlMinMs, 86_400_000)
       await log.node.port('records')
       await log.start()
-      await join().catch(() => runtime.tasks.spawn(`join group ${label}`, joinWhenOpen))
+      await join().catch((error: unknown) => {
+        opening.failed(error)
+        runtime.tasks.spawn(`join group ${label}`, joinWhenOpen)
+      })
     },
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }

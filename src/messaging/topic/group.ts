@@ -2,10 +2,19 @@
  * A group of a topic (consumer group): its processes share the partitions, and each goes on where the last one was.
  * What it gives up is kept in a queue of its own.
  */
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+
+import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Page, Part, Running } from '../../ports/node.ts'
-import { type ConsumeOptions, checkConsumer } from '../queue/consume-options.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import {
+  type ConsumeOptions,
+  checkConsumer,
+  checkConsumerNames,
+  groupConsumeNames,
+} from '../queue/consume-options.ts'
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import type { Payloads } from '../queue/payloads.ts'
@@ -53,12 +62,23 @@ export interface GroupDefinition<Payload> extends GroupOptions {
   readonly label: string
 }
 
+const groupNames = optionNames<GroupOptions>(
+  { start: true },
+  { fromBeginning: 'start', from: 'start' },
+)
+
 /** @returns its label. @throws {InvalidArgumentError} */
-export function checkGroup(topic: string, name: string, options: GroupOptions): string {
+export function checkGroup(
+  context: MisuseContext,
+  topic: string,
+  name: string,
+  options: GroupOptions,
+): string {
   requireText(`name of a group of topic "${topic}"`, name, 90)
   const label = `${topic}.${name}`
   requireText(`name of topic "${topic}" with its group`, label, 95)
   requireOptions(`options of the group "${label}"`, options)
+  checkOptionNames(context, `group "${label}"`, options, groupNames)
   const { start = 'oldest' } = options
   const isTime = start instanceof Date && Number.isFinite(start.getTime())
   if (start === 'oldest' || start === 'newest' || isTime) return label
@@ -70,20 +90,19 @@ export function checkGroup(topic: string, name: string, options: GroupOptions): 
 export function groupPart<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
   const { log, name, label } = definition
   const { node } = log
-  const over = new AbortController()
+  const life = lifecycle(`group "${label}"`)
   const dead = deadQueue(definition)
   let consumers = 0
-  const stop = async (): Promise<void> => {
-    over.abort(new ClosedError(`the node stops, and with it the group "${label}"`))
-  }
   return {
     consume(handler, options) {
+      checkConsumerNames(node, `consume() of group "${label}"`, options, groupConsumeNames)
       const known = checkConsumer(label, handler, options)
       const { concurrency } = options
       requireInteger(`concurrency of group "${label}"`, concurrency, 1, 10_000)
       consumers += 1
       const part = consumers === 1 ? label : `${label} ${consumers}`
-      const letters = dead.consume(handler, { ...options, ...known, concurrency })
+      const { pace, ...own } = known
+      const letters = dead.consume(handler, { ...own, ...pace, concurrency })
       return node.part('group-consumer', part, {}, () =>
         groupConsumer({ ...definition, ...known, concurrency, handler, dead, letters }),
       )
@@ -98,8 +117,6 @@ export function groupPart<Payload>(definition: GroupDefinition<Payload>): Group<
       ])
       return { waiting, oldestMs, dead: letters, members }
     },
-    signal: over.signal,
-    stop,
-    [Symbol.asyncDispose]: stop,
+    ...life.running,
   }
 }

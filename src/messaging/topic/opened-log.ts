@@ -1,9 +1,11 @@
 /**
  * Lazy opening of a topic's log: it is declared when somebody first needs it, and tried again if that fails.
  */
+
 import { outcomeOf } from '../../errors.ts'
 import type { LogShape, LogStore } from '../../ports/log-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
 export interface OpenedLog {
   readonly node: HoldfastNode
@@ -18,8 +20,6 @@ export function openedLog(
   name: string,
   { retainMs, partitions }: Partial<LogShape>,
 ): OpenedLog {
-  let opening: Promise<LogStore> | undefined
-
   async function openNow(): Promise<LogStore> {
     const store = await node.port('logs')
     // Who names nothing leaves the settings of others as they are.
@@ -29,13 +29,7 @@ export function openedLog(
     })
     return store
   }
-  function open(): Promise<LogStore> {
-    opening ??= openNow().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
-  }
+  const open = openOnce(openNow)
   return {
     node,
     name,
@@ -43,6 +37,7 @@ export function openedLog(
     async start() {
       await node.port('logs')
       await open().catch((error: unknown) => {
+        // Other failures are reported by the consumer or sender that tries again.
         if (outcomeOf(error) === 'invalid') throw error
       })
     },

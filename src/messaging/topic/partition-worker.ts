@@ -2,11 +2,14 @@
  * Works on one partition: one message after the other, each until it is done or given up, and the checkpoint behind
  * them. Partitions run in parallel, as far as `concurrency` allows.
  */
-import type { LogStore, Partition, StoredEntry } from '../../ports/log-store.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
+
+import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-store.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { KnownOptions } from '../queue/consume-options.ts'
 import type { Handler } from '../queue/handler.ts'
+import { unknownEventOf } from '../queue/payloads.ts'
 import { attemptGuard } from './attempt-guard.ts'
 import { attemptNotes } from './attempt-notes.ts'
 import { checkpointCommits, commitPace } from './checkpoint-commits.ts'
@@ -30,8 +33,6 @@ export interface PartitionWorker {
 
 const pageMax = 100
 const waitMs = 30_000
-/** Messages of one partition in one turn of the event loop, if their handlers do not wait: others want a turn, too. */
-const turnMax = 8
 const storePause = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 /** A message of an unknown version waits for a process that knows it. */
 const unknownVersionMs = 5_000
@@ -45,43 +46,35 @@ export function partitionWorker<Payload>(
   const { log, label, payloads, concurrency } = plan
   const { node, name } = log
   const { runtime, observer } = node
-  const { timers, clock, random } = runtime
+  const { timers, clock } = runtime
   const free = slots(concurrency)
   const pace = commitPace(timers)
   const current = new Set<number>()
-
-  /** Asks a store until it answers. `undefined`: the partition was revoked meanwhile. */
-  async function answered<Answer>(
-    revoked: AbortSignal,
-    partition: number,
-    ask: () => Promise<Answer>,
-  ): Promise<Answer | undefined> {
-    for (let failures = 1; !revoked.aborted; failures += 1) {
-      try {
-        return await ask()
-      } catch (error) {
-        const retryMs = Math.round(backoffMs(storePause, random, 'topic-store', failures))
-        observer.event('partitionDelayed', {
-          group: label,
-          partition,
-          error: String(error),
-          retryMs,
-        })
-        await sleep(timers, retryMs, { signal: revoked, background: true }).catch(() => {})
-      }
-    }
-    return undefined
-  }
 
   async function workOn(part: Partition): Promise<void> {
     const { number, revoked } = part
     const lost = AbortSignal.any([part.lost, halted])
     const notes = attemptNotes(() => node.port('records'), label, number)
+    const task = `partition ${number} of group "${label}"`
+    const fields = { group: label, partition: number }
+    const delayed = outage(node, { task, fields, failedEvent: 'partitionDelayed', signal: revoked })
+    const retry = {
+      outage: delayed,
+      signal: revoked,
+      backoff: storePause,
+      stream: 'topic-store',
+      background: true,
+    }
+    // Both reject only when the partition is revoked.
     const persist = <Answer>(ask: () => Promise<Answer>): Promise<Answer | undefined> =>
-      answered(revoked, number, ask)
+      retryUntilDone(runtime, retry, ask).catch(() => undefined)
+    const read = (): Promise<LogPage | undefined> =>
+      retryUntilDone(runtime, { ...retry, isLongRunning: true }, () =>
+        part.read({ limit: pageMax, waitMs: delayed.isFailing ? 0 : waitMs }),
+      ).catch(() => undefined)
     const guard = attemptGuard(runtime, plan.holdMaxMs, lost)
     const handle = entryHandler({ plan, free, guard, notes, persist, revoked, lost })
-    const commits = checkpointCommits(runtime, part, pace)
+    const commits = checkpointCommits(node, label, part, pace)
     let handled: HandledIds | undefined
 
     async function begin(first: StoredEntry): Promise<boolean> {
@@ -95,7 +88,7 @@ export function partitionWorker<Payload>(
         if (!(await handle(entry, isFirst))) return false
       } else {
         const told = { queue: label, id: entry.id, retryMs: unknownVersionMs }
-        observer.event('messageVersionUnknown', told)
+        observer.event(unknownEventOf(payloads, entry), told)
         await sleep(timers, unknownVersionMs, { signal: revoked }).catch(() => {})
         return false
       }
@@ -106,15 +99,14 @@ export function partitionWorker<Payload>(
 
     async function takeAll(): Promise<void> {
       for (let isFirst = true; !revoked.aborted; ) {
-        const page = await persist(() => part.read({ limit: pageMax, waitMs }))
+        const page = await read()
         if (page?.missed) observer.event('entriesMissed', { group: label, partition: number })
-        for (const [index, entry] of (page?.entries ?? []).entries()) {
+        for (const entry of page?.entries ?? []) {
           if (revoked.aborted || (isFirst && !(await begin(entry)))) break
           if (!(await take(entry, isFirst))) return
           // Should the next one kill the process, this one must not be taken for it.
           if (isFirst) await commits.flushed()
           isFirst = false
-          if (index % turnMax === turnMax - 1) await new Promise<void>(timers.defer)
         }
       }
     }

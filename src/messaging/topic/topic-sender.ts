@@ -3,14 +3,20 @@
  * together.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireList, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
+import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../ports/options/option-names.ts'
 import { messageId } from '../queue/message-options.ts'
-import { type Payloads, versionHeader } from '../queue/payloads.ts'
+import { type Body, encodeAll, type Payloads, versionHeader } from '../queue/payloads.ts'
 import type { OpenedLog } from './opened-log.ts'
 
 export interface EntryOptions {
@@ -30,19 +36,36 @@ export interface TopicSender<Payload> {
   sendAll(messages: readonly EntryToSend<Payload>[]): Promise<void>
 }
 
+const aliases = { messageId: 'id', jobId: 'id', partitionKey: 'key', orderingKey: 'key' } as const
+export const entryOptionNames: OptionNames = optionNames<EntryOptions>(
+  { key: true, id: true },
+  aliases,
+)
+const listedEntryNames = optionNames<EntryToSend<unknown>>(
+  { key: true, id: true, payload: true },
+  { ...aliases, value: 'payload', data: 'payload' },
+)
+
 export function topicSender<Payload>(
   log: OpenedLog,
-  payloads: Payloads<Payload>,
+  payloads: Payloads<unknown>,
   over: AbortSignal,
 ): TopicSender<Payload> {
   const { name, node } = log
   const { runtime, observer } = node
   const labels = { topic: name }
+  const sendSubject = `send() of topic "${name}"`
+  const listedSubject = `a message in sendAll() of topic "${name}"`
   /** Resolves when all who called before have reached the log. */
   let line: Promise<void> = Promise.resolve()
 
   /** Some wait for their schema or for the store, and are not overtaken. */
-  async function append(body: string | Promise<string>, entry: Omit<LogEntry, 'body'>) {
+  async function append(
+    body: Body | Promise<Body>,
+    id: string,
+    key: string | undefined,
+    span: Span,
+  ) {
     const before = line
     let pass = (): void => {}
     line = new Promise((resolve) => {
@@ -50,8 +73,8 @@ export function topicSender<Payload>(
     })
     let stored: Promise<unknown>
     try {
-      const [text, store] = await Promise.all([body, log.open(), before])
-      stored = store.append(name, { ...entry, body: text })
+      const [checked, store] = await Promise.all([body, log.open(), before])
+      stored = store.append(name, entryOf(checked, id, key, span))
     } finally {
       // Not before those in front, also if this one failed early.
       void before.then(pass)
@@ -64,20 +87,31 @@ export function topicSender<Payload>(
     if (id !== undefined) requireText(`id of a message for topic "${name}"`, id, 200)
     if (key !== undefined) requireText(`key of a message for topic "${name}"`, key, 200)
   }
-  function entryOf(id: string, key: string | undefined, span: Span) {
+  function entryOf(
+    { text, form }: Body,
+    id: string,
+    key: string | undefined,
+    span: Span,
+  ): LogEntry {
     const trace = traceHeaders(span)
-    const { version } = payloads
+    const version = form === '1' ? undefined : form
     const headers = {
       ...trace,
       ...(version === undefined ? {} : { [versionHeader]: version }),
     }
     const hasHeaders = trace !== undefined || version !== undefined
-    return { id, ...(key === undefined ? {} : { key }), ...(hasHeaders ? { headers } : {}) }
+    return {
+      id,
+      body: text,
+      ...(key === undefined ? {} : { key }),
+      ...(hasHeaders ? { headers } : {}),
+    }
   }
 
   return {
     async send(payload, options) {
       requireOptions('options', options)
+      checkOptionNames(node, sendSubject, options, entryOptionNames)
       check(options ?? {})
       if (over.aborted) throw over.reason
       const { key, id = messageId(runtime) } = options ?? {}
@@ -85,7 +119,7 @@ export function topicSender<Payload>(
       const attributes = messageAttributes('send', name, id)
       await observer
         .span(`send ${name}`, { kind: 'producer', attributes }, (span) =>
-          append(body, entryOf(id, key, span)),
+          append(body, id, key, span),
         )
         .catch((error: unknown) => {
           throw outcomeOf(error) === 'unknown' ? perhapsSent(name, [[0, id]], error) : error
@@ -98,14 +132,21 @@ export function topicSender<Payload>(
       requireList(`messages for topic "${name}"`, messages, 1_000)
       // All are checked before the first is stored.
       for (const one of messages) requireOptions(`a message for topic "${name}"`, one ?? null)
-      for (const one of messages) check(one)
+      for (const one of messages) {
+        checkOptionNames(node, listedSubject, one, listedEntryNames)
+        check(one)
+      }
       if (over.aborted) throw over.reason
-      const bodies = await Promise.all(messages.map(({ payload }) => payloads.encode(payload)))
+      const bodies = encodeAll(payloads, messages)
+      const bodyAt = (index: number): Body | Promise<Body> =>
+        bodies instanceof Promise
+          ? bodies.then((all) => all[index] as Body)
+          : (bodies[index] as Body)
       const ids = messages.map(({ id }) => id ?? messageId(runtime))
       const attributes = messageAttributes('send', name, messages.length)
       await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
         const stored = messages.map(({ key }, index) =>
-          append(bodies[index] ?? '', entryOf(ids[index] ?? '', key, span)),
+          append(bodyAt(index), ids[index] ?? '', key, span),
         )
         const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
           result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
@@ -117,7 +158,7 @@ export function topicSender<Payload>(
         const which = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
         throw perhapsSent(name, which, first.error)
       })
-      observer.count('topicSent', labels, messages.length)
+      observer.count('topicSent', labels, ids.length)
     },
   }
 }
@@ -133,7 +174,7 @@ function perhapsSent(
     indexes: which.map(([index]) => index),
   }
   return new OutcomeUnknownError(
-    `${which.length} perhaps not sent to topic "${topic}"; send again with the same id: ${cause}`,
+    `${which.length} perhaps not sent to topic "${topic}"; send again with the same id: ${errorMessage(cause)}`,
     { cause, details },
   )
 }

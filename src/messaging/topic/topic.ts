@@ -9,7 +9,7 @@
  * idempotent by the delivery's `id`.
  */
 
-import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireInteger,
   requireNode,
@@ -18,14 +18,29 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
+import type { AsJson, Codec, IfJsonChanges } from '../../ports/values/codec.ts'
+import { requireVersioned } from '../../ports/versioned.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { checkVersioned, type Payloads, payloadsOf } from '../queue/payloads.ts'
+import { senders } from '../dispatch/senders.ts'
+import { type Payloads, payloadsOf } from '../queue/payloads.ts'
 import { checkGroup, type Group, type GroupOptions, groupPart } from './group.ts'
 import { type OpenedLog, openedLog } from './opened-log.ts'
-import { type EntryOptions, type EntryToSend, topicSender } from './topic-sender.ts'
+import {
+  type EntryOptions,
+  type EntryToSend,
+  entryOptionNames,
+  topicSender,
+} from './topic-sender.ts'
 
-export interface TopicOptions<Payload> extends Versioned<Payload> {
+export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
+  /**
+   * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
+   * the codec leaves the partition of such a message to other processes. Default: payloads travel as JSON.
+   */
+  readonly codec?: Codec
   /**
    * How long is a message kept at least? A group that comes later misses it. 1_000 to 315_576_000_000. Default: as the
    * topic is; 604_800_000 (7 days) for a new one.
@@ -38,18 +53,19 @@ export interface TopicOptions<Payload> extends Versioned<Payload> {
   readonly partitions?: number
 }
 
-export interface Topic<Payload> {
+/** `Payload` is what handlers get; `Input` is what `send` takes. */
+export interface Topic<Payload, Input = Payload> {
   readonly name: string
   /**
    * Stores one message for all groups. What fails with `outcome-unknown` may be stored: send it again with the same
    * `id`, and each group handles it once.
    */
-  send(payload: Payload, options?: EntryOptions): Promise<{ readonly id: string }>
+  send(payload: Input, options?: EntryOptions): Promise<{ readonly id: string }>
   /**
    * Stores 1 to 1_000 messages, in this order. Each stands alone: after `outcome-unknown` send those again that
    * `details.indexes` names, with the ids in `details.ids`.
    */
-  sendAll(messages: readonly EntryToSend<Payload>[]): Promise<void>
+  sendAll(messages: readonly EntryToSend<Input>[]): Promise<void>
   /** Those who share the messages among themselves. Each group gets all of them. */
   group(name: string, options?: GroupOptions): Group<Payload>
 }
@@ -68,25 +84,57 @@ const internals = processWide(
 )
 
 /** @throws {InvalidArgumentError} */
-export function internalsOf<Payload>(subject: string, of: Topic<Payload>): TopicInternals<Payload> {
+export function internalsOf<Payload>(
+  subject: string,
+  of: Topic<Payload, never>,
+): TopicInternals<Payload> {
   const found = internals.get(of?.send)
   if (found !== undefined) return found as TopicInternals<Payload>
   throw new InvalidArgumentError(`${subject} is ${shownValue(of)}; expected a topic`)
 }
 
-/** Defines a topic. Opens nothing. */
+const topicNames = optionNames<TopicOptions<unknown>>(
+  { schema: true, codec: true, version: true, upgrade: true, retainMs: true, partitions: true },
+  {
+    serializer: 'codec',
+    numPartitions: 'partitions',
+    retention: 'retainMs',
+    retentionMs: 'retainMs',
+  },
+)
+
+/** Defines a topic whose payload type JSON changes: handlers get a `Date` as a string. Use `codec` to keep it. */
 export function topic<Payload = unknown>(
   node: HoldfastNode,
+  name: string & IfJsonChanges<NoInfer<Payload>>,
+  options?: TopicOptions<NoInfer<Payload>> & {
+    readonly schema?: undefined
+    readonly codec?: undefined
+  },
+): Topic<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
+/**
+ * Defines a publish/subscribe topic: each consumer group gets every message at least once. It connects when it is first used.
+ *
+ * With a `schema`, `send` takes the schema's input type and handlers get its output type.
+ */
+export function topic<Payload = unknown, Input = Payload>(
+  node: HoldfastNode,
   name: string,
-  options: TopicOptions<Payload> = {},
-): Topic<Payload> {
+  options?: TopicOptions<Payload, Input>,
+): Topic<Payload, Input>
+export function topic(
+  node: HoldfastNode,
+  name: string,
+  options: TopicOptions<unknown> = {},
+): Topic<unknown> {
   requireNode(node)
   requireText('name of the topic', name, 90)
   requireOptions(`options of the topic "${name}"`, options)
+  checkOptionNames(node, `topic "${name}"`, options, topicNames)
   const { retainMs = 1_000, partitions = 1 } = options
   requireInteger(`retainMs of the topic "${name}"`, retainMs, 1_000, 315_576_000_000)
   requireInteger(`partitions of the topic "${name}"`, partitions, 1, 1_000)
-  checkVersioned(`topic "${name}"`, options)
+  requireVersioned(`the topic "${name}"`, options)
   return node.part('topic', name, options, () => topicPart(node, name, options))
 }
 
@@ -95,28 +143,24 @@ function topicPart<Payload>(
   name: string,
   options: TopicOptions<Payload>,
 ): Topic<Payload> & Part {
-  const over = new AbortController()
+  const life = lifecycle(`topic "${name}"`)
   const log = openedLog(node, name, options)
-  const payloads = payloadsOf(`topic "${name}"`, options)
-  const stop = async (): Promise<void> => {
-    over.abort(new ClosedError(`the node stops, and with it the topic "${name}"`))
-  }
-  const sender = topicSender(log, payloads, over.signal)
+  const payloads = payloadsOf(node, `topic "${name}"`, options)
+  const sender = topicSender<Payload>(log, payloads, life.signal)
+  senders.set(sender.send, { payloads, optionNames: entryOptionNames })
   internals.set(sender.send, { log, payloads, options })
   return {
     name,
     ...sender,
     group(groupName, groupOptions = {}) {
-      const label = checkGroup(name, groupName, groupOptions)
+      const label = checkGroup(node, name, groupName, groupOptions)
       return node.part('group', label, groupOptions, () =>
-        groupPart({ log, payloads, name: groupName, label, ...groupOptions }),
+        groupPart({ ...groupOptions, log, payloads, name: groupName, label }),
       )
     },
-    signal: over.signal,
+    ...life.running,
     async start() {
       await log.start()
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
 }

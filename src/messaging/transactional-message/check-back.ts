@@ -2,6 +2,7 @@
  * The check-back of half messages: once a local transaction has had its time, any process asks its database what became
  * of it, and sends the message or drops it. The sender itself does the same as soon as its work is over.
  */
+import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -10,7 +11,7 @@ import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Destination } from '../outbox/destination.ts'
-import { sendStored } from '../outbox/relay.ts'
+import { sendStored } from '../outbox/stored-message.ts'
 import { forget, type LocalOutcome, localOutcome } from './evidence.ts'
 
 /** As it is stored. */
@@ -53,9 +54,13 @@ export async function outcomeOfLocal(site: Site, half: string): Promise<LocalOut
   return localOutcome(site.database, { sender: site.sender, half }, nowMs(site))
 }
 
-/** Safe to repeat: its destination remembers the id. */
-export async function publish(site: Site, { id, message, atMs }: HalfState): Promise<void> {
-  await sendStored(site.node, site.to, { id, message, at: atMs })
+/** Safe to repeat: its destination remembers the id, and when it was cancelled. */
+export async function publish(
+  site: Site,
+  { id, message, atMs }: HalfState,
+  mayRepeat: boolean,
+): Promise<void> {
+  await sendStored(site.node, site.to, { id, message, at: atMs }, mayRepeat)
 }
 
 /** Only once the decision is settled: until then others may have to read it. */
@@ -75,10 +80,10 @@ export function checkBack(site: Site): HalfKind {
   ): Promise<void> {
     const answered = own.requests.map((request) => request.id)
     const { id } = before
-    const text = String(error).slice(0, 500)
+    const text = errorText(error)
     if (before.isCommitted && isFinal(error)) {
       await own.giveUp({ state: { ...before, reason: text }, answered })
-      observer.event('halfMessageParked', { name, id, to: to.name, error: text })
+      observer.event('halfMessageParked', { name, id, to: to.name, ...errorFields(error) })
       node.emit('transactionParked', { name, id, step: 'send' })
       return
     }
@@ -86,7 +91,7 @@ export function checkBack(site: Site): HalfKind {
     const pauseMs = backoffMs(pauseAfterFailure, runtime.random, 'half-message-pause', failures)
     const dueInMs = Math.ceil(pauseMs)
     await own.giveUp({ state: { ...before, failures }, answered, dueInMs })
-    observer.event('halfMessageDelayed', { name, id, error: text, retryMs: dueInMs })
+    observer.event('halfMessageDelayed', { name, id, ...errorFields(error), retryMs: dueInMs })
   }
 
   return {
@@ -106,7 +111,7 @@ export function checkBack(site: Site): HalfKind {
         if (!state.isCommitted) outcome = await outcomeOfLocal(site, half)
         if (outcome === 'committed') {
           state = { ...state, isCommitted: true }
-          await publish(site, state)
+          await publish(site, state, true)
         }
       } catch (error) {
         return putOff(own, state, error)

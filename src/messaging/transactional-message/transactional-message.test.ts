@@ -175,7 +175,7 @@ describe('transactional message', () => {
   it(
     'HM-5: what its queue will never take is parked, and redriven once that is mended',
     withShop(async ({ node, database, pay }) => {
-      let isMended = false
+      let isMended = true
       const validate = (value: unknown) =>
         isMended ? { value } : { issues: [{ message: 'no number' }] }
       const schema = { '~standard': { version: 1 as const, vendor: 'test', validate } }
@@ -187,6 +187,7 @@ describe('transactional message', () => {
         database.transact((tx) => {
           pay(tx)
           message.commit(tx)
+          isMended = false // a deploy has made the schema stricter
         })
       await counted.send('one', work, { id: 'a/b' })
       await pass(node, 1_000)

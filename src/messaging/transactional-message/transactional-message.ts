@@ -8,24 +8,24 @@
  * an outbox is for, which also needs fewer writes. Take this one if your database should not hold the messages.
  */
 
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import {
-  ClosedError,
   ConfigurationError,
   DeadlineExceededError,
   InvalidArgumentError,
+  OutcomeUnknownError,
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
 import {
-  drainMsOf,
   requireFunction,
   requireGiven,
   requireInteger,
   requireNode,
-  requirePage,
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
@@ -38,12 +38,14 @@ import {
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
 import { join } from '../../primitives/join/join.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { identityOf } from '../outbox/database-identity.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
-import { storedText } from '../outbox/outbox.ts'
-import { checkMessage } from '../queue/message-options.ts'
+import { checkLaterOptions, prepareMessage } from '../outbox/stored-message.ts'
+import { checkPage } from '../queue/dead-letters.ts'
 import type { SendOptions } from '../queue/queue.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { requireKeyName } from '../webhook/destination-url.ts'
@@ -78,7 +80,9 @@ export interface HalfMessage {
 
 export interface TransactionalMessage<Payload, Options extends EntryOptions = SendOptions> {
   /**
-   * Stores the message unseen, then calls `work`. Resolves when that is over; what it throws is thrown on. Each call is an
+   * Stores the message unseen, then calls `work`. Resolves when that is over. What `work` throws is thrown on, but
+   * if it says that nothing happened although the transaction has committed, it becomes the cause of `outcome-unknown`.
+   * Each call is an
    * attempt of its own: with the same `id` the message counts once, and `work` runs again.
    */
   send(
@@ -86,7 +90,7 @@ export interface TransactionalMessage<Payload, Options extends EntryOptions = Se
     work: (message: HalfMessage) => unknown,
     options: SentLater<Options> & { readonly id: string },
   ): Promise<void>
-  /** Committed, but never taken by the queue or topic: a payload that does not match the schema, say. */
+  /** Committed, but never taken by the queue or topic: a payload that a newer schema rejects, for example. */
   deadLetters(page?: Page): AsyncIterable<ParkedMessage>
   /** Sends dead letters again. @returns how many there were. */
   redrive(ids: readonly string[] | 'all'): Promise<number>
@@ -97,6 +101,11 @@ export interface ParkedMessage {
   readonly reason: string
 }
 
+const definitionNames = optionNames<TransactionalMessageOptions<unknown>>(
+  { to: true, timeoutMs: true },
+  { queue: 'to', topic: 'to' },
+)
+
 /** Defines a sender of transactional messages. Opens nothing; processes that have started do the check-back. */
 export function transactionalMessage<Payload, Options extends EntryOptions = SendOptions>(
   node: HoldfastNode,
@@ -106,6 +115,7 @@ export function transactionalMessage<Payload, Options extends EntryOptions = Sen
   requireNode(node)
   requireKeyName('name of the transactional message', name)
   requireGiven(`options of the transactional message "${name}"`, options)
+  checkOptionNames(node, `transactional message "${name}"`, options, definitionNames)
   const { to, timeoutMs = 60_000 } = options
   addressOf(node, to)
   requireInteger(`timeoutMs of "${name}"`, timeoutMs, 1_000, 86_400_000)
@@ -132,10 +142,11 @@ function sender(
 ): TransactionalMessage<unknown> & Part {
   const { runtime, observer } = node
   const prefix = `half-message/${name}/`
-  const over = new AbortController()
+  const subject = `transactional message "${name}"`
+  const life = lifecycle(subject, { close })
   const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
-  let opening: Promise<Opened> | undefined
+  const open = openOnce(openNow)
 
   async function openNow(): Promise<Opened> {
     const database = await node.port('database')
@@ -148,12 +159,11 @@ function sender(
     const stored = decisions(runtime, await node.port('records'), { retainMs })
     return { site, identity, kind, runner, stored }
   }
-  function open(): Promise<Opened> {
-    opening ??= openNow().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
+
+  async function close(_: Error, drainMs: number): Promise<void> {
+    const opened = await open.settled()
+    const ending = Promise.allSettled([...running, opened?.runner.drain()])
+    await settledWithin(runtime.timers, drainMs, ending)
   }
 
   /** What the check-back would do later. Never rejects: what is left undone is left to it. */
@@ -165,13 +175,14 @@ function sender(
     const key = prefix + half
     try {
       const outcome = await outcomeOfLocal(site, half)
-      if (outcome === 'committed') await publish(site, state)
+      if (outcome === 'committed') await publish(site, state, false)
       await stored.decide(key, outcome)
       if (outcome === 'committed') await forgetEvidence(site, half)
       return outcome
     } catch (error) {
       const { id } = state
-      observer.event('halfMessageDelayed', { name, id, error: String(error).slice(0, 500) })
+      observer.event('halfMessageDelayed', { name, id, ...errorFields(error) })
+      // If this fails too, the check-back comes after `timeoutMs`.
       await stored.request(key, { id: 'check-back', body: null }).catch(() => {})
       return undefined
     }
@@ -191,6 +202,7 @@ function sender(
         // If it is there, the check-back finds no evidence and drops it.
         throw new UnavailableError(`message "${state.id}" could not be stored`, { cause })
       })
+    let mayCommit = false
     const message: HalfMessage = {
       commit: (tx) =>
         join(tx, function* (dialect): TransactionPart<void> {
@@ -202,13 +214,16 @@ function sender(
           )
           if (outcome === 'elsewhere') throw otherDatabase(name)
           if (outcome === 'rolled-back') throw tooLate(name, state.id)
+          mayCommit = true
         }),
     }
     try {
       await work(message)
     } catch (error) {
-      await conclude(opened, half, state)
-      throw error
+      const isRolledBack = (await conclude(opened, half, state)) === 'rolled-back' || !mayCommit
+      throw isRolledBack || outcomeOf(error) === 'unknown'
+        ? error
+        : failedAfterCommit(name, state.id, error)
     }
     if ((await conclude(opened, half, state)) !== 'rolled-back') return
     throw new InvalidArgumentError(
@@ -236,18 +251,19 @@ function sender(
     async send(payload, work, options) {
       requireFunction('work', work)
       requireGiven('options', options)
-      const { id, ...others } = options
+      const { id } = options
       requireText('id', id, 200)
-      checkMessage(to.name, options)
-      const message = storedText(node, to.name, id, { payload, options: others })
-      if (over.signal.aborted) throw over.signal.reason
+      checkLaterOptions(node, `send() of ${subject}`, to, options)
+      const { text: message, checking } = prepareMessage(node, to, { id, payload, options })
+      if (checking !== undefined) await checking
+      if (life.signal.aborted) throw life.signal.reason
       const atMs = Math.round(runtime.clock.wallMs())
       const sent = open().then((opened) => run(opened, { id, message, atMs, failures: 0 }, work))
       running.add(sent)
       await sent.finally(() => running.delete(sent))
     },
     async *deadLetters(page) {
-      requirePage(page)
+      checkPage(node, page)
       for await (const { state } of parked(await parkedMessages(), page)) {
         yield { id: state.id, reason: state.reason ?? '' }
       }
@@ -257,21 +273,11 @@ function sender(
       return redriveParked(await parkedMessages(), ids)
     },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     async start() {
       requireDueTimes(await node.port('records'), `transactional messages ("${name}")`)
       const { runner } = await open()
       runner.start()
-    },
-    async stop(options) {
-      const drainMs = drainMsOf(options)
-      over.abort(new ClosedError(`the node stops, and with it the transactional message "${name}"`))
-      const opened = await opening?.catch(() => undefined)
-      const ending = Promise.allSettled([...running, opened?.runner.drain()])
-      await settledWithin(runtime.timers, drainMs, ending)
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }
@@ -287,5 +293,12 @@ function tooLate(name: string, id: string): DeadlineExceededError {
   return new DeadlineExceededError(
     'not-applied',
     `message "${id}" of "${name}" was rolled back, since its transaction took longer than timeoutMs; roll it back, too`,
+  )
+}
+
+function failedAfterCommit(name: string, id: string, cause: unknown): OutcomeUnknownError {
+  return new OutcomeUnknownError(
+    `the work of "${name}" failed, but its transaction may have committed, and then message "${id}" is sent: ${errorMessage(cause)}`,
+    { cause },
   )
 }

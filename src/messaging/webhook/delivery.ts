@@ -1,6 +1,7 @@
 /**
  * One delivery attempt of a webhook: resolve, check the address, sign, ask. Only the status of the answer counts.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { reachableAddresses } from './public-address.ts'
@@ -56,5 +57,5 @@ export async function deliver(
   } catch (error) {
     failure = error
   }
-  return { error: failure instanceof Error ? failure.message.slice(0, 500) : String(failure) }
+  return { error: errorMessage(failure).slice(0, 500).toWellFormed() }
 }

@@ -2,7 +2,9 @@
  * Webhook signatures after Standard Webhooks (standardwebhooks.com): HMAC-SHA256 over id, time and body, one for each
  * secret, so that secrets can change while both are in use.
  */
+
 import { Webhook as Signer } from 'standardwebhooks'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireList } from '../../ports/arguments.ts'
 
@@ -11,7 +13,7 @@ export interface ReceivedWebhook {
   readonly id: string
   /** When this attempt was signed. */
   readonly sentAt: Date
-  /** From a `webhook()` of Holdfast: `{ type, version, timestamp, data }`. */
+  /** From a `webhook()` of Holdfast: `{ type, version, timestamp, data }`. A body that is not JSON is given as text. */
   readonly body: unknown
 }
 
@@ -84,12 +86,23 @@ export async function verifyWebhook(
   let failure: unknown
   for (const secret of secrets) {
     try {
-      const body = new Signer(secret).verify(text, headers)
+      new Signer(secret).verify(text, headers, { jsonParse: false })
       const sentAt = new Date(Number(headers['webhook-timestamp']) * 1_000)
-      return { id: headers['webhook-id'] ?? '', sentAt, body }
+      return { id: headers['webhook-id'] ?? '', sentAt, body: bodyOf(text) }
     } catch (error) {
       failure = error
     }
   }
-  throw new InvalidArgumentError(`the webhook is not genuine: ${failure}`, { cause: failure })
+  throw new InvalidArgumentError(`the webhook is not genuine: ${errorMessage(failure)}`, {
+    cause: failure,
+  })
+}
+
+function bodyOf(text: string): unknown {
+  if (text === '') return undefined
+  try {
+    return JSON.parse(text)
+  } catch {
+    return text // the signature covers any body, such as a form
+  }
 }

@@ -8,19 +8,21 @@
  * receiver may never come back: then the webhook is given up, and waits 30 days for `redrive`.
  */
 
-import { ClosedError, KeyReusedError } from '../../errors.ts'
+import { requireAwaited } from '../queue/payloads.ts'
+import { KeyReusedError } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import {
-  drainMsOf,
   requireGiven,
   requireInteger,
   requireLength,
   requireNode,
-  requirePage,
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
-import type { Schema } from '../../ports/schema.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { parseSoon, type SchemaOption } from '../../ports/schema.ts'
+import { checkedEncoder, type Encoded } from '../../ports/values/checked-encoder.ts'
+import { requireVersioned } from '../../ports/versioned.ts'
 import { decisions, requireRetention } from '../../primitives/decision/decision.ts'
 import type { Decision, Decisions } from '../../primitives/decision/decision-contract.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
@@ -31,16 +33,18 @@ import {
   redriveParked,
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { checkVersioned, payloadsOf } from '../queue/payloads.ts'
+import { checkPage } from '../queue/dead-letters.ts'
 import { requireAllowed, requireKeyName, requireUrl, requireWebhookId } from './destination-url.ts'
 import type { WebhookState } from './schedule.ts'
 import { requireSecrets } from './signature.ts'
 import { type WebhookEnd, webhookKind } from './worker.ts'
 
-export interface WebhookOptions<Payload> {
-  /** Checks what goes out. */
-  readonly schema?: Schema<Payload>
+export interface WebhookOptions<Payload, Input = unknown> {
+  /** Validates the payload as given to `send`, which takes the schema's input type. It is sent as given, as JSON. */
+  readonly schema?: SchemaOption<Payload, Input>
   /** Of the payload's definition; receivers find it in the body. 1 to 1_000_000. Default 1. */
   readonly version?: number
   /**
@@ -85,35 +89,44 @@ export interface Webhook<Payload> {
   redrive(ids: readonly string[] | 'all'): Promise<number>
 }
 
+const webhookNames = optionNames<WebhookOptions<unknown>>(
+  { schema: true, version: true, secrets: true, timeoutMs: true, retainMs: true, allow: true },
+  { signingSecret: 'secrets' },
+)
+const sendNames = optionNames<{ to: string; id: string }>(
+  { to: true, id: true },
+  { url: 'to', eventId: 'id' },
+)
 const bodyLengthMax = 262_144
 const defaultTimeoutMs = 259_200_000
 
 /** Defines a webhook. Opens nothing; processes that have started send what is due. */
-export function webhook<Payload = unknown>(
+export function webhook<Payload = unknown, Input = Payload>(
   node: HoldfastNode,
   name: string,
-  options: WebhookOptions<Payload>,
-): Webhook<Payload> {
+  options: WebhookOptions<Payload, Input>,
+): Webhook<Input> {
   requireNode(node)
   requireKeyName('name of the webhook', name)
   const subject = `webhook "${name}"`
   requireGiven(`options of the ${subject}`, options)
+  checkOptionNames(node, subject, options, webhookNames)
   const { secrets, timeoutMs = defaultTimeoutMs, allow } = options
   requireSecrets(`secrets of the ${subject}`, secrets)
   requireInteger(`timeoutMs of the ${subject}`, timeoutMs, 1_000, 2_592_000_000)
   if (allow !== undefined) requireAllowed(`allow of the ${subject}`, allow)
   requireRetention(`of the ${subject}`, options.retainMs)
-  checkVersioned(subject, options)
+  requireVersioned(`the ${subject}`, options)
   return node.part('webhook', name, options, () => webhookPart(node, name, options))
 }
 
 type Stored = Decision<WebhookState | null, WebhookEnd>
 
-function webhookPart<Payload>(
+function webhookPart(
   node: HoldfastNode,
   name: string,
-  options: WebhookOptions<Payload>,
-): Webhook<Payload> & Part {
+  options: WebhookOptions<unknown>,
+): Webhook<unknown> & Part {
   const { runtime } = node
   const {
     schema,
@@ -125,20 +138,36 @@ function webhookPart<Payload>(
   } = options
   const prefix = `webhook/${name}/`
   const subject = `webhook "${name}"`
-  const over = new AbortController()
-  const payloads = payloadsOf<Payload>(subject, { version, ...(schema && { schema }) })
+  const life = lifecycle(subject, { close })
+  const payloadSubject = `payload of ${subject}`
+  const sendSubject = `send() of ${subject}`
+  const encode = checkedEncoder(node, payloadSubject, {})
   const kind = webhookKind(node, { name, prefix, secrets, timeoutMs, allow, retainMs })
   const shared = decisionRunnerOf(node)
-  let runner: DecisionRunner | undefined
+  const runner = openOnce(async () => {
+    const opened = await shared.runner()
+    opened.add(kind)
+    return opened
+  })
 
   async function open(): Promise<DecisionRunner> {
-    if (over.signal.aborted) throw over.signal.reason
-    if (runner === undefined) {
-      const opened = await shared.runner()
-      runner ??= opened
-      runner.add(kind)
-    }
-    return runner
+    if (life.signal.aborted) throw life.signal.reason
+    return runner()
+  }
+
+  async function close(_: Error, drainMs: number): Promise<void> {
+    if (runner.current !== undefined)
+      await settledWithin(runtime.timers, drainMs, runner.current.drain())
+  }
+
+  /** The receiver does not read it with our schema, so it need not match as JSON. */
+  async function jsonOf(payload: unknown): Promise<string> {
+    requireAwaited(payloadSubject, payload)
+    const [, { text }] = await Promise.all([
+      parseSoon(schema, payload, payloadSubject),
+      new Promise<Encoded>((resolve) => resolve(encode(payload))),
+    ])
+    return text
   }
 
   const stored = async (): Promise<Decisions> => decisions(runtime, await node.port('records'))
@@ -160,10 +189,11 @@ function webhookPart<Payload>(
   return {
     async send(payload, sendOptions) {
       requireGiven(`options for the ${subject}`, sendOptions)
+      checkOptionNames(node, sendSubject, sendOptions, sendNames)
       const { to, id } = sendOptions
       requireUrl(to, allow)
       requireWebhookId(id)
-      const data = await payloads.encode(payload)
+      const data = await jsonOf(payload)
       requireLength('payload, as JSON', data, bodyLengthMax)
       const nowMs = runtime.clock.wallMs()
       const head = { type: name, version, timestamp: new Date(nowMs).toISOString() }
@@ -179,7 +209,7 @@ function webhookPart<Payload>(
       return found && viewOf(found)
     },
     async *deadLetters(page) {
-      requirePage(page)
+      checkPage(node, page)
       for await (const { key, state } of parked(await givenUp(), page)) {
         yield { id: key.slice(prefix.length), to: state.to, reason: state.reason ?? '' }
       }
@@ -189,19 +219,11 @@ function webhookPart<Payload>(
       return redriveParked(await givenUp(), ids)
     },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     async start() {
       requireDueTimes(await node.port('records'), `webhooks ("${name}")`)
       const opened = await open()
       opened.start()
-    },
-    async stop(stopOptions) {
-      const drainMs = drainMsOf(stopOptions)
-      over.abort(new ClosedError(`the node stops, and with it the ${subject}`))
-      if (runner !== undefined) await settledWithin(runtime.timers, drainMs, runner.drain())
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }

@@ -88,6 +88,7 @@ export function encryptedQueues(
     declare: (queue, wanted) => inner.declare(queue, wanted),
     stats: (queue) => inner.stats(queue),
     cancel: (queue, id) => inner.cancel(queue, id),
+    cancelledAgoMs: async (queue, id) => inner.cancelledAgoMs?.(queue, id),
     publish: async (queue, message) => inner.publish(queue, cipher.encrypt(homeOf(queue), message)),
     receive(queue, options, receiver) {
       const home = homeOf(queue)

@@ -20,6 +20,9 @@ export const messages: Section = {
   messageVersionUnknown: info(
     '{queue}: message {id} has a version or a secret that this process does not know; left to others[; {next}]',
   ),
+  messageNeedsCodec: warn(
+    '{queue}: message {id} was sent with a codec, and this process has none; set the same codec here[; {next}]',
+  ),
   consumerDelayed: warn(
     '{queue}: its store cannot be opened, so nothing is consumed[: {error}][; {next}]',
   ),
@@ -55,9 +58,10 @@ export const outboxes: Section = {
   outboxMessageParked: error(
     'outbox {outbox}: {to} will never take message {id}[: {error}]; it is a dead letter of the outbox',
   ),
-  inboxNotForgotten: warn(
-    'inbox {inbox}: old ids could not be forgotten[: {error}]; tried again within the hour',
+  cancelledMessageSkipped: info(
+    '{queue}: message {id} is not relayed again, because it was cancelled after it was written',
   ),
+  inboxNotForgotten: warn('inbox {inbox}: old ids could not be forgotten[: {error}][; {next}]'),
 }
 
 export const notifications: Section = {

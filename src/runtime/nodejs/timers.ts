@@ -3,6 +3,7 @@
  * once, and no timer fires before its time on the monotonic clock (the event loop counts whole
  * milliseconds and can be early by a fraction of one).
  */
+import { AsyncResource } from 'node:async_hooks'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Timer, TimerOptions, Timers } from '../clock.ts'
 import { monotonicMs } from './clock.ts'
@@ -18,6 +19,7 @@ export interface NodeTimers extends Timers {
 
 export function nodeTimers(): NodeTimers {
   const pending = new Set<{ handle: NodeJS.Timeout }>()
+  const origin = new AsyncResource('holdfast')
   let closed = false
 
   function schedule(delayMs: number, callback: () => void, options: TimerOptions = {}): Timer {
@@ -55,6 +57,7 @@ export function nodeTimers(): NodeTimers {
       // Also after `close`: a call that waits for its batch must hear that its store is closed.
       setImmediate(callback)
     },
+    deferIsolated: (callback) => void origin.runInAsyncScope(setImmediate, undefined, callback),
     close() {
       closed = true
       for (const { handle } of pending) clearTimeout(handle)

@@ -36,7 +36,7 @@ import {
 
 export interface ChoreographyOptions<Event> {
   /** Read by the group `choreography-NAME`. Send the events of one id with one `key`, so that they keep their order. */
-  readonly from: Topic<Event>
+  readonly from: Topic<Event, never>
   /** Which transaction does the event belong to? 1 to 200 characters; `undefined`: none. */
   readonly id: (event: Event) => string | undefined
   readonly end: (event: Event) => 'committed' | 'rolled-back' | undefined

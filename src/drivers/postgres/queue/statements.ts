@@ -48,3 +48,21 @@ order by m.position limit $3::int`
 export const lastPositionStatement = `
 select coalesce(max(m.position), 0)::text as last from holdfast_queue_message m
 where m.queue = $1::int and m.state = 'd'`
+
+/** Under the negative number of its queue, a row of `holdfast_queue_seen` tells when its id was cancelled. */
+export const cancelStatement = `
+with answer as (select holdfast_queue_cancel($1::int, $2::text) as cancelled),
+  forgotten as (
+    delete from holdfast_queue_seen s using answer
+    where answer.cancelled and s.queue = $1::int and s.id = $2::text returning s.id),
+  noted as (
+    insert into holdfast_queue_seen (queue, id, until)
+    select -q.id, forgotten.id, clock_timestamp() + q.retain_ms * interval '1 ms'
+    from forgotten, holdfast_queue q where q.id = $1::int
+    on conflict (queue, id) do update set until = excluded.until)
+select cancelled from answer`
+
+export const cancelledStatement = `
+select greatest(0, extract(epoch from clock_timestamp() - s.until) * 1000 + q.retain_ms)::float8 as "agoMs"
+from holdfast_queue_seen s, holdfast_queue q
+where q.id = $1::int and s.queue = -$1::int and s.id = $2::text and s.until > clock_timestamp()`

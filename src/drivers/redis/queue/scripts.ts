@@ -16,7 +16,7 @@ export const queueKeys = [
   'ids', // id → the tokens of that id that wait
   'blocked', // sorted set of "key NUL token", waiting behind the message of the key that is on its way
   'keys', // key → "open", or "parked:reason"
-  'seen', // sorted set of remembered ids by the end of their time
+  'seen', // sorted set of remembered ids by the end of their time; cancelled ones begin with NUL
   'wake', // list of at most two elements, on which idle consumers sleep
   'counter',
   'settings',
@@ -289,8 +289,10 @@ if leaves or #numbers > 0 then wake() end
 if leaves and call('LLEN', WAKE) == 1 then call('RPUSH', WAKE, 1) end
 return #numbers`
 
+const retention = `local retainMs = tonumber(call('HGET', SETTINGS, 'retainMs') or 600000)`
+
 /** ARGV: an id. @returns 1 if a message was taken back. */
-export const cancelScript: string = `${shared}
+export const cancelScript: string = `${shared}${retention}
 local waiting = call('HGET', IDS, ARGV[1])
 if not waiting then return 0 end
 local token = string.sub(waiting, 1, TOKEN_LENGTH)
@@ -307,7 +309,13 @@ end
 unindex(id, token)
 call('HDEL', MESSAGES, token)
 call('HDEL', MARKS, token)
+if call('ZREM', SEEN, id) == 1 then call('ZADD', SEEN, now + retainMs, '\\0' .. id) end
 return 1`
+
+/** ARGV: an id. @returns how long ago it was cancelled, or -1. */
+export const cancelledScript: string = `${shared}${retention}
+local untilMs = tonumber(call('ZSCORE', SEEN, '\\0' .. ARGV[1]) or 0)
+return untilMs > now and math.max(0, now + retainMs - untilMs) or -1`
 
 /** @returns ready, oldestMs, delayed, in flight, blocked, dead. */
 export const statsScript: string = `${shared}

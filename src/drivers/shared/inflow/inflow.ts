@@ -5,6 +5,7 @@
  *
  * One exchange travels at a time. What happens meanwhile joins the next one.
  */
+import { errorText } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
 import type {
   Delivery,
@@ -76,13 +77,15 @@ interface Pending extends SettledDelivery {
 const exchangeMax = 1_000
 /** How long a lost wake-up can go unnoticed. */
 const restMsMax = 5_000
+/** The longest time without an exchange: a `rest` on a dead connection must not hide an outage. */
+const silentMsMax = restMsMax + 500
 /** The consumer gives up this share of its time earlier than others may have its messages. */
 const marginShare = 0.05
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   requireReceive(options, options.capabilities)
-  const { runtime, inFlightMax, ttlMs, receiver, closed } = options
+  const { runtime, inFlightMax, ttlMs, receiver, closed, outage } = options
   const { clock, timers, random } = runtime
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
@@ -138,8 +141,10 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     const askedMs = clock.monotonicMs()
     if (lookAtMs <= askedMs) lookAtMs = Number.POSITIVE_INFINITY
     const known = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
-    const answer = await source.exchange({ settlements, take, inFlight: known })
+    const asked = source.exchange({ settlements, take, inFlight: known })
+    const answer = await (outage?.watch(asked) ?? asked)
     failures = 0
+    outage?.recovered()
     if (!answer.isAlive) {
       giveUp()
       return true
@@ -179,6 +184,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       isResting = false
       changed.notify()
     }
+    // Without wake-ups it polls, and the next exchange reports an engine that is down.
     source.rest(maxMs, resting.signal).then(woken, () => {
       const pause = sleep(timers, backoff.capMs, { signal: resting.signal, background: true })
       pause.then(woken, woken)
@@ -191,19 +197,21 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       try {
         if (await exchange()) continue
       } catch (error) {
-        if (outcomeOf(error) === 'invalid') runtime.probe.note('exchange refused', String(error))
+        if (outcomeOf(error) === 'invalid') runtime.probe.note('exchange refused', errorText(error))
         failures += 1
         giveUpIfLate()
         if (isStopping && inFlight.size === 0) break
         const pauseMs = backoffMs(backoff, random, 'exchange', failures)
+        if (!closed.aborted) outage?.failed(error, { retryMs: Math.round(pauseMs) })
         await sleep(timers, pauseMs, { signal: closed }).catch(() => {})
         continue
       }
       if (isStopping && inFlight.size === 0) break
       rest()
       const pulseAtMs = inFlight.size > 0 ? clock.monotonicMs() + ttlMs / 4 : lookAtMs
-      const timeoutMs = Math.max(0, Math.min(pulseAtMs, lookAtMs) - clock.monotonicMs())
-      await changed.wait({ ...(timeoutMs < Infinity ? { timeoutMs } : {}), signal: closed })
+      const dueInMs = Math.max(0, Math.min(pulseAtMs, lookAtMs) - clock.monotonicMs())
+      const timeoutMs = Math.min(dueInMs, silentMsMax)
+      await changed.wait({ timeoutMs, signal: closed, background: dueInMs === Infinity })
       await new Promise<void>((resolve) => defer(resolve))
     }
     await end()

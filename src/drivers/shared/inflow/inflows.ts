@@ -1,6 +1,7 @@
 /**
  * The open inflows of one queue store, so that closing it ends them all.
  */
+
 import { ClosedError } from '../../../errors.ts'
 import type {
   Inflow,
@@ -9,6 +10,7 @@ import type {
   ReceiveOptions,
   Receiver,
 } from '../../../ports/queue-store.ts'
+import { sharedAbortController } from '../../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { type InflowSource, inflow } from './inflow.ts'
 
@@ -28,10 +30,10 @@ export function openInflows(options: {
   readonly runtime: Runtime
   readonly capabilities: QueueCapabilities
 }): Inflows {
-  const closed = new AbortController()
+  const closed = sharedAbortController()
   const ends = new Set<Promise<void>>()
   return {
-    open(source, { inFlightMax, ttlMs }, receiver) {
+    open(source, { inFlightMax, ttlMs, outage }, receiver) {
       if (closed.signal.aborted) throw new ClosedError('the queues were closed')
       let hasLeft = (): void => {}
       const left = new Promise<void>((resolve) => {
@@ -45,7 +47,7 @@ export function openInflows(options: {
       const own = { ...source, leave }
       const made = inflow(own, {
         ...options,
-        ...{ inFlightMax, ttlMs, receiver },
+        ...{ inFlightMax, ttlMs, outage, receiver },
         closed: closed.signal,
       })
       ends.add(left)

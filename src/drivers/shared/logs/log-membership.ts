@@ -46,6 +46,8 @@ interface Assignment {
 
 /** After work that ended by itself: others may do better, and it should not come back at once. */
 const pauseMs = 1_000
+/** Also with a long lease, so that an outage is noticed soon. */
+const attendEveryMsMax = 5_000
 const attendBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
 function assignment(options: GroupOptions, member: string): Assignment {
@@ -123,7 +125,7 @@ function assignment(options: GroupOptions, member: string): Assignment {
 export function joinGroup(options: GroupOptions): ClosableMembership {
   const { engine, runtime, log, group, notifications } = options
   const { timers, random } = runtime
-  const { ttlMs } = options.join
+  const { ttlMs, outage } = options.join
   const member = random.id('member')
   const own = assignment(options, member)
   const over = new AbortController()
@@ -139,15 +141,16 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
     for (let failures = 0; !signal.aborted; ) {
       changed.clear()
       try {
-        await own.attend(() => signal.aborted)
+        const attended = own.attend(() => signal.aborted)
+        await (outage?.track(attended) ?? attended)
         hasJoined()
         failures = 0
       } catch {
-        failures += 1 // the ends of the leases are watched meanwhile
+        failures += 1 // `track` has reported it, and the ends of the leases are watched meanwhile
       }
       const timeoutMs =
         failures === 0
-          ? spreadMs(ttlMs / 4, 0.1, random, 'log-member')
+          ? spreadMs(Math.min(ttlMs / 4, attendEveryMsMax), 0.1, random, 'log-member')
           : Math.min(ttlMs / 4, backoffMs(attendBackoff, random, 'log-member', failures))
       await changed.wait({ timeoutMs, signal, background: true })
     }

@@ -24,7 +24,24 @@ const RELEASE = `
         WHERE d.queue = m.queue AND d.due_ms = m.due_ms AND d.number = m.number)))
   WHERE next IS NOT NULL`
 
+/** Under the negative number of its queue, a row of `holdfast_queue_seen` tells when its id was cancelled. */
+const FORGET = `
+  UPDATE OR REPLACE holdfast_queue_seen
+  SET queue = -?1, until_ms = ${now} + (SELECT retain_ms FROM holdfast_queue WHERE id = ?1)
+  WHERE queue = ?1 AND id = ?2 AND EXISTS ${target}`
+
+const CANCELLED = `
+  SELECT max(0, ${now} + q.retain_ms - s.until_ms) AS ago_ms
+  FROM holdfast_queue_seen s JOIN holdfast_queue q ON q.id = ?1
+  WHERE s.queue = -?1 AND s.id = ?2 AND s.until_ms > ${now}`
+
+/** Behind `advanced`. */
+export function cancelledStatement(queue: number, id: string): SqlStatement {
+  return { sql: CANCELLED, parameters: [queue, id] }
+}
+
 const CANCEL: readonly string[] = [
+  FORGET,
   RELEASE,
   `DELETE FROM holdfast_queue_lane WHERE (queue, key, number) IN (
      SELECT queue, key, number FROM ${target} WHERE key IS NOT NULL)`,

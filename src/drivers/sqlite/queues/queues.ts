@@ -26,7 +26,7 @@ import {
 import { advanced } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 import { topicOf } from '../topic.ts'
-import { cancelStatements } from './cancel.ts'
+import { cancelledStatement, cancelStatements } from './cancel.ts'
 import { sqliteConsumer } from './consumer.ts'
 import { sqliteQueueInspection } from './inspection.ts'
 import { sqlitePublisher, type WaitingConsumer } from './publisher.ts'
@@ -143,6 +143,15 @@ export function sqliteQueues(file: SqlFile, options: SqliteQueuesOptions): Closa
       const statements = [advanced(reading()), ...cancelStatements(await queueId(queue), id)]
       const { results } = await file.run({ statements, durability, hints: [topicFor(queue)] })
       return results.at(-1)?.changes === 1
+    },
+    async cancelledAgoMs(queue, id) {
+      const asked = cancelledStatement(await queueId(queue), id)
+      const { results } = await file.run({
+        statements: [advanced(reading()), asked],
+        durability: 'relaxed',
+      })
+      const agoMs = results[1]?.rows[0]?.ago_ms
+      return agoMs === undefined ? undefined : Number(agoMs)
     },
     inspection: sqliteQueueInspection({ file, durability, reading, queueId, topic: topicFor }),
     close: inflows.close,

@@ -185,6 +185,31 @@ const cancelling: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'frees the id of what it takes back, and only of that',
+    shows: [],
+    skip: needs('cancel', 'onceRemembered'),
+    run: onQueue(async ({ queue, store, consume }, { passMs }) => {
+      const publish = (body: string) =>
+        store.publish(queue, message('a', { body, once: 'remembered' }))
+      for (const body of ['1', '2']) {
+        checkEqual(await publish(body), 'stored', `message ${body}`)
+        checkEqual(await store.cancel(queue, 'a'), true, `cancel ${body}`)
+      }
+      await passMs(100)
+      if (store.cancelledAgoMs !== undefined) {
+        const agoMs = (await store.cancelledAgoMs(queue, 'a')) ?? -1
+        checkEqual(agoMs >= 50 && agoMs < 60_000, true, `cancelled ${agoMs} ms ago`)
+        checkEqual(await store.cancelledAgoMs(queue, 'b'), undefined, 'never cancelled')
+      }
+      checkEqual(await publish('3'), 'stored', 'message 3')
+      checkEqual(await publish('4'), 'duplicate', 'its repeat')
+      const consumer = consume({ answer: () => done })
+      checkEqual((await consumer.wait(1)).message.body, '3', 'the delivery')
+      checkEqual(await store.cancel(queue, 'a'), false, 'cancel after the delivery')
+      checkEqual(await publish('5'), 'duplicate', 'a repeat after the delivery')
+    }),
+  },
+  {
     name: 'does not take back what is in flight, done or unknown; what was returned, it does',
     shows: [],
     skip: needs('cancel'),

@@ -1,0 +1,126 @@
+/**
+ * A message that is stored now and sent later, by an outbox or as a transactional message.
+ */
+import {
+  causedBy,
+  creationContext,
+  type TraceHeaders,
+} from '../../observability/tracing/propagation.ts'
+import { requireLength, requireOptions } from '../../ports/arguments.ts'
+import { encryptedBodyBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames } from '../../ports/options/option-names.ts'
+import { type SenderInternals, senders } from '../dispatch/senders.ts'
+import { checkMessage } from '../queue/message-options.ts'
+import type { Destination, SentLater } from './destination.ts'
+
+export interface StoredMessage {
+  readonly payload: unknown
+  readonly options: SentLater
+  readonly trace?: TraceHeaders
+  /** The payload's version and codec, as in the header of a message. Absent in 0.2. */
+  readonly form?: string
+}
+
+export interface PreparedMessage {
+  /** JSON of a `StoredMessage`. */
+  readonly text: string
+  /** The verdict of an asynchronous schema. Its rejection may be left unhandled. */
+  readonly checking: Promise<unknown> | undefined
+}
+
+/** As long as the body of a message may be. */
+const messageLengthMax = 262_144
+
+/** Every queue and topic that `addressOf` accepts has them. */
+const internalsOf = (to: Destination<never, never>): SenderInternals =>
+  senders.get(to.send) as SenderInternals
+
+/** @throws {InvalidArgumentError} */
+export function checkLaterOptions(
+  node: HoldfastNode,
+  subject: string,
+  to: Destination<never, never>,
+  options: SentLater,
+): void {
+  requireOptions('options', options)
+  checkOptionNames(node, subject, options, internalsOf(to).optionNames)
+  checkMessage(to.name, options)
+}
+
+/**
+ * Encodes and validates the payload as its destination will.
+ * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, cannot be encoded, or is too long.
+ */
+export function prepareMessage(
+  { observer, encryption }: HoldfastNode,
+  to: Destination<never, never>,
+  {
+    id,
+    payload,
+    options,
+  }: { readonly id: string; readonly payload: unknown; readonly options: SentLater },
+): PreparedMessage {
+  const { payloads } = internalsOf(to)
+  const { body, checking } = payloads.encodeNow(payload)
+  checking?.catch(() => {}) // for the caller, or else the relay validates it again and parks it
+  const { text: json, form } = body
+
+  function textWith(trace: TraceHeaders | undefined): string {
+    const rest = JSON.stringify({ options: knownOptions(to, options), trace })
+    const text = `{"payload":${json},${rest.slice(1)}`
+    requireLength('payload, as JSON', text, messageLengthMax)
+    if (encryption.isOn) requireEncryptable('payload, as JSON', text, encryptedBodyBytesMax)
+    return `${text.slice(0, -1)},"form":"${form}"}`
+  }
+
+  const trace = creationContext(observer, to.name, id)
+  try {
+    return { text: textWith(trace), checking }
+  } catch {
+    // A message that leaves no room for its trace goes without it. Any other failure repeats here.
+    return { text: textWith(undefined), checking }
+  }
+}
+
+/** The others were reported to their sender, and must not make a strict relay park the message. Without `id`. */
+function knownOptions(to: Destination<never, never>, options: SentLater): SentLater {
+  const { known } = internalsOf(to).optionNames
+  return Object.fromEntries(
+    Object.entries(options).filter(([name]) => name !== 'id' && known.has(name)),
+  )
+}
+
+/**
+ * Sends it in the trace of the transaction that wrote it. A delay counts from the call of `send`, not from here.
+ * @param mayRepeat it may have been sent before. The queue drops such a repeat, unless `cancel` has freed the id since.
+ */
+export async function sendStored(
+  { runtime, observer }: HoldfastNode,
+  to: Destination<unknown>,
+  row: { readonly id: string; readonly message: string; readonly at: number },
+  mayRepeat: boolean,
+): Promise<void> {
+  const { payloads, cancelledAgoMs } = internalsOf(to)
+  const ageMs = Math.max(0, runtime.clock.wallMs() - row.at)
+  const agoMs = mayRepeat ? await cancelledAgoMs?.(row.id) : undefined
+  // In doubt it is sent: both times are whole milliseconds.
+  if (agoMs !== undefined && agoMs + 1 < ageMs) {
+    return observer.event('cancelledMessageSkipped', { queue: to.name, id: row.id })
+  }
+  const {
+    payload,
+    options,
+    trace,
+    form = payloads.plainForm,
+  } = JSON.parse(row.message) as StoredMessage
+  // Another version, or the form of a codec, goes as it was written.
+  const sent =
+    form === payloads.plainForm ? payload : payloads.encoded(JSON.stringify(payload), form)
+  const { delayMs = 0, ...others } = knownOptions(to, options)
+  const leftMs = Math.max(0, Math.round(delayMs - ageMs))
+  const span = causedBy(trace, 'consumer', { 'messaging.message.id': row.id })
+  await observer.span(`relay ${to.name}`, span, () =>
+    to.send(sent, { ...others, id: row.id, ...(leftMs === 0 ? {} : { delayMs: leftMs }) }),
+  )
+}
