@@ -180,8 +180,8 @@ export const drivers = [
     'delivery-ends-in-silence',
     'queue',
     'src/messaging/queue/in-flight.ts',
-    'call?.abort(why)\n    },\n    giveBackWaiting',
-    '},\n    giveBackWaiting',
+    '!== undefined) call.abort(why)',
+    '!== undefined) void why',
     'a handler is not told that its message has gone to another',
   ),
 ]

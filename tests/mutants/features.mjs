@@ -47,7 +47,7 @@ export const features = [
   mutant(
     'outbox-new-id',
     'outbox',
-    `${outbox}/relay.ts`,
+    `${outbox}/stored-message.ts`,
     '{ ...others, id: row.id,',
     '{ ...others,',
     'a message that is sent again has another id',
@@ -90,8 +90,8 @@ export const features = [
     'half-message-sent-early',
     'halfMessage',
     `${halfMessage}/transactional-message.ts`,
-    "      if (outcome === 'committed') await publish(site, state)",
-    '      await publish(site, state)',
+    "      if (outcome === 'committed') await publish(site, state, false)",
+    '      await publish(site, state, false)',
     'the message is sent whatever became of its transaction',
   ),
   mutant(

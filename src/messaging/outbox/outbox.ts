@@ -8,7 +8,12 @@
  * relay is interrupted for longer than the queue remembers ids. Handlers that must not repeat have an inbox.
  */
 
-import { ClosedError, ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import {
+  ClosedError,
+  ConfigurationError,
+  InvalidArgumentError,
+  isHoldfastError,
+} from '../../errors.ts'
 import {
   requireFunction,
   requireInteger,
@@ -21,6 +26,7 @@ import {
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
@@ -106,6 +112,7 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
       `from of the outbox "${name}" is ${shownValue(from)}; expected logicalDecoding(pool)`,
     )
   }
+  if (from !== undefined) reportKeptOptions(node, from)
   return node.part('outbox', name, options, () => outboxPart(node, name, options))
 }
 

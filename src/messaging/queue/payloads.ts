@@ -2,7 +2,7 @@
  * Serialization of payloads, with schema, codec and version. Each message names the form of its payload in a header, and a
  * consumer returns what it cannot read to the queue. So old and new processes run side by side during a rolling deploy.
  */
-import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { isEncrypted } from '../../ports/data/encryption.ts'
@@ -10,7 +10,9 @@ import type { MisuseContext } from '../../ports/options/misuse.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import { parseSoon } from '../../ports/schema.ts'
 import { checkedEncoder, type Encoded } from '../../ports/values/checked-encoder.ts'
+import type { IfJsonChanges } from '../../ports/values/codec.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 
 /** Holds the form of the payload: its version, and `+codec` if a codec has changed it. Absent: `1`. */
 export const versionHeader = 'holdfast-version'
@@ -28,6 +30,11 @@ export class Body {
   }
 }
 
+/** Selects the overload for an explicit payload type that JSON changes. */
+export type NameIfChanged<Payload> = unknown extends Payload
+  ? never
+  : IfJsonChanges<Payload, string>
+
 type Readable = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 
 export interface Payloads<Payload> {
@@ -39,7 +46,10 @@ export interface Payloads<Payload> {
    */
   encode(payload: unknown): Body | Promise<Body>
   /** Gives the body at once, and validates only what will arrive. `checking` is the verdict of an asynchronous schema. */
-  encodeNow(payload: unknown): { readonly body: Body; readonly checking: Promise<unknown> | undefined }
+  encodeNow(payload: unknown): {
+    readonly body: Body
+    readonly checking: Promise<unknown> | undefined
+  }
   /** For `send`, which then stores the text as it is. */
   encoded(text: string, form: string): Body
   /** Whether this process has the version, codec and secret to read it. */

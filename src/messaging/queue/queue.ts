@@ -20,7 +20,7 @@ import {
 import type { HoldfastNode, Page, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
-import type { AsJson, Codec, IfJsonChanges } from '../../ports/values/codec.ts'
+import type { AsJson, Codec } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { senders } from '../dispatch/senders.ts'
@@ -45,7 +45,7 @@ import { type BatchHandler, batchWork, type Handler, singleWork } from './handle
 import type { ConsumerPlan } from './in-flight.ts'
 import { type MessageOptions, messageOptionNames, type RoomOptions } from './message-options.ts'
 import { openedQueue } from './opened-queue.ts'
-import { payloadsOf } from './payloads.ts'
+import { type NameIfChanged, payloadsOf } from './payloads.ts'
 import { type MessageToSend, sender } from './sender.ts'
 import { requireSupport } from './support.ts'
 
@@ -136,7 +136,7 @@ const queueNames = optionNames<QueueOptions<unknown>>(
 /** Defines a durable queue whose payload type JSON changes: handlers get a `Date` as a string. Use `codec` to keep it. */
 export function queue<Payload = unknown>(
   node: HoldfastNode,
-  name: string & IfJsonChanges<NoInfer<Payload>>,
+  name: NameIfChanged<NoInfer<Payload>>,
   options?: QueueOptions<NoInfer<Payload>> & {
     readonly schema?: undefined
     readonly codec?: undefined

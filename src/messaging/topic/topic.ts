@@ -20,12 +20,12 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
-import type { AsJson, Codec, IfJsonChanges } from '../../ports/values/codec.ts'
+import type { AsJson, Codec } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { senders } from '../dispatch/senders.ts'
-import { type Payloads, payloadsOf } from '../queue/payloads.ts'
+import { type NameIfChanged, type Payloads, payloadsOf } from '../queue/payloads.ts'
 import { checkGroup, type Group, type GroupOptions, groupPart } from './group.ts'
 import { type OpenedLog, openedLog } from './opened-log.ts'
 import {
@@ -106,7 +106,7 @@ const topicNames = optionNames<TopicOptions<unknown>>(
 /** Defines a topic whose payload type JSON changes: handlers get a `Date` as a string. Use `codec` to keep it. */
 export function topic<Payload = unknown>(
   node: HoldfastNode,
-  name: string & IfJsonChanges<NoInfer<Payload>>,
+  name: NameIfChanged<NoInfer<Payload>>,
   options?: TopicOptions<NoInfer<Payload>> & {
     readonly schema?: undefined
     readonly codec?: undefined

@@ -8,12 +8,12 @@
  * an outbox is for, which also needs fewer writes. Take this one if your database should not hold the messages.
  */
 
-import { errorFields, errorMessage } from '../../errors/describe-error.ts'
+import { errorFields } from '../../errors/describe-error.ts'
+import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
 import {
   ConfigurationError,
   DeadlineExceededError,
   InvalidArgumentError,
-  OutcomeUnknownError,
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
@@ -81,7 +81,7 @@ export interface HalfMessage {
 export interface TransactionalMessage<Payload, Options extends EntryOptions = SendOptions> {
   /**
    * Stores the message unseen, then calls `work`. Resolves when that is over. What `work` throws is thrown on, but
-   * if it says that nothing happened although the transaction has committed, it becomes the cause of `outcome-unknown`.
+   * if it says that nothing happened although the transaction has committed, its outcome becomes `unknown`.
    * Each call is an
    * attempt of its own: with the same `id` the message counts once, and `work` runs again.
    */
@@ -221,9 +221,7 @@ function sender(
       await work(message)
     } catch (error) {
       const isRolledBack = (await conclude(opened, half, state)) === 'rolled-back' || !mayCommit
-      throw isRolledBack || outcomeOf(error) === 'unknown'
-        ? error
-        : failedAfterCommit(name, state.id, error)
+      throw isRolledBack ? error : afterPossibleEffect(error)
     }
     if ((await conclude(opened, half, state)) !== 'rolled-back') return
     throw new InvalidArgumentError(
@@ -293,12 +291,5 @@ function tooLate(name: string, id: string): DeadlineExceededError {
   return new DeadlineExceededError(
     'not-applied',
     `message "${id}" of "${name}" was rolled back, since its transaction took longer than timeoutMs; roll it back, too`,
-  )
-}
-
-function failedAfterCommit(name: string, id: string, cause: unknown): OutcomeUnknownError {
-  return new OutcomeUnknownError(
-    `the work of "${name}" failed, but its transaction may have committed, and then message "${id}" is sent: ${errorMessage(cause)}`,
-    { cause },
   )
 }

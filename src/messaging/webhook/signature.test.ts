@@ -47,3 +47,11 @@ it('a secret that is none is refused, and not shown', async () => {
   await expect(sending).rejects.toThrow(/no secret at 0/)
   await expect(sending).rejects.not.toThrow(/hunter2/)
 })
+
+it('a signed body that is not JSON is genuine, whichever secret signed it', async () => {
+  const form = 'order=7&status=paid'
+  for (const secret of secrets) {
+    const signed = request(signedHeaders([secret], 'order-7', nowMs, form), form)
+    expect(await verifyWebhook(signed, { secrets })).toMatchObject({ body: form })
+  }
+})

@@ -8,7 +8,6 @@
  * receiver may never come back: then the webhook is given up, and waits 30 days for `redrive`.
  */
 
-import { requireAwaited } from '../queue/payloads.ts'
 import { KeyReusedError } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import {
@@ -37,6 +36,7 @@ import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { checkPage } from '../queue/dead-letters.ts'
+import { requireAwaited } from '../queue/payloads.ts'
 import { requireAllowed, requireKeyName, requireUrl, requireWebhookId } from './destination-url.ts'
 import type { WebhookState } from './schedule.ts'
 import { requireSecrets } from './signature.ts'
