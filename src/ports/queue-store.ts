@@ -116,7 +116,7 @@ export interface ReceiveOptions {
    * whole queue takes the longest that was asked for. `ttlMinMs` to 86_400_000.
    */
   readonly ttlMs: number
-  /** Is told when the engine fails or stops answering, and when it works again. */
+  /** Is told when the engine fails or stops answering, and when it works again. A driver may report that by itself instead. */
   readonly outage?: Outage | undefined
 }
 

@@ -258,7 +258,11 @@ function outboxPart(
     async start() {
       const database = await open()
       await stream?.prepare(runtime, String(identity))
-      leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })
+      leases ??= leaseHolder(runtime, await node.port('leases'), {
+        ttlMs,
+        observer,
+        subject: `outbox "${name}"`,
+      })
       relaying ??= relayLoop({
         node,
         name,

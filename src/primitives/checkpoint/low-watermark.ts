@@ -11,17 +11,19 @@
  * exist. Moving the checkpoint is a durable write, so it is done once for many items: after `flushEvery` of
  * them or `flushAfterMs`, whichever is first. Both only bound how much is repeated after a crash.
  */
+
 import {
   CancelledError,
   ClosedError,
   InvalidArgumentError,
-  isHoldfastError,
   LeaseLostError,
   LimitExceededError,
 } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Checkpoint } from './checkpoint.ts'
 
 export interface LowWatermarkOptions {
@@ -62,6 +64,13 @@ interface Waiter {
   readonly refuse: (reason: unknown) => void
 }
 
+const watermarkNames = optionNames<LowWatermarkOptions>({
+  windowMax: true,
+  flushEvery: true,
+  flushAfterMs: true,
+  observer: true,
+})
+
 export function lowWatermark(
   runtime: Runtime,
   checkpoint: Checkpoint,
@@ -69,11 +78,17 @@ export function lowWatermark(
 ): LowWatermark {
   const { windowMax = 1_000, flushEvery = 100, flushAfterMs = 1_000 } = options
   const { observer = silentObserver } = options
+  checkOptionNames({ observer }, 'lowWatermark()', options, watermarkNames)
   requireInteger('windowMax', windowMax, 1, 100_000)
   requireInteger('flushEvery', flushEvery, 1, 100_000)
   requireInteger('flushAfterMs', flushAfterMs, 1, 3_600_000)
   const { name, generation } = checkpoint
   const lost = new AbortController()
+  const task = `storing position "${name}"`
+  const storing = outage(
+    { runtime, observer },
+    { task, fields: { name }, failedEvent: 'positionFlushFailed' },
+  )
   /** Begun and not passed, in growing order; true: finished. */
   const window = new Map<bigint, boolean>()
   const waiters = new Set<Waiter>()
@@ -151,12 +166,8 @@ export function lowWatermark(
 
   function flushInBackground(): void {
     runtime.tasks.spawn('position-flush', async () => {
-      await flush().catch((error: unknown) => {
-        if (!isHoldfastError(error)) throw error
-        // The store is out of reach: the checkpoint lags, nothing is lost. Try again in a while.
-        observer.event('positionFlushFailed', { name, error: error.message })
-        flushLater()
-      })
+      // `track` reports a failure. The checkpoint lags until the next attempt, and nothing is lost.
+      await storing.track(flush()).catch(flushLater)
     })
   }
 

@@ -2,6 +2,7 @@
  * Reads the partitions of one log: what is asked in one turn of the event loop travels together, and who waits is
  * woken by change notifications. All who wait in vain look again together, once in five seconds.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { Position, ReadPage } from '../../../ports/log-store.ts'
 import { notifier, subscribers } from '../../../runtime/notifier.ts'
@@ -115,5 +116,5 @@ function nextLookMs(nowMs: number): number {
 
 function changedNothing(error: unknown): never {
   if (!isHoldfastError(error) || outcomeOf(error) !== 'unknown') throw error
-  throw new UnavailableError(`the log could not be read: ${error.message}`, { cause: error })
+  throw new UnavailableError(`the log could not be read: ${errorMessage(error)}`, { cause: error })
 }

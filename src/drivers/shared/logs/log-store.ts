@@ -2,8 +2,10 @@
  * LogStore over a log engine: checks arguments, gathers what one turn of the event loop appends, and removes now and
  * then what has outlived its time.
  */
+
 import { ClosedError } from '../../../errors.ts'
 import type { LogEntry, LogShape, Position } from '../../../ports/log-store.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { turnBatch } from '../turn-batch.ts'
 import {
@@ -135,16 +137,11 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
 function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
   const { clock, timers } = runtime
   const notifications = logNotifications(engine, name)
-  let known: Promise<LogShape> | undefined
+  const found = openOnce(() => engine.declare(name, {}))
+  let declared: Promise<LogShape> | undefined
   let sweepAtMs = clock.monotonicMs() + sweepEveryMsMin
 
-  function shape(): Promise<LogShape> {
-    known ??= engine.declare(name, {}).catch((error: unknown) => {
-      known = undefined
-      throw error
-    })
-    return known
-  }
+  const shape = (): Promise<LogShape> => declared ?? found()
 
   async function sweepNow(nowMs: number): Promise<void> {
     sweepAtMs = nowMs + sweepEveryMsMax
@@ -177,7 +174,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
     append,
     shape,
     declared(made) {
-      known = Promise.resolve(made)
+      declared = Promise.resolve(made)
     },
     sweep,
   }
