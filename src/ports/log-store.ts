@@ -14,7 +14,7 @@
  *
  * Durations are whole milliseconds; text and errors are as in `QueueStore`.
  */
-import type { Outage } from '../runtime/lifecycle/outage.ts'
+import type { OutageReports } from './driver.ts'
 
 export interface LogStore {
   readonly capabilities: LogCapabilities
@@ -138,7 +138,7 @@ export interface JoinOptions {
   /** Where a group begins that nobody has ever joined; a `Date` as `at` finds it. Default `oldest`. */
   readonly begin?: 'oldest' | 'newest' | Date
   /** Is told when heartbeats fail or get no answer, and when they work again. */
-  readonly outage?: Outage | undefined
+  readonly outage?: OutageReports | undefined
 }
 
 export interface Partition {

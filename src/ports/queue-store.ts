@@ -15,7 +15,7 @@
  * `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (out of range),
  * `CapabilityMissingError` (asked for what the engine refuses) or `ClosedError`, and nothing else.
  */
-import type { Outage } from '../runtime/lifecycle/outage.ts'
+import type { OutageReports } from './driver.ts'
 
 export interface QueueStore {
   readonly capabilities: QueueCapabilities
@@ -117,7 +117,7 @@ export interface ReceiveOptions {
    */
   readonly ttlMs: number
   /** Is told when the engine fails or stops answering, and when it works again. A driver may report that by itself instead. */
-  readonly outage?: Outage | undefined
+  readonly outage?: OutageReports | undefined
 }
 
 export interface Receiver {

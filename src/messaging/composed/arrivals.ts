@@ -3,11 +3,11 @@
  * there already, is the rest of a long delay still to come?
  */
 
+import type { OutageReports } from '../../ports/driver.ts'
 import type { Delivery, QueueMessage, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { sleep } from '../../runtime/index.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { IdNotes } from './id-notes.ts'
 import { attemptsHeader, noteHeader, type OwnHeaders, withoutOwnHeaders } from './own-headers.ts'
 
@@ -15,7 +15,7 @@ export interface ArrivalOptions {
   readonly runtime: Runtime
   readonly notes: IdNotes
   readonly receiver: Receiver
-  readonly outage?: Outage | undefined
+  readonly outage?: OutageReports | undefined
   keyOf(id: string): string
   publish(message: QueueMessage): Promise<unknown>
   settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
