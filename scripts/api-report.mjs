@@ -16,14 +16,17 @@ import { finish, root } from './sources.mjs'
 
 const reports = join(root, 'tests/api')
 
-function exportLines(folder) {
-  const { entries, checker, isOurs } = publicApi(folder)
+function exportLines(folder, condition) {
+  const { entries, checker, isOurs } = publicApi(folder, condition)
 
   /** The members of a union are those of all its parts; a union of strings has its values. */
   function membersOf(type) {
     if (type.isUnion()) return type.types.flatMap(membersOf)
     if (type.isStringLiteral()) return [` = ${JSON.stringify(type.value)}`]
-    const members = checker.getPropertiesOfType(type).filter(isOurs)
+    // Members of a mapped type have no declaration.
+    const members = checker
+      .getPropertiesOfType(type)
+      .filter((one) => !one.declarations || isOurs(one))
     return members.filter(({ name }) => !/^(__@|#)/.test(name)).map(({ name }) => `.${name}`)
   }
 
@@ -89,12 +92,14 @@ if (mode === '--release') {
   const report = await reportOf(root)
   if (mode !== '--check') writeFileSync(current, report)
   const present = new Set(report.split('\n'))
+  // Type names that 0.2 gave another meaning keep that of 0.1 under a custom condition.
+  const of01 = new Set(exportLines(root, 'holdfast-0.1'))
   const removed = readdirSync(reports)
     .filter((name) => /^\d.*\.txt$/.test(name))
     .flatMap((name) =>
       readFileSync(join(reports, name), 'utf8')
         .split('\n')
-        .filter((line) => !present.has(line))
+        .filter((line) => !present.has(line) && !(name === '0.1.txt' && of01.has(line)))
         .map((line) => `release ${name.slice(0, -4)} had this; restore and deprecate it: ${line}`),
     )
   const isStale = readFileSync(current, 'utf8') !== report

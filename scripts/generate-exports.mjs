@@ -14,7 +14,11 @@ import { root } from './sources.mjs'
 const target = (folder) => {
   const [esm, cjs] = ['dist', 'dist/cjs'].map((build) => `./${posix.join(build, folder, 'index')}`)
   const canRequireEsm = ['module-sync', 'module', 'bun', 'deno'].map((name) => [name, `${esm}.js`])
+  // With this custom condition, TypeScript gives the names that changed their meaning the types of 0.1.
+  const former = `compat/declarations/${folder || 'index'}`
+  const hasFormer = existsSync(join(root, `src/${former}.ts`))
   return {
+    ...(hasFormer && { 'holdfast-0.1': { types: `./dist/${former}.d.ts` } }),
     require: { types: `${cjs}.d.ts`, ...Object.fromEntries(canRequireEsm), default: `${cjs}.js` },
     default: { types: `${esm}.d.ts`, default: `${esm}.js` },
   }

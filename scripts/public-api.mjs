@@ -5,12 +5,15 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 
-function entryPoints(folder) {
+function entryPoints(folder, condition) {
   const { exports } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   const typesOf = (target) => target.types ?? typesOf(target.import ?? target.default)
   return Object.entries(exports)
     .filter(([, target]) => typeof target === 'object')
-    .map(([path, target]) => [`holdfast${path.slice(1)}`, join(folder, typesOf(target))])
+    .map(([path, target]) => [
+      `holdfast${path.slice(1)}`,
+      join(folder, typesOf(target[condition] ?? target)),
+    ])
 }
 
 /** For authors of drivers, protocols and checkers. */
@@ -20,8 +23,8 @@ export const isLowLevel = (path) =>
   )
 
 /** @returns `entries` of `{ path, file, exported }`, where `exported` has `{ name, symbol, isValue }`. */
-export function publicApi(folder) {
-  const points = entryPoints(folder)
+export function publicApi(folder, condition) {
+  const points = entryPoints(folder, condition)
   const program = ts.createProgram(
     points.map(([, file]) => file),
     { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ESNext, strict: true, types: [] },

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
+import { exitCodeFor } from '../compat/features/command-line.ts'
 import { nearest } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
@@ -16,11 +17,12 @@ for (const stream of [process.stdout, process.stderr]) stream.on('error', () => 
 
 try {
   const args = process.argv.slice(2)
-  process.exitCode = await run(args[0] === 'help' ? [...args.slice(1), '--help'] : args)
+  const code = await run(args[0] === 'help' ? [...args.slice(1), '--help'] : args)
+  process.exitCode = exitCodeFor(code, process.env)
 } catch (error) {
   const message = error instanceof Error ? error.message : String(error)
   process.stderr.write(`holdfast: ${message.replace(/\s*\n\s*/g, ' ')}\n`)
-  process.exit(isHoldfastError(error) ? exitCodeOf[error.outcome] : 1)
+  process.exit(exitCodeFor(isHoldfastError(error) ? exitCodeOf[error.outcome] : 1, process.env))
 }
 
 async function run(args: readonly string[]): Promise<number> {

@@ -30,14 +30,23 @@ const hostile: Readonly<Record<string, unknown>> = {
 /** Entry points that stand on the node; the others are for authors of drivers, protocols and tests. */
 const inner = /^\.\/(cli|ports|primitives|protocol|runtime|testing|verification|package)/
 
+const deprecated = new Set(
+  `withLock lockAll listLocks evictLock RejectMessageError SagaRefusal sagaEngine effectOnce effectTables
+  purgeEffects compose nextPauseMs retryBudget retryPolicy timeoutPolicy fixedEndpoints`.split(
+    /\s+/,
+  ),
+)
+
 async function exported(): Promise<readonly string[]> {
   const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as { exports: object }
   const names: string[] = []
   for (const [entry, built] of Object.entries(manifest.exports)) {
-    if (inner.test(entry)) continue
-    const path = new URL(built.default.replace(/dist(.*)js$/, '..$1ts'), import.meta.url).pathname
+    // The deprecated API of 0.1 has its own tests.
+    if (inner.test(entry) || built.default.default.includes('/compat/')) continue
+    const path = new URL(built.default.default.replace(/dist(.*)js$/, '..$1ts'), import.meta.url)
+      .pathname
     const module: Record<string, unknown> = await import(/* @vite-ignore */ path)
-    names.push(...functionsOf(module))
+    names.push(...functionsOf(module).filter((name) => !deprecated.has(name)))
   }
   return names
 }

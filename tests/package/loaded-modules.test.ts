@@ -29,3 +29,38 @@ it("import 'holdfast' loads fewer than 70 modules", () => {
   // What only some programs need is loaded when they first use it.
   expect(loaded.filter((url) => /sqlite|network/.test(url))).toEqual([])
 })
+
+it.each([
+  ['holdfast', 3],
+  ['holdfast/coordination', 2],
+  ['holdfast/messaging', 3],
+  ['holdfast/services', 0],
+  ['holdfast/resilience', 6],
+  ['holdfast/transactions', 9],
+  ['holdfast/drivers/cluster', 2],
+  ['holdfast/testing', 6],
+])("import '%s' loads at most %i modules of the API of 0.1", (path, most) => {
+  const loaded = loadedBy(`import '${path}'`).filter((url) => url.includes('/dist/compat/'))
+  expect(loaded.length, loaded.join('\n')).toBeLessThanOrEqual(most)
+})
+
+it('a running program loads none of the code behind the API of 0.1', () => {
+  const loaded = loadedBy(`
+    import { holdfast } from 'holdfast'
+    import { lock } from 'holdfast/coordination'
+    import { sqlite } from 'holdfast/drivers/sqlite'
+    import { queue } from 'holdfast/messaging'
+    import { mkdtempSync, rmSync } from 'node:fs'
+    import { tmpdir } from 'node:os'
+    const folder = mkdtempSync(tmpdir() + '/holdfast-modules-')
+    const node = await holdfast({ namespace: 'new', otherwise: sqlite(folder + '/new.db') })
+    await node.start()
+    await queue(node, 'orders').send(1)
+    await lock(node, 'invoice', { ttlMs: 10_000 }).run('42', () => {})
+    await node.stop()
+    rmSync(folder, { recursive: true })`)
+  expect(loaded).toContainEqual(expect.stringMatching(/sqlite\/queues/))
+  const heavy =
+    /dist\/compat\/(stores|services|node\/methods|restored\/(kernels|engines|coordination))/
+  expect(loaded.filter((url) => heavy.test(url))).toEqual([])
+})

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { renamedScenarios } from '../../compat/features/command-line.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { NamedScenario } from '../../testing/scenarios/registry.ts'
 import type { SimulateOptions } from '../../testing/simulator/world.ts'
@@ -32,16 +33,19 @@ export async function knownScenarios(): Promise<readonly (readonly [string, stri
   return all.sort(([one], [other]) => (one < other ? -1 : 1))
 }
 
+const currentName = (target: string): string => renamedScenarios.get(target) ?? target
+
 /** The file behind a target that is no name. */
 export async function scenarioFile(target: string): Promise<string | undefined> {
-  const known = (await knownScenarios()).some(([name]) => name === target)
+  const known = (await knownScenarios()).some(([name]) => name === currentName(target))
   return known ? undefined : resolve(target)
 }
 
 /** @throws {InvalidArgumentError} there is no such scenario, or the module exports none. */
 export async function loadScenario(target: string): Promise<NamedScenario> {
   const scenarios = await builtIn()
-  const known = Object.hasOwn(scenarios, target) ? scenarios[target] : undefined
+  const name = currentName(target)
+  const known = Object.hasOwn(scenarios, name) ? scenarios[name] : undefined
   if (known !== undefined) return known
   if (target === 'shop' && existsSync(fileURLToPath(shop.module))) {
     return scenarioIn(target, shop.about, await import(shop.module.href))

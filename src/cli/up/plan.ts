@@ -2,6 +2,7 @@
  * A plan says what `holdfast up` keeps alive: services, how many instances of each, and how to start
  * one. It is plain data exported as `plan` by a JavaScript module.
  */
+import { formerDriver } from '../../compat/features/command-line.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 
@@ -53,6 +54,7 @@ export function withDrivers(plan: Plan, names: DriverNames): Plan {
   const known = [defaultDriver, ...Object.keys(drivers)]
   for (const port of ['otherwise', ...chosenPorts] as const) {
     const name = names[port]
+    if (name === formerDriver) continue
     if (known.includes(name) || engines.some((engine) => name.startsWith(`${engine}://`))) continue
     const offered = [...known, ...engines.map((engine) => `${engine}://…`)].join(', ')
     throw new InvalidArgumentError(`--${port} is "${name}"; plan "${plan.name}" offers ${offered}`)

@@ -1,4 +1,5 @@
-export { type ClusterOptions, type ClusterStores, cluster, clusterStores } from './cluster.ts'
+export { clusterStores } from '../../compat/features/cluster.ts'
+export { type ClusterOptions, type ClusterStores, cluster } from './cluster.ts'
 export type { ClusterCredentials, ClusterCredentials as ClusterSecret } from './credentials.ts'
 export { type ClusterMember, type ClusterMemberOptions, clusterMember } from './member.ts'
 export {

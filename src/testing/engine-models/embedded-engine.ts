@@ -9,6 +9,7 @@
 
 import type { WorkStore } from '../../compat/restored/ports/work-store.ts'
 import { withWork } from '../../compat/simulation/engines.ts'
+import { answeringBoth } from '../../compat/stores/lease-answers.ts'
 import {
   type Link,
   type LinkOptions,
@@ -132,7 +133,10 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       process.kill()
       process.restart()
     },
-    connect,
+    connect(runtime, asked) {
+      const stores = connect(runtime, asked)
+      return Object.assign(stores, { leases: answeringBoth(stores.leases) })
+    },
     open: async ({ runtime, namespace }) => connect(runtime, { namespace }),
   }
 }

@@ -1,5 +1,7 @@
 // Types of 0.1 whose names now have another meaning at their import path.
 
+export type { Applied, Participant } from '../../../transactions/participant/participant.ts'
+export type { DriverNames, ServiceContext } from '../../features/command-line.ts'
 export type {
   Idempotency,
   IdempotencyOptions,
@@ -39,3 +41,4 @@ export type {
 export type { Policy } from '../../restored/resilience/policy.ts'
 export type { RetryOptions } from '../../restored/resilience/retry.ts'
 export type { StepContext } from '../../restored/saga/definition.ts'
+export { storesOf01 } from '../../stores/stores-of-01.ts'

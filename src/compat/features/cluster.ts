@@ -1,0 +1,19 @@
+/**
+ * `clusterStores` of `holdfast/drivers/cluster`, for programs of both releases.
+ */
+import {
+  type ClusterOptions,
+  type ClusterStores,
+  clusterStores as currentStores,
+} from '../../drivers/cluster/cluster.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { answeringBoth, type LeaseStoreOfBoth } from '../stores/lease-answers.ts'
+
+/** The stores of one namespace, for a process that does not use `holdfast()`. Connects on first use. */
+export function clusterStores(
+  runtime: Runtime,
+  options: ClusterOptions & { readonly namespace: string },
+): ClusterStores & { readonly leases: LeaseStoreOfBoth } {
+  const stores = currentStores(runtime, options)
+  return { ...stores, leases: answeringBoth(stores.leases) }
+}

@@ -1,0 +1,43 @@
+/**
+ * `clusterStores()` and `world.embedded().connect()` have one signature in both releases, but `leases.acquire` of 0.1
+ * returned the lease or `undefined`, and the current one returns `{ lease }` or `{ askAgainInMs }`. A granted answer
+ * can be both. A refusal cannot be `undefined` and an object, so using it as a lease throws.
+ */
+import { LeaseLostError } from '../../errors.ts'
+import type {
+  Lease,
+  LeaseAnswer,
+  LeaseRequest,
+  LeaseStore,
+  Released,
+} from '../../ports/lease-store.ts'
+
+export interface LeaseStoreOfBoth extends LeaseStore {
+  release(...values: Parameters<LeaseStore['release']>): Promise<Released>
+  /** @deprecated Pass `answer.lease`. */
+  release(answer: LeaseAnswer): Promise<Released>
+}
+
+const fields = ['name', 'token', 'attemptId', 'validUntilMs'] as const
+
+export function answeringBoth(store: LeaseStore): LeaseStoreOfBoth {
+  const acquire: LeaseStore['acquire'] = async (request) => {
+    const answer = { ...(await store.acquire(request)) }
+    for (const field of fields) {
+      const get = (): unknown => {
+        if (answer.lease !== undefined) return answer.lease[field]
+        throw new LeaseLostError(
+          `the lease "${request.name}" was refused; check answer.lease, or wrap the stores in storesOf01() of holdfast/compat`,
+        )
+      }
+      Object.defineProperty(answer, field, { get })
+    }
+    return answer
+  }
+  return {
+    ...store,
+    acquire,
+    release: async (lease: LeaseAnswer | Lease, next?: LeaseRequest) =>
+      store.release(lease as Lease, next),
+  }
+}
