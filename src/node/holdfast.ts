@@ -81,6 +81,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     endpoint: { listen, advertise, tls: hidden(options.tls) },
     signal: over.signal,
     port: ports.port,
+    hasEngine: ports.hasEngine,
     on: events.on,
     emit: events.emit,
     findPart: parts.find,

@@ -19,6 +19,7 @@ import type { WrapStore } from './encryption/stores.ts'
 
 export interface PortOpener {
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
+  hasEngine(name: Port): boolean
   /** Closes what was opened, all of it, whatever fails on the way. @returns the failures. */
   close(): Promise<readonly unknown[]>
 }
@@ -82,6 +83,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   }
 
   const opener: PortOpener = {
+    hasEngine: (name) => Object.hasOwn(namedFor(name)?.offers ?? {}, name),
     async port(name) {
       requireText('name of the port', name, 100)
       if (closed) throw new ClosedError(`the node was stopped; its ${name} are closed`)

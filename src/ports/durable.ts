@@ -42,7 +42,11 @@ export interface DurableView<End> {
     readonly endedAtMs?: number
     /** The last failure. */
     readonly error?: string
+    /** The stack traces of that failure and its causes. */
+    readonly errorStack?: string
   }[]
+  /** Why it is parked. */
+  readonly reason?: string
   readonly end?: End
 }
 

@@ -81,6 +81,8 @@ export interface HoldfastNode extends Running {
   emit<Name extends keyof Events>(name: Name, event: Events[Name]): void
   /** The store behind a port, opened when first asked for. */
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
+  /** Was an engine that offers this port configured? Opens nothing. */
+  hasEngine(name: Port): boolean
   /**
    * The part of this kind and name: made once, started and stopped with the node.
    * @param options other ones under the same name are `invalid-argument`. Plain options are compared by value,

@@ -69,23 +69,23 @@ export { transaction } from './isolation/transaction.ts'
 export type { Applied, DatabaseParticipant } from './participant/database-participant.ts'
 export type {
   AsyncParticipant,
+  EffectResult,
   Participant,
   ParticipantOptions,
   SyncParticipant,
   SyncTransaction,
 } from './participant/node-participant.ts'
 export type { Undone } from './participant/participant.ts'
-export type { RetainedOptions, TransactionOptions } from './saga/definition.ts'
+export type { Branch, NestedSaga, Saga } from './saga/saga.ts'
 export type {
   Answer,
-  Branch,
   CompensateContext,
-  NestedSaga,
-  Saga,
   SagaStep,
   StepContext,
+  StoredResult,
   With,
-} from './saga/saga.ts'
+} from './steps/step.ts'
+export type { RetainedOptions, TransactionOptions } from './steps/transaction-options.ts'
 export type { Tcc, TccStep } from './tcc/tcc.ts'
 export { tcc } from './tcc/tcc.ts'
 export type { ThreePhaseOptions } from './three-phase-commit/three-phase-commit.ts'

@@ -58,7 +58,7 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     logins = sessions<Login>(node, 'logins', {
       schema,
       idleMs: 3_600_000,
-      owner: ({ user }) => user,
+      owner: ({ user }) => (user === 'guest' ? undefined : user),
     })
     const rate = tokenBucket({ count: 1, everyMs: 86_400_000 })
     server = await start({
@@ -117,13 +117,15 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
   const replayed = { 'idempotent-replayed': 'true' }
 
   it.each([
-    [new UnavailableError('down'), 503],
-    [new OutcomeUnknownError('no answer'), 504],
-    [new InvalidArgumentError('wrong'), 400],
-    [refuse('sold out'), 409],
-  ])('%s is a problem document with the status %i', async (error, status) => {
+    [new UnavailableError('down'), 504, 'unknown'],
+    [new OutcomeUnknownError('no answer'), 504, 'unknown'],
+    [new InvalidArgumentError('wrong'), 400, 'unknown'],
+    [refuse('sold out'), 409, 'not-applied'],
+  ])('%s out of a handler has the status %i and the outcome %s', async (error, status, outcome) => {
     handler = () => Promise.reject(error)
-    expect(await post('plain')).toMatchObject(problem(status, error.code))
+    const reply = await post('plain')
+    expect(reply).toMatchObject(problem(status, error.code))
+    expect([reply.json.outcome, reply.headers['retry-after']]).toEqual([outcome, undefined])
   })
 
   it('TR-2: a request is a span that holds its handler, behind a body parser and other middleware', async () => {
@@ -132,7 +134,7 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     const body = JSON.stringify(['a'.repeat(90_000)])
     await (await fetch(new URL('/plain?secret', url), { method: 'POST', headers, body })).text()
     await expect.poll(() => outline(traces), patiently).toEqual(['POST /plain!', '.handler!'])
-    const attributes = { 'url.path': '/plain', 'http.response.status_code': 503 }
+    const attributes = { 'url.path': '/plain', 'http.response.status_code': 504 }
     expect(traces.read(traceId)?.spans[0]).toMatchObject({ kind: 'server', attributes })
   })
 
@@ -224,12 +226,24 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     expect(new Set(calls.map(({ requestId }) => requestId)).size).toBe(3)
   })
 
+  it('IK-2: a guest never gets the response of another, and keeps its own across a new session id', async () => {
+    const [one, other] = [await login('guest'), await login('guest')]
+    handler = ({ session }) => session.renew()
+    const cookie = (await post('once', { ...key, ...one })).cookies[0]?.split(';')[0]
+    expect((await post('once', { ...key, cookie })).headers).toMatchObject(replayed)
+    for (const stranger of [other, {}]) {
+      expect(await post('once', { ...key, ...stranger })).toMatchObject(problem(422, 'id-reused'))
+    }
+  })
+
   it('IK-5: a refusal is stored, an outage and a 403 are not', async () => {
     handler = ({ httpError }) =>
       Promise.reject(
         [new UnavailableError('down'), httpError(403)][calls.length - 1] ?? refuse('sold out'),
       )
-    for (const status of [503, 403, 409, 409]) expect((await post('once', key)).status).toBe(status)
+    for (const status of [504, 403, 409, 409]) expect((await post('once', key)).status).toBe(status)
+    // The first attempt may have had an effect.
+    expect((await post('once', key)).json.outcome).toBe('unknown')
     expect(calls.map(({ requestId }) => requestId)).toEqual(Array(3).fill(calls[0]?.requestId))
   })
 
@@ -373,9 +387,12 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     const cookie = await login('ann')
     handler = () => node.stop({ drainMs: 0 }).then(() => ({ charged: true }))
     expect(await post('once', key)).toMatchObject({ status: 201, json: { charged: true } })
-    expect(await post('once', key)).toMatchObject(problem(503, 'closed'))
+    expect(await post('once', key)).toMatchObject({
+      status: 503,
+      json: { code: 'closed', outcome: 'not-applied' },
+    })
     handler = async ({ session }) => session.require()
-    expect(await post('plain', cookie)).toMatchObject({ ...problem(503, 'closed'), cookies: [] })
+    expect(await post('plain', cookie)).toMatchObject({ ...problem(504, 'closed'), cookies: [] })
     expect([await probe('/healthz'), await probe('/readyz')]).toEqual([503, 503])
   })
 })

@@ -29,7 +29,7 @@ export const commits = [
     'cancel-not-remembered',
     'commit',
     'participant/node-participant.ts',
-    "if (state === 'applied') yield work()",
+    "if (state === 'applied') requireDone(yield work())",
     "if (state === 'applied') return yield work()",
     'a cancel that comes twice gives back twice',
   ),

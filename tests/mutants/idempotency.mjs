@@ -40,8 +40,8 @@ export const once = [
     'lost-claim-forgets-progress',
     'idempotency',
     `${keys}/idempotent-keys.ts`,
-    'owner, saved: before?.saved }',
-    'owner }',
+    'saved: before?.saved,',
+    '',
     'a new attempt begins from the start, whatever the last one had saved',
   ),
   mutant(

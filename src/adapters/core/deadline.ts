@@ -2,18 +2,24 @@
  * Request deadline: aborts the handler's signal when the client has gone or the time is over, and answers 504.
  * A response that has begun in time, such as a download, may take as long as it needs.
  */
+
 import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
 import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { problemOf } from '../../services/http/problem.ts'
 import { addSignal, jsonReply, type Step, within } from './exchange.ts'
+import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface DeadlineOptions {
   /** How long may the work take? 1 to 86_400_000. */
   readonly timeoutMs: number
 }
 
+const names = optionNames<DeadlineOptions>({ timeoutMs: true })
+
 export function deadlineStep(options: DeadlineOptions): Step {
   requireGiven('options of deadline', options)
+  checkMiddlewareOptions('deadline', options, names)
   const { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
   return async (exchange) => {

@@ -49,6 +49,27 @@ export interface ExchangeState extends Partial<RequestValues> {
   isCaptured?: boolean
   /** A step has answered, so no handler may begin. */
   isAnswered?: boolean
+  /** An earlier attempt with the same idempotency key may have taken effect. */
+  isRetry?: boolean
+  /** What a step threw before the handler began. */
+  middlewareError?: unknown
+  /** Names the session that the request came with, also that of a guest. */
+  identifySession?(): Promise<string | undefined>
+}
+
+export const safeMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
+
+/** Runs a step, and notes its error: that one is known to come before the handler. */
+export async function runStep<Request>(
+  step: Step<Request>,
+  exchange: Exchange<Request>,
+): Promise<void> {
+  try {
+    await step(exchange)
+  } catch (error) {
+    exchange.state.middlewareError = error
+    throw error
+  }
 }
 
 export interface Reply {

@@ -3,8 +3,11 @@
  * end of `node.start()` to the beginning of `node.stop()`. Neither asks an engine: its outage would take all
  * replicas out of service at once.
  */
+
 import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { jsonReply, type Step, within } from './exchange.ts'
 
 export interface HealthOptions {
@@ -12,12 +15,15 @@ export interface HealthOptions {
   readonly ready?: () => boolean | Promise<boolean>
 }
 
+const names = optionNames<HealthOptions>({ ready: true }, { readiness: 'ready' })
 const probeTimeoutMs = 1_000
 const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' }
 
 export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
   requireNode(node)
   requireOptions('options of health', options)
+  checkOptionNames(node, 'health', options, names)
+  const check = outage(node, { task: 'readiness check', answerWithinMs: probeTimeoutMs })
   const { ready = () => true } = options ?? {}
   requireFunction('ready', ready)
   const part = node.part('health', 'probes', {}, () => ({
@@ -34,7 +40,7 @@ export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
     if (!part.hasBegun) return false
     // A repeated start waits for all parts, and throws once the node is stopping.
     await node.start()
-    return ready()
+    return check.track((async () => ready())())
   }
 
   return async (exchange) => {

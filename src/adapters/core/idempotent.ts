@@ -5,6 +5,7 @@
  * Not promised: that the handler runs once. After a server error or the death of its process it runs again, with
  * the same `requestId`.
  */
+
 import { createHash } from 'node:crypto'
 import { isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
 import {
@@ -13,8 +14,16 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
+import type { Codec } from '../../ports/values/codec.ts'
 import { problem } from '../../services/http/problem.ts'
-import type { Idempotency, IdempotentAttempt } from '../../transactions/idempotency/idempotency.ts'
+import {
+  type Idempotency,
+  type IdempotentAttempt,
+  type IdempotentRunOptions,
+  misuseContext,
+  requestScope,
+} from '../../transactions/idempotency/idempotency.ts'
 import {
   addSignal,
   bodyBytesMax,
@@ -22,13 +31,15 @@ import {
   jsonReply,
   type Reply,
   type Step,
+  safeMethods,
   within,
 } from './exchange.ts'
+import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface IdempotentOptions<Request> {
   /**
    * Whose request it is: the keys of two owners never meet. Default: the owner of the session. Without an owner all
-   * callers share the keys, and a repeat must have the same `Authorization` header.
+   * callers share the keys, and a repeat must have the same `Authorization` header and the same guest session.
    */
   readonly owner?: (request: Request) => string
   /** A handler without a response loses the key after this time. 1 to 86_400_000. Default 300_000. */
@@ -38,7 +49,10 @@ export interface IdempotentOptions<Request> {
 /** A format: the body is in base64. */
 type StoredReply = Omit<Reply, 'body'> & { readonly body: string }
 
-const safeMethods = new Set(['GET', 'HEAD', 'OPTIONS'])
+const names = optionNames<IdempotentOptions<unknown>>(
+  { owner: true, holdMaxMs: true },
+  { scope: 'owner', timeoutMs: 'holdMaxMs' },
+)
 /** Like server errors, these say nothing final about the request. */
 const transientStatuses = new Set([401, 403, 408, 425, 429])
 const unstoredHeaders = /^(set-cookie|date|connection|keep-alive|ratelimit.*)$/
@@ -49,11 +63,12 @@ const invalid = (status: number, code: string, detail: string): Reply =>
   jsonReply(problem(status, code, 'invalid', detail))
 
 export function idempotentStep<Request>(
-  idempotency: Idempotency,
+  idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Request>,
 ): Step<Request> {
   requireFunction('run of the idempotency', idempotency?.run)
   requireOptions('options of idempotent', options)
+  checkMiddlewareOptions('idempotent', options, names, Reflect.get(idempotency, misuseContext))
   const { owner: ownerOf, holdMaxMs = 300_000 } = options ?? {}
   if (ownerOf !== undefined) requireFunction('owner', ownerOf)
   requireInteger('holdMaxMs', holdMaxMs, 1, 86_400_000)
@@ -88,12 +103,23 @@ export function idempotentStep<Request>(
     const caller = owner ?? exchange.header('authorization') ?? ''
     const id = digest(JSON.stringify([owner, key])).slice(0, 32)
     state.requestId = id
-    return runOnce(exchange, id, [method, target, caller, digest(body)])
+    // In the fingerprint and not in the id: a retry whose session has changed is refused, and does not run again.
+    const guest = owner === undefined ? await state.identifySession?.() : undefined
+    return runOnce(exchange, id, [method, target, caller, digest(body)], guest)
   }
 
-  async function runOnce(exchange: Exchange, id: string, request: unknown): Promise<Reply> {
+  async function runOnce(
+    exchange: Exchange,
+    id: string,
+    request: unknown,
+    guest?: string,
+  ): Promise<Reply> {
     let own: Reply | undefined
-    async function work({ signal }: IdempotentAttempt): Promise<StoredReply> {
+    async function work({
+      signal,
+      attempt,
+    }: Pick<IdempotentAttempt, 'signal' | 'attempt'>): Promise<StoredReply> {
+      exchange.state.isRetry = attempt > 1
       if (exchange.state.isAnswered) throw new OutcomeUnknownError('the deadline has passed')
       // An attempt that lost its key may get it back. The handler does not run again for that.
       own ??= await captured(exchange, signal, holdMaxMs)
@@ -102,7 +128,9 @@ export function idempotentStep<Request>(
       throw new OutcomeUnknownError(`the handler answered ${own.status}`)
     }
     try {
-      const answer = await idempotency.run(id, request, work)
+      const answer = await (idempotency as Idempotency).run(id, request, work, {
+        [requestScope]: guest,
+      } as IdempotentRunOptions)
       if (answer.status === 'in-progress') return inProgress
       if (answer.status === 'executed' && own !== undefined) return own
       const { status, headers, body } = answer.response

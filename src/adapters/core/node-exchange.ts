@@ -7,6 +7,7 @@ import {
   type ExchangeState,
   type Reply,
   representationHeaders,
+  runStep,
   type Step,
 } from './exchange.ts'
 import { type HeldResponse, holdBack, sendInstead } from './server-response.ts'
@@ -37,7 +38,7 @@ export function passes<Request extends NodeRequest>(
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const exchange = nodeExchange(request, response, () => resolve(!exchange.state.isAnswered))
-    step(exchange).then(() => resolve(false), reject)
+    runStep(step, exchange).then(() => resolve(false), reject)
   })
 }
 
@@ -48,8 +49,16 @@ export function callbackMiddleware<Request extends NodeRequest>(
   return (request, response, next) => {
     // An error must never look like "go on", as `next(undefined)` does.
     const fail = (cause: unknown): void =>
-      next(cause instanceof Error ? cause : new Error('a middleware failed', { cause }))
+      next(isError(cause) ? cause : new Error('a middleware failed', { cause }))
     passes(step, request, response).then((goesOn) => goesOn && next(), fail)
+  }
+}
+
+function isError(thrown: unknown): thrown is Error {
+  try {
+    return thrown instanceof Error
+  } catch {
+    return false // a revoked proxy
   }
 }
 

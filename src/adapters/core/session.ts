@@ -12,8 +12,10 @@ import {
   requireOptions,
   shownValue,
 } from '../../ports/arguments.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { isForged, requireOrigins, strangePage } from '../../services/access/cross-site.ts'
 import { jsonReply, type Step } from './exchange.ts'
+import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface SessionCookieOptions {
   /** 1 to 100 letters, digits, dots, dashes and underscores. Default: `__Host-` and the name of the sessions. */
@@ -44,7 +46,18 @@ export interface RequestSession<Data> {
   delete(): Promise<void>
 }
 
-export function sessionStep<Data>(sessions: Sessions<Data>, options?: SessionCookieOptions): Step {
+const names = optionNames<SessionCookieOptions>(
+  { cookie: true, secure: true, sameSite: true, origins: true },
+  { name: 'cookie', cookieName: 'cookie' },
+)
+
+/** @param isChecked the caller has checked the names of the options, among which are its own. */
+export function sessionStep<Data>(
+  sessions: Sessions<Data>,
+  options?: SessionCookieOptions,
+  { isChecked = false }: { readonly isChecked?: boolean } = {},
+): Step {
+  if (!isChecked) checkMiddlewareOptions('withSession', options, names)
   requireFunction('renew of the sessions', sessions?.renew)
   const { name, attributes } = cookieOf(sessions.name, options)
   const pattern = new RegExp(`(?:^|;) *${name.replaceAll('.', '\\.')}=([^; ]+)`)
@@ -61,6 +74,7 @@ export function sessionStep<Data>(sessions: Sessions<Data>, options?: SessionCoo
       exchange.setHeader('cache-control', 'no-store')
     })
     exchange.state.session = session as RequestSession<unknown>
+    exchange.state.identifySession = async () => id && ((await sessions.identify?.(id)) ?? id)
     return exchange.proceed()
   }
 }

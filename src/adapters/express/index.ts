@@ -4,7 +4,9 @@
 
 import type { ErrorRequestHandler, Request, RequestHandler } from 'express'
 import type { Sessions } from '../../data/sessions/sessions.ts'
+import { errorReport } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { Codec } from '../../ports/values/codec.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
@@ -43,7 +45,7 @@ export function limited(limiter: Limiter, key: (request: Request) => string): Re
 
 /** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. Put it after authentication and the body parser. */
 export function idempotent(
-  idempotency: Idempotency,
+  idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Request>,
 ): RequestHandler {
   return callbackMiddleware<Request>(idempotentStep(idempotency, options))
@@ -62,15 +64,16 @@ export function health(node: HoldfastNode, options?: HealthOptions): RequestHand
   return callbackMiddleware<Request>(healthStep(node, options))
 }
 
-/** Answers errors with problem documents (RFC 9457). Put it after the routes. Like Express, it prints what ends in 500. */
+/** Answers errors with problem documents (RFC 9457). Put it after the routes. Like Express, it prints server errors. */
 export function problems(): ErrorRequestHandler {
   return (error, request, response, next) => {
     const state: ExchangeState = request.holdfast ?? {}
     // After a deadline Express would close the connection, which may serve the next request by now.
     if (!state.isAnswered && (response.headersSent || isHttpError(error))) return next(error)
-    const reply = errorReply(error, state)
+    const reply = errorReply(error, state, request.method)
+    const isPrinted = reply.status === 500 || (reply.status > 500 && !state.isAnswered)
     // biome-ignore lint/suspicious/noConsole: Express has no logger, and its own handler prints here.
-    if (reply.status === 500 && request.app.get('env') !== 'test') console.error(error)
+    if (isPrinted && request.app.get('env') !== 'test') console.error(errorReport(error))
     sendReply(response, reply)
   }
 }

@@ -4,7 +4,9 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Sessions } from '../../data/sessions/sessions.ts'
+import { errorReport } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { Codec } from '../../ports/values/codec.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
@@ -47,7 +49,7 @@ export function limited(limiter: Limiter, key: (request: FastifyRequest) => stri
 
 /** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. It needs the body, so it is a `preHandler`. */
 export function idempotent(
-  idempotency: Idempotency,
+  idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<FastifyRequest>,
 ): Hook {
   return callbackMiddleware<FastifyRequest>(idempotentStep(idempotency, options))
@@ -67,9 +69,18 @@ export function health(node: HoldfastNode, options?: HealthOptions): Hook {
 export function problems(): (error: unknown, request: FastifyRequest, reply: FastifyReply) => void {
   return (error, request, reply) => {
     if (isHttpError(error)) throw error
-    const problem = errorReply(error, request.holdfast ?? {})
-    if (problem.status >= 500) request.log.error({ err: error }, 'the request failed')
+    const problem = errorReply(error, request.holdfast ?? {}, request.method)
+    if (problem.status >= 500) log(request, error)
     sendReply(reply, problem)
+  }
+}
+
+function log({ log }: FastifyRequest, error: unknown): void {
+  try {
+    log.error({ err: error }, 'the request failed')
+  } catch {
+    // The logger's serializer cannot read it.
+    log.error({ err: errorReport(error) }, 'the request failed')
   }
 }
 

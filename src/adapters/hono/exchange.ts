@@ -11,6 +11,7 @@ import {
   type ExchangeState,
   type Reply,
   representationHeaders,
+  runStep,
   type Step,
 } from '../core/exchange.ts'
 import { errorReply } from '../core/problems.ts'
@@ -21,7 +22,7 @@ export function middleware(step: Step<Context>): MiddlewareHandler {
   return async (context, next) => {
     // They are set last, because a handler that returns a `Response` of its own drops earlier headers.
     const headers = new Map<string, string>()
-    await step(honoExchange(context, next, headers))
+    await runStep(step, honoExchange(context, next, headers))
     // A deadline has answered long ago.
     if (states.get(context)?.isAnswered && context.res.bodyUsed) return
     for (const [name, value] of headers)
@@ -32,7 +33,7 @@ export function middleware(step: Step<Context>): MiddlewareHandler {
 /** Hono has turned an error into a response by now. Any other status than 500 is the choice of the application. */
 export function replaceError(context: Context): void {
   if (context.error === undefined || context.res.status !== 500) return
-  replace(context, errorReply(context.error, states.get(context) ?? {}))
+  replace(context, errorReply(context.error, states.get(context) ?? {}, context.req.method))
 }
 
 export function servedRequest({ req, env }: Context): ServedRequest {

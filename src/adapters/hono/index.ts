@@ -7,6 +7,7 @@ import type { Sessions } from '../../data/sessions/sessions.ts'
 import { httpServerSpan } from '../../observability/tracing/conventions.ts'
 import { requireNode } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { Codec } from '../../ports/values/codec.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
@@ -36,7 +37,7 @@ export function limited(limiter: Limiter, key: (context: Context) => string): Mi
 
 /** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. Put it after authentication. */
 export function idempotent(
-  idempotency: Idempotency,
+  idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Context>,
 ): Providing<'requestId' | 'signal'> {
   return middleware(idempotentStep(idempotency, options))

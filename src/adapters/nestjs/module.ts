@@ -9,6 +9,7 @@ import type { Sessions } from '../../data/sessions/sessions.ts'
 import { ConfigurationError, HoldfastError } from '../../errors.ts'
 import { drainMsOf, requireBoolean, requireGiven, requireNode } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running, StopOptions } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type HealthOptions, healthStep } from '../core/health.ts'
 import { callbackMiddleware, type NodeRequest, sendReply } from '../core/node-exchange.ts'
 import { errorReply } from '../core/problems.ts'
@@ -30,6 +31,19 @@ export interface HoldfastModuleOptions<Data>
   readonly traced?: boolean
 }
 
+const names = optionNames<HoldfastModuleOptions<unknown>>({
+  node: true,
+  sessions: true,
+  problems: true,
+  traced: true,
+  drainMs: true,
+  ready: true,
+  cookie: true,
+  secure: true,
+  sameSite: true,
+  origins: true,
+})
+
 /** The injection token of the node: `@Inject(HOLDFAST_NODE)`. */
 export const HOLDFAST_NODE: symbol = Symbol.for('holdfast.node')
 
@@ -40,11 +54,12 @@ export class HoldfastModule {
     requireGiven('options of HoldfastModule', options)
     const { node, sessions, problems = true, traced = false } = options
     requireNode(node)
+    checkOptionNames(node, 'HoldfastModule', options, names)
     requireBoolean('problems', problems)
     requireBoolean('traced', traced)
     const drainMs = drainMsOf(options)
-    const steps = [healthStep(node, options)]
-    if (sessions !== undefined) steps.push(sessionStep(sessions, options))
+    const steps = [healthStep(node, options.ready && { ready: options.ready })]
+    if (sessions !== undefined) steps.push(sessionStep(sessions, options, { isChecked: true }))
     const middleware = steps.map((step) => callbackMiddleware<NodeRequest>(step))
     if (traced) middleware.unshift(tracedMiddleware(node))
     const { APP_FILTER, DiscoveryModule, DiscoveryService, HttpAdapterHost } = load('@nestjs/core')
@@ -129,9 +144,9 @@ function problemFilter(server: HttpAdapterHost): ExceptionFilter {
     catch(error: HoldfastError, host: ArgumentsHost): void {
       if (host.getType() !== 'http') throw error
       const http = host.switchToHttp()
-      const state = http.getRequest<NodeRequest>().holdfast ?? {}
+      const { holdfast: state = {}, method } = http.getRequest<NodeRequest>()
       const response = http.getResponse()
-      const reply = errorReply(error, state)
+      const reply = errorReply(error, state, method)
       if (reply.status >= 500) logger.error(error)
       if (state.isAnswered) return
       // Half a response must not look like a whole one.

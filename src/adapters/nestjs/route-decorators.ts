@@ -2,8 +2,10 @@
  * Decorators for controllers and their routes. They are interceptors, so they run after the guards: a caller that
  * is not authenticated gets no stored response. Of several on one route, NestJS runs the lowest first.
  */
+
 import type { ExecutionContext, NestInterceptor } from '@nestjs/common'
 import { requireOneOf } from '../../ports/arguments.ts'
+import type { Codec } from '../../ports/values/codec.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
@@ -30,7 +32,7 @@ export function Limited<Request>(
 
 /** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. */
 export function Idempotent<Request>(
-  idempotency: Idempotency,
+  idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Request>,
 ): RouteDecorator {
   return intercepting(idempotentStep(idempotency, options))

@@ -63,6 +63,13 @@ export const transactionCommands: readonly Command[] = [
       (await load()).act({ ...values, action: 'skip', name, id }),
   }),
   command({
+    ...{ name: 'transactions roll-back', notes, operands },
+    about: 'Rolls back a saga that is parked at a pivot which did not take effect.',
+    options: { ...place, reason: required(text('TEXT', 500), 'is kept with its end') },
+    run: async (values, [name = '', id = '']) =>
+      (await load()).act({ ...values, action: 'rollBack', name, id }),
+  }),
+  command({
     ...{ name: 'transactions force', notes, operands },
     about: 'Ends a parked transaction as it is, as mixed.',
     options: { ...place, reason: required(text('TEXT', 500), 'is kept with its end') },

@@ -1,11 +1,16 @@
 /**
  * The saga engine of 0.1 on the current one, so both read and write the same records.
  */
+import { requireInteger } from '../../ports/arguments.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { storedValues } from '../../ports/values/stored-values.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type * as current from '../../transactions/saga/contract.ts'
-import type * as plans from '../../transactions/saga/definition.ts'
+import * as plans from '../../transactions/saga/definition.ts'
 import { sagaEngine as currentEngine } from '../../transactions/saga/engine.ts'
 import { sagaPrefix } from '../../transactions/saga/view.ts'
+import type { CompensateContext } from '../../transactions/steps/step.ts'
+import { callOf } from '../../transactions/steps/step-context.ts'
 import { rethrow } from '../errors.ts'
 import { currentObserver } from '../observer.ts'
 import type { SagaEngine, SagaEngineOptions, SagaView } from '../restored/saga/contract.ts'
@@ -19,11 +24,19 @@ export function sagaEngine(
   options: SagaEngineOptions = {},
 ): SagaEngine {
   const observer = currentObserver(options.observer)
-  const engine = currentEngine(runtime, currentRecords(records), { ...options, observer })
+  if (options.holdMs !== undefined) requireInteger('holdMs', options.holdMs, 100, 3_600_000)
+  const engine = currentEngine(runtime, currentRecords(records), {
+    ...options,
+    observer,
+    ...(options.holdMs !== undefined && { ttlMs: options.holdMs }),
+  })
   const close = (): Promise<void> => engine.close()
   return {
     register<Input, Results>(definition: SagaDefinition<Input, Results>) {
-      const plan = { ...definition, steps: definition.steps.map(currentStep) }
+      const { name } = definition
+      const steps = definition.steps.map((step) => currentStep({ observer }, name, step))
+      const inputValues = storedValues({ observer }, `input of saga "${name}"`)
+      const plan = { ...definition, steps, inputValues, shape: steps.map(plans.letterOf).join('') }
       const handle = engine.register(plan as unknown as plans.SagaDefinition<Input, Results>)
       return {
         ...handle,
@@ -48,17 +61,26 @@ export function sagaEngine(
 }
 
 /** The context was a plain object in 0.1, and its epoch a bigint. */
-function currentStep(step: PlannedStep): plans.PlannedStep {
-  const { run, compensate } = step
-  const plain = <Context extends plans.StepContext<unknown>>(context: Context) => ({
-    ...context,
-    signal: context.signal,
-    epoch: BigInt(context.epoch),
-  })
+function currentStep(observed: MisuseContext, saga: string, step: PlannedStep): plans.PlannedStep {
+  const { name, run, compensate } = step
+  function plain(context: CompensateContext<unknown, unknown>) {
+    const { sagaId, epoch } = callOf(context)
+    return { ...context, id: sagaId, saga, step: name, key: context.id, epoch: BigInt(epoch) }
+  }
   return {
     ...step,
+    // 0.1 requires a step to give one answer for its key, and has no way to roll back a parked pivot.
+    refusalIsFinal: true,
+    resultValues: storedValues(observed, `the result of step "${name}" of saga "${saga}"`),
     run: (input, context) => run(input, plain(context)),
-    compensate: compensate && ((input, context) => compensate(input, plain(context))),
+    compensate:
+      compensate &&
+      ((input, context) =>
+        compensate(input, {
+          ...plain(context),
+          originalKey: context.id,
+          key: `${context.id}/undo`,
+        })),
   }
 }
 

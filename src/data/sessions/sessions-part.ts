@@ -187,6 +187,10 @@ export function sessionsPart<Data>(
     },
     update: (id, change) => write(id, change, updated),
     renew: (id, change = (data) => data) => write(id, change, renewed),
+    async identify(id) {
+      const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
+      return typeof claims === 'string' ? undefined : digest(`identity/${claims.handle}`)
+    },
     async delete(id) {
       const claims = await decode(id)
       if (claims !== undefined) await remove(claims)

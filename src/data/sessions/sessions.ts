@@ -55,6 +55,8 @@ export interface Sessions<Data> {
    * ten seconds the old id can still log out and read the data as it was before. It never sees the change.
    */
   renew(id: string, change?: (data: Data) => Data): Promise<Session<Data> | undefined>
+  /** A name of the session that stays when its id changes. It is no secret, and does not say that the session is valid. */
+  identify(id: string): Promise<string | undefined>
   /** Safe to repeat. */
   delete(id: string): Promise<void>
   /** Logs an owner out everywhere with one write, however many sessions there are. Safe to repeat. */

@@ -53,7 +53,10 @@ export const sagas: Section = {
   idempotentAttemptLost: warn(
     '{name}: this attempt took too long and another took over; its result is not used',
   ),
+  afterCommitFailed: error(
+    '{name}: the transaction has committed, but an afterCommit hook failed[: {error}]',
+  ),
   answersNotForgotten: warn(
-    '{name}: old answers in your database could not be forgotten[: {error}]; tried again within the hour',
+    '{name}: old answers in your database could not be forgotten[: {error}]; retrying',
   ),
 }

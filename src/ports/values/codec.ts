@@ -73,3 +73,11 @@ export function requireCodec(subject: string, codec: Codec | undefined): void {
     `${subject} is ${shownValue(codec)}; expected lossless from 'holdfast/codecs', or an object with encode and decode`,
   )
 }
+
+declare const never: unique symbol
+
+/**
+ * `unknown` for a concrete type; nothing is assignable to it while `Value` is a type parameter. An overload with
+ * `id: string & IfConcrete<Value>` can return `AsJson<Value>`, and generic wrappers fall through to one that returns `Value`.
+ */
+export type IfConcrete<Value> = [Value] extends [typeof never] ? never : unknown

@@ -3,8 +3,10 @@
  * over. The right is in the record itself: every write names the version that it replaces, so an owner who was paused
  * past the time is refused at the next write, whatever it believes.
  */
+
 import { ClosedError, LeaseLostError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/lifecycle/deadlines.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import {
   type DecisionSite,
   decisionSpace,
@@ -35,6 +37,8 @@ export interface OwnershipStart {
   readonly retainMs: number
   /** Monotonic time from before the write that made the right. */
   readonly sentAtMs: number
+  /** Where a heartbeat that fails is reported. */
+  readonly heartbeats?: Outage
   /** A new name for each write. */
   stamp(): string
 }
@@ -110,8 +114,13 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     }
     // Never past the end of the right: then it must be known to be over.
     this.atMs = Math.min(nowMs + ttlMs / 3, this.#validUntilMs)
-    // Refused: `lose` said so. Out of reach: the next turn tries.
-    if (!this.#isWriting) this.extend().catch(() => {})
+    if (this.#isWriting) return
+    const { heartbeats } = this.#start
+    const beat = this.extend()
+    // Refused: `lose` has told the work. Out of reach: the next turn tries again.
+    void (heartbeats?.watch(beat) ?? beat).then(heartbeats?.recovered, (error: unknown) => {
+      if (error !== this.stopped) heartbeats?.failed(error)
+    })
   }
 
   save(state: State, answered: readonly string[] = []): Promise<void> {

@@ -3,10 +3,12 @@
  * up for later or begun elsewhere, takes it over, and calls the handler of its kind, as many at a time as that allows.
  * One timer and one loop of signs of life serve all that is in flight.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, ClosedError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { type Deadlines, deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type DecisionSite, decisionSpace, persist, writeDocument } from './conditional-write.ts'
 import { decisionOf, retainMsDefault } from './decision.ts'
@@ -26,7 +28,7 @@ export interface DecisionKind<State, Outcome> {
   /** How long its tombstones are kept. Default: as the runner says. */
   readonly retainMs?: number | undefined
   /** `false`: this process cannot go on from here, so it is left to others. */
-  accepts(state: State): boolean
+  accepts(state: State, record: Pick<DecisionDocument, 'epoch' | 'requests' | 'outcome'>): boolean
   /**
    * Works on one until it is settled or given up. What it throws leaves the decision to the next owner, after `ttlMs`.
    * @param isNew it was opened by this process a moment ago.
@@ -94,6 +96,14 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const site: DecisionSite = { runtime, records }
   const { clock, timers, identity } = runtime
   const limits = deadlines(clock, timers)
+  const stopping = new AbortController()
+  const { signal } = stopping
+  const task = 'takeover of sagas, transactions, webhooks and other due work'
+  const polls = outage({ runtime, observer }, { task, failedEvent: 'dueDecisionsNotFound', signal })
+  const heartbeats = outage(
+    { runtime, observer },
+    { task: 'heartbeat of running sagas, transactions and webhooks', signal },
+  )
   const known = new Map<string, Known>()
   /** Emptied when it is removed: what a Map has forgotten outlives the next collection of garbage. */
   const inFlight = new Map<string, { own: Owned<unknown, unknown> | undefined }>()
@@ -135,7 +145,17 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         return false
       }
       const { version } = written
-      const start = { key, ttlMs, retainMs, sentAtMs, stamp, document: written.document, version }
+      const start = {
+        key,
+        ttlMs,
+        retainMs,
+        sentAtMs,
+        stamp,
+        heartbeats,
+        document: written.document,
+        version,
+      }
+      heartbeats.recovered()
       const own = new DecisionOwnership<unknown, unknown>(site, start)
       inFlight.set(key, { own })
       limits.add(own)
@@ -158,7 +178,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     } catch (error) {
       // Lost to another owner, or the store is out of reach: the record says where to go on.
       const { key } = own
-      observer.event('decisionInterrupted', { key, error: String(error).slice(0, 500) })
+      observer.event('decisionInterrupted', { key, ...errorFields(error) })
     }
     // Also if the store is out of reach: then the right must run out, for the next owner.
     limits.remove(own)
@@ -181,6 +201,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     runtime,
     observer,
     limits,
+    outage: polls,
     lookMs() {
       let lookMs = options.lookMs ?? 5_000
       for (const { kind } of known.values()) lookMs = Math.min(lookMs, kind.ttlMs / 2)
@@ -193,12 +214,17 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       }
       return free
     },
-    take: (limit, holdMs) => records.take(decisionSpace, { limit, holdMs }),
+    async take(limit, holdMs) {
+      const taken = await records.take(decisionSpace, { limit, holdMs })
+      // The work whose heartbeat failed may be gone, so that no other heartbeat reports the recovery.
+      if (inFlight.size === 0) heartbeats.recovered()
+      return taken
+    },
     async claim({ key, value, version }: StoredRecord) {
       const document = decodeDocument(key, value)
       const entry = entryOf(key)
       if (inFlight.has(key)) return 'gone'
-      if (entry === undefined || !entry.kind.accepts(document.state)) return 'foreign'
+      if (entry === undefined || !entry.kind.accepts(document.state, document)) return 'foreign'
       if (!isFree(entry)) return 'later'
       const next = { ...document, epoch: document.epoch + 1, owner, stamp: stamp() }
       return (await take(entry, key, next, version)) ? 'claimed' : 'gone'
@@ -280,6 +306,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     drain,
     async close(reason) {
       closedBy = reason
+      stopping.abort(reason)
       const ending = drain()
       for (const own of running()) own.stop(reason)
       await ending

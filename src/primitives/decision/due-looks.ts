@@ -3,10 +3,12 @@
  * nothing to do looks every five seconds at most, whatever the others do; a change notification, a free slot and a due
  * time of one's own bring the look forward.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { StoredRecord, Taken } from '../../ports/record-store.ts'
 import { type Deadline, type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { foreignDecisions } from './foreign-decisions.ts'
 
@@ -31,6 +33,7 @@ export interface DueLooksOptions {
   readonly runtime: Runtime
   readonly observer: Observer
   readonly limits: Deadlines
+  readonly outage: Outage
   /** Between two looks without a reason. */
   lookMs(): number
   freeSlots(): number
@@ -56,13 +59,14 @@ export interface DueLooks {
 }
 
 export function dueLooks(options: DueLooksOptions): DueLooks {
-  const { runtime, observer, limits } = options
+  const { runtime, observer, limits, outage } = options
   const { clock, random } = runtime
   const foreign = foreignDecisions(options.passedOver)
   const dueTimes = new Set<Deadline>()
   let unwatch: (() => void) | undefined
   let isStopped = false
   let isLooking = false
+  let hasClaimFailed = false
   /** May the store hold more that is due and could be done here? */
   let hasMore = false
   /** Is there a reason to look, other than the time? */
@@ -104,9 +108,12 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
     isExpected = false
     let claimed = 0
     try {
-      claimed = await work()
+      hasClaimFailed = false
+      const canAsk = options.freeSlots() > 0
+      claimed = await outage.watch(work())
+      if (canAsk && !hasClaimFailed) outage.recovered()
     } catch (error) {
-      observer.event('dueDecisionsNotFound', { error: String(error).slice(0, 500) })
+      if (!isStopped) outage.failed(error)
     }
     isLooking = false
     if (claimed > 0) gapMs = gapMinMs
@@ -156,12 +163,16 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
 
   async function claimAll(records: readonly StoredRecord[]): Promise<number> {
     if (records.length === 0) return 0
-    const broken: string[] = []
+    const broken = new Map<string, unknown>()
     let claimed = 0
     await Promise.all(
       records.map(async (record) => {
         const answer = await options.claim(record).catch((error: unknown) => {
-          if (outcomeOf(error) === 'invalid') broken.push(record.key)
+          if (outcomeOf(error) === 'invalid') broken.set(record.key, error)
+          else if (!isStopped) {
+            hasClaimFailed = true
+            outage.failed(error)
+          }
           return 'gone'
         })
         if (answer === 'claimed') claimed += 1
@@ -170,10 +181,11 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
         else foreign.forget(record.key)
       }),
     )
-    for (const id of broken) {
-      if (!unreadable.includes(id)) observer.event('decisionUnreadable', { id })
+    for (const [id, error] of broken) {
+      if (!unreadable.includes(id))
+        observer.event('decisionUnreadable', { id, ...errorFields(error) })
     }
-    if (broken.length > 0) unreadable = broken
+    if (broken.size > 0) unreadable = [...broken.keys()]
     return claimed
   }
 

@@ -2,8 +2,11 @@
  * The runner of a node: sagas, TCC and all other lasting decisions of a process share one, with one timer and one look
  * for due work.
  */
+
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type DecisionRunner, decisionRunner } from './decision-runner.ts'
 
@@ -18,34 +21,16 @@ export function decisionRunnerOf(node: HoldfastNode): NodeRunner {
 
 function runnerPart(node: HoldfastNode): NodeRunner {
   const { runtime, observer } = node
-  const over = new AbortController()
-  let opening: Promise<DecisionRunner> | undefined
-
-  /** A store that was out of reach is tried again by the next who needs it. */
-  function runner(): Promise<DecisionRunner> {
-    opening ??= node.port('records').then(
-      (records) => decisionRunner({ runtime, records, observer }),
-      (error: unknown) => {
-        opening = undefined
-        throw error
-      },
-    )
-    return opening
-  }
-
-  return {
-    signal: over.signal,
-    runner,
-    async stop({ drainMs = 0 } = {}) {
-      const opened = await opening?.catch(() => undefined)
-      if (opened !== undefined) {
-        await settledWithin(runtime.timers, drainMs, opened.drain())
-        await opened.close(new ClosedError('the node was stopped'))
-      }
-      over.abort()
+  const runner = openOnce(async () =>
+    decisionRunner({ runtime, records: await node.port('records'), observer }),
+  )
+  const life = lifecycle('the runner of decisions', {
+    async drain(drainMs) {
+      const opened = await runner.settled()
+      if (opened === undefined) return
+      await settledWithin(runtime.timers, drainMs, opened.drain())
+      await opened.close(new ClosedError('the node was stopped'))
     },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
-    },
-  }
+  })
+  return { ...life.running, runner }
 }

@@ -1,6 +1,7 @@
 /**
  * Joined transactions over the real clients of Postgres and MariaDB, at the versions that are pinned in package.json.
  */
+import { randomUUID } from 'node:crypto'
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2'
 import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres'
 import { drizzle as drizzlePostgresJs } from 'drizzle-orm/postgres-js'
@@ -11,6 +12,8 @@ import pg from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { fence, fenceTables } from '../../coordination/lock/fence.ts'
+import { refuse } from '../../errors.ts'
+import { holdfast } from '../../node/index.ts'
 import type { Transaction } from '../../ports/transaction.ts'
 import {
   type EngineServer,
@@ -19,6 +22,8 @@ import {
   postgresServer,
 } from '../../testing/engines/index.ts'
 import { compareAndSet } from '../../transactions/compare-and-set/compare-and-set.ts'
+import { participant } from '../../transactions/index.ts'
+import { participantTables } from '../../transactions/participant/effect-notes.ts'
 import { join } from './join.ts'
 
 const engineSuite = engineSuiteWith(describe)
@@ -152,6 +157,26 @@ function casesOf(open: () => Client): void {
     expect(await transact(async (tx) => noted(tx))).toEqual(['kept'])
   })
 
+  test('a participant that refuses leaves no writes, also among concurrent and nested calls', async () => {
+    await using node = holdfast({ namespace: randomUUID(), observe: [] })
+    const holds = participant(node, 'holds')
+    const apply = (tx, id: string, rest = async (): Promise<unknown> => id) =>
+      holds.apply(tx, id, () => note(tx, id).then(rest))
+    const no = async () => refuse('sold out')
+    const before = await client.transact(async (tx) => noted(tx))
+    await client.transact(async (tx) => {
+      await Promise.all([
+        apply(tx, 'p1', no),
+        apply(tx, 'p2'),
+        apply(tx, 'p3', () => apply(tx, 'p4').then(no)),
+      ])
+      await apply(tx, 'p5', () => apply(tx, 'p6', no).then(() => 1))
+      await expect(holds.undo(tx, 'p2', () => note(tx, 'p7').then(no))).rejects.toThrow('sold out')
+    })
+    expect(await client.transact((tx) => apply(tx, 'p1'))).toMatchObject({ code: 'refused' })
+    expect(await client.transact(async (tx) => noted(tx))).toEqual([...before, 'p2', 'p5'])
+  })
+
   test('LK-1: the fence refuses a smaller token, and lets an equal one pass', async () => {
     const { transact } = client
     const pass = (token: bigint) =>
@@ -203,7 +228,8 @@ engineSuite('postgres', 'parts join transactions on Postgres', () => {
   beforeAll(async () => {
     server = await postgresServer()
     pool = new pg.Pool({ connectionString: server.url })
-    for (const table of fenceTables.postgres) await pool.query(table)
+    for (const table of [...fenceTables.postgres, ...participantTables.postgres])
+      await pool.query(table)
   })
   afterAll(async () => {
     await pool.end()
@@ -239,7 +265,7 @@ engineSuite('mariadb', 'parts join transactions on MariaDB', () => {
   beforeAll(async () => {
     server = await mariadbServer()
     pool = mysql.createPool(server.url)
-    for (const table of fenceTables.mysql) await pool.query(table)
+    for (const table of [...fenceTables.mysql, ...participantTables.mysql]) await pool.query(table)
   })
   afterAll(async () => {
     await pool.end()

@@ -53,6 +53,9 @@ async function runAsync<Result>(
 const missingTable =
   /relation "holdfast_\w+" does not exist|table '[^']*holdfast_\w+' doesn't exist|no such table: holdfast_\w+/i
 
+/** Does this message say that a table of Holdfast is missing? */
+export const isMissingTable = (text: string): boolean => missingTable.test(text)
+
 /** Drizzle puts the client's error into `cause`. */
 function withMissingTable(error: unknown, dialect: SqlDialect): unknown {
   const found = missingTable.exec(messagesOf(error))

@@ -6,6 +6,7 @@
  * ending event that was read; a repeated message counts once.
  * Not promised: any compensation, which is up to the services. An end can be on its way while `overdue` is called.
  */
+
 import { LimitExceededError } from '../../errors.ts'
 import type { Topic } from '../../messaging/topic/topic.ts'
 import {
@@ -19,12 +20,14 @@ import {
 } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
-import { requireName } from '../saga/definition.ts'
+import { requireName, runOptionNames } from '../steps/transaction-options.ts'
 import {
   choreographyPrefix,
   choreographyViewOf,
@@ -55,6 +58,10 @@ export interface Choreography extends Pick<Durable<never, End>, 'wait' | 'find'>
 
 const concurrency = 16
 const ttlMs = 10_000
+const names = optionNames<ChoreographyOptions<unknown>>(
+  { from: true, id: true, end: true, step: true, timeoutMs: true, overdue: true },
+  { topic: 'from', onTimeout: 'overdue' },
+)
 
 /** Watches from `node.start()` on. */
 export function choreography<Event>(
@@ -66,6 +73,7 @@ export function choreography<Event>(
   requireName('name of the choreography', name)
   const of = `of the choreography "${name}"`
   requireGiven(`options ${of}`, options)
+  checkOptionNames(node, `choreography "${name}"`, options, names)
   const { from, id, end, step, overdue, timeoutMs } = options
   requireFunction(`from.group ${of}`, from?.group)
   requireFunction(`id ${of}`, id)
@@ -84,7 +92,8 @@ function choreographyPart<Event>(
 ): Choreography & Part {
   const { runtime } = node
   const { overdue = () => {} } = options
-  const over = new AbortController()
+  const subject = `choreography "${name}"`
+  const life = lifecycle(subject, { close: () => waits.close() })
   const shared = decisionRunnerOf(node)
   const prefix = `${choreographyPrefix}${name}/`
   const read = async (key: string) => (await storedOf(node)).find<Watched, End>(key)
@@ -107,13 +116,10 @@ function choreographyPart<Event>(
     requireText('id', id, 200)
     return prefix + id
   }
-  async function stop(): Promise<void> {
-    waits.close()
-    over.abort()
-  }
   return {
     async wait(id, waiting) {
       requireOptions('options', waiting)
+      checkOptionNames(node, subject, waiting, runOptionNames)
       return waits.wait(keyOf(id), waiting?.signal)
     },
     async find(id) {
@@ -122,15 +128,13 @@ function choreographyPart<Event>(
     },
     force: (id, reason) => forceChoreography(node, name, id, reason),
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     async start() {
       requireDueTimes(await node.port('records'), 'choreographies')
       const runner = await shared.runner()
       runner.add(kind)
       runner.start()
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
 }
 

@@ -2,10 +2,12 @@
  * The watchdog of a choreography: one decision for each id. Events reach it as requests, and it becomes due at its
  * timeout. It never guesses an end: what is overdue is parked until an event or an operator ends it.
  */
+import { isRefusal } from '../../errors.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Decision, Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { stepErrorFields } from '../saga/state.ts'
 import { attempt } from '../saga/step-attempt.ts'
 
 export const choreographyPrefix: string = 'choreography/'
@@ -69,10 +71,18 @@ export async function watch(
     node.emit('transactionParked', { name, id, step: events.at(-1)?.step ?? '' })
   }
   const limits = { clock, deadlines, own, timeoutMs: overdueTimeoutMs, isCancelled: () => false }
-  const ending = await attempt(async ({ signal }) => void (await overdue(id, { signal })), limits)
+  const ending = await attempt(async ({ signal }) => {
+    const answer = await overdue(id, { signal })
+    return isRefusal(answer) ? answer : undefined
+  }, limits)
   if (ending.kind === 'done')
     return own.giveUp({ state: { ...state, parked: { isHandled: true } }, answered })
-  const error = ending.kind === 'failed' ? ending.error.message : ending.kind
+  const reason = ending.kind === 'refused' ? ending.reason : ending.kind
+  const error = ending.kind === 'failed' ? ending.error.message : reason
+  if (ending.kind !== 'cut') {
+    const fields = ending.kind === 'failed' ? stepErrorFields(ending.error) : { error }
+    node.observer.event('transactionStepFailed', { name, id, step: 'overdue', ...fields })
+  }
   await own.giveUp({
     state: { ...state, parked: { isHandled: false, error } },
     answered,

@@ -5,7 +5,6 @@
 
 import { ClosedError, KeyReusedError } from '../../errors.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
-import type { End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import {
   type CompletionWaiters,
@@ -14,9 +13,11 @@ import {
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
+import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { isSameInput } from '../saga/inputs.ts'
-import { coordinate, newXid } from './phases.ts'
+import { checkInput, type InputCheck } from '../steps/checked-input.ts'
+import { block, coordinate, newXid } from './phases.ts'
 import { type CommitPlan, ttlMsDefault } from './protocol.ts'
 import { Round } from './round.ts'
 import {
@@ -32,8 +33,17 @@ import {
 /** Of each list in the snapshot. */
 const shownMax = 50
 
+/** As it is stored: each waiter decodes its own copy of the results. */
+export interface Settled {
+  readonly state: CommitState | null
+  readonly outcome: Verdict | undefined
+}
+
+const settledOf = ({ state, outcome }: Settled): Settled | undefined =>
+  endOf(state, outcome) && { state, outcome }
+
 export class Coordinator {
-  readonly waiters: CompletionWaiters<End<unknown>>
+  readonly waiters: CompletionWaiters<Settled>
   readonly #node: HoldfastNode
   readonly #runner: DecisionRunner
   readonly #log: Decisions
@@ -55,7 +65,7 @@ export class Coordinator {
       isHere: (key) => runner.owned(key) !== undefined,
       async read(key) {
         const found = await log.find<CommitState | null, Verdict>(key)
-        return found && endOf(found.state, found.outcome)
+        return found && settledOf({ state: found.state, outcome: found.outcome })
       },
     })
     runner.hearOfForeign(commitPrefix, (due) =>
@@ -73,15 +83,40 @@ export class Coordinator {
       versions.sort((one, other) => other.options.version - one.options.version),
     )
     this.#runner.add(this.#kindOf(this.newest(name)))
-    if (plan.protocol.recover !== undefined) this.#recoverLater(plan, 0)
+    if (plan.protocol.recover === undefined) return
+    const task = `recovery of ${plan.way} "${name}"`
+    const failing = outage(this.#node, {
+      task,
+      fields: { name },
+      failedEvent: 'branchRecoveryFailed',
+    })
+    this.#recoverLater(plan, failing, 0)
   }
 
   newest(name: string): CommitPlan {
     return this.#plans.get(name)?.[0] as CommitPlan
   }
 
+  /** A repeat joins its transaction even if a rule of the schema, such as "in the future", no longer holds. */
+  async validated(plan: CommitPlan, id: string, input: unknown): Promise<InputCheck['checked']> {
+    const { way, name, options, inputValues } = plan
+    if (options.input === undefined) return undefined
+    try {
+      const subject = `input of ${way} "${name}"`
+      return (await checkInput(options.input, inputValues.decode(input), subject)).checked
+    } catch (error) {
+      const found = await this.#log.find<CommitState | null, Verdict>(commitKey(name, id))
+      if (found?.state && isSameInput(found.state.input, input)) return undefined
+      throw error
+    }
+  }
+
   /** @param input as it comes back from JSON. @throws {KeyReusedError} */
-  async begin(plan: CommitPlan, id: string, input: unknown): Promise<void> {
+  async begin(
+    plan: CommitPlan,
+    id: string,
+    { input, checked }: Pick<CommitState, 'input' | 'checked'>,
+  ): Promise<void> {
     const { runtime, observer } = this.#node
     const {
       way,
@@ -95,7 +130,7 @@ export class Coordinator {
         id,
         (isOwned): CommitState => ({
           format: 1,
-          ...{ way, name, version, input, traceparent, tracestate },
+          ...{ way, name, version, input, checked, traceparent, tracestate },
           startedAtMs: runtime.clock.wallMs(),
           steps: plan.steps.map((step) => ({ name: step.name, status: 'waiting', attempts: 0 })),
           xid: isOwned ? newXid(runtime, 1) : undefined,
@@ -122,21 +157,21 @@ export class Coordinator {
       concurrency: options.concurrency ?? 16,
       ttlMs: options.ttlMs ?? ttlMsDefault,
       retainMs: protocol.retainMs,
-      accepts: (state) => this.#planOf(state) !== undefined,
+      accepts: (state, { epoch, requests }) => {
+        const plan = this.#planOf(state)
+        if (plan === undefined) return false
+        // One whose definition has changed is taken once to record that, and again to end it by force.
+        const isForced = requests.some(({ body }) => Object(body).kind === 'force')
+        return fits(plan, state) || state.blocked?.epoch !== epoch || isForced
+      },
       work: (own, isNew) => this.#work(own, isNew),
       left: (own) => this.#left(own),
     }
   }
 
-  /** A definition that was changed without a new version must not run on the old one's state. */
   #planOf(state: CommitState | null): CommitPlan | undefined {
     if (state?.format !== 1) return undefined
-    const names = ({ steps }: CommitPlan | CommitState): string =>
-      steps.map(({ name }) => name).join()
-    const plan = this.#plans
-      .get(state.name)
-      ?.find(({ options }) => options.version === state.version)
-    return plan?.way === state.way && names(plan) === names(state) ? plan : undefined
+    return this.#plans.get(state.name)?.find(({ options }) => options.version === state.version)
   }
 
   async #work(own: Round['own'], isNew: boolean): Promise<void> {
@@ -150,14 +185,16 @@ export class Coordinator {
     const span = causedBy(own.state, 'consumer', { name, id: round.id, version })
     this.#rounds.add(round)
     try {
-      await this.#node.observer.span(`run ${name}`, span, () => coordinate(round, isNew))
+      await this.#node.observer.span(`run ${name}`, span, () =>
+        fits(round.plan, own.state) ? coordinate(round, isNew) : block(round),
+      )
     } finally {
       this.#rounds.delete(round)
     }
   }
 
   #left(own: Round['own']): void {
-    const end = endOf(own.state, own.outcome)
+    const end = settledOf(own)
     this.waiters.left(own.key, end)
     this.#waiting.delete(own.key)
     const list = end === undefined ? this.#waiting : this.#ended
@@ -197,22 +234,26 @@ export class Coordinator {
   }
 
   /** On the runner's timer, and not as a due record: a three-phase commit must end while the log is out of reach. */
-  #recoverLater(plan: CommitPlan, delayMs: number): void {
-    const { runtime, observer } = this.#node
+  #recoverLater(plan: CommitPlan, failing: Outage, delayMs: number): void {
+    const { runtime } = this.#node
     const { deadlines, isDraining } = this.#runner
     const due = deadlineOf(runtime.clock.monotonicMs() + delayMs, () => {
       deadlines.remove(due)
       runtime.tasks.spawn('commit-recovery', async () => {
-        await plan.protocol.recover?.(this.#log).catch((error: unknown) => {
-          if (this.#runner.isDraining) return
-          observer.event('branchRecoveryFailed', {
-            name: plan.name,
-            error: String(error).slice(0, 500),
-          })
+        const scan = plan.protocol.recover?.(this.#log) ?? Promise.resolve()
+        await failing.watch(scan).then(failing.recovered, (error: unknown) => {
+          if (!this.#runner.isDraining) failing.failed(error)
         })
-        this.#recoverLater(plan, plan.options.ttlMs ?? ttlMsDefault)
+        this.#recoverLater(plan, failing, plan.options.ttlMs ?? ttlMsDefault)
       })
     })
     if (!isDraining) deadlines.add(due)
   }
+}
+
+/** A definition that was changed without a new version must not run on the old one's state. */
+function fits(plan: CommitPlan, state: CommitState): boolean {
+  const names = ({ steps }: CommitPlan | CommitState): string =>
+    steps.map(({ name }) => name).join()
+  return plan.way === state.way && names(plan) === names(state)
 }

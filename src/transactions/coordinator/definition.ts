@@ -2,6 +2,7 @@
  * The definition of a coordinated transaction: its steps, the five verbs and the operator's actions.
  */
 
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   CancelledError,
   InvalidArgumentError,
@@ -11,13 +12,21 @@ import {
 import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { parseWith } from '../../ports/schema.ts'
+import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
+import { requireCodec } from '../../ports/values/codec.ts'
+import { storedValues } from '../../ports/values/stored-values.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
-import { requireName, requireTransaction, type TransactionOptions } from '../saga/definition.ts'
+import type { ResultReader } from '../saga/state.ts'
+import {
+  type RetainedOptions,
+  requireName,
+  requireTransaction,
+  runOptionNames,
+} from '../steps/transaction-options.ts'
 import { coordinatorOf } from './node-coordinator.ts'
 import { commitOperator, type OperatorActions } from './operator.ts'
 import type { CommitPlan, CommitProtocol } from './protocol.ts'
-import { commitKey, type Way } from './state.ts'
+import { type CommitState, commitKey, endOf, type Way } from './state.ts'
 import { claimName } from './transaction-name.ts'
 
 /** With results of 16_384 characters each, a transaction still fits its record. */
@@ -28,22 +37,32 @@ export interface Coordinated<Step> extends Durable<unknown, End<unknown>>, Opera
   step(name: string, step: Step): Coordinated<Step>
 }
 
+export interface CoordinatedDefinition {
+  readonly way: Way
+  readonly name: string
+  readonly options: RetainedOptions<unknown>
+  /** Of `options`, and of a step. */
+  readonly names: { readonly options: OptionNames; readonly step: OptionNames }
+}
+
 /** @param protocolOf is called when the other arguments are checked. */
 export function coordinated<Step extends object>(
   node: HoldfastNode,
-  {
-    way,
-    name,
-    options,
-  }: { readonly way: Way; readonly name: string; readonly options: TransactionOptions<unknown> },
+  { way, name, options, names }: CoordinatedDefinition,
   protocolOf: () => CommitProtocol<Step>,
 ): Coordinated<Step> {
   requireNode(node)
   requireTransaction(way, name, options)
+  const whole = `${way} "${name}"`
+  const ofCall = `a call of ${whole}`
+  checkOptionNames(node, whole, options, names.options)
+  const codec = names.options.known.has('codec') ? options.codec : undefined
+  requireCodec(`codec of the ${whole}`, codec)
   const plan: CommitPlan = {
     way,
     name,
     options: { ...options },
+    inputValues: storedValues(node, `input of ${whole}`, codec),
     steps: [],
     protocol: protocolOf(),
     isComplete: false,
@@ -51,23 +70,34 @@ export function coordinated<Step extends object>(
   claimName(node, name, 'coordinator')
   const part = coordinatorOf(node)
   part.define(plan)
+  const readerOf = (state: CommitState | null): ResultReader => {
+    const { inputValues } = part.planOf(name, state?.version) ?? plan
+    return (stored) => inputValues.decode(stored) // results have the codec of the input
+  }
   const made: Coordinated<Step> = {
-    ...commitOperator(node, name),
+    ...commitOperator(node, name, readerOf),
     step(stepName, step) {
-      addStep(plan, stepName, step)
+      const subject = requireStep(plan, stepName, step)
+      checkOptionNames(node, subject, step, names.step)
+      const timeoutMs = plan.protocol.add(subject, step as never)
+      const values = storedValues(node, `the result of ${subject}`, codec)
+      plan.steps.push({ name: stepName, timeoutMs, values })
       return made
     },
     async begin(input, given) {
       requireOptions('options', given)
+      checkOptionNames(node, ofCall, given, runOptionNames)
       const { id = node.runtime.random.id('commit-id') } = given ?? {}
       requireText('id', id, 200)
-      const subject = `input of ${way} "${name}"`
-      const stored: unknown = JSON.parse(canonicalJson(subject, input, inputLengthMax))
+      // Now, since the caller may change its input while this call waits.
+      const newest = part.newest(name)
+      const stored: unknown = JSON.parse(
+        canonicalJson(`input of ${whole}`, newest.inputValues.encode(input), inputLengthMax),
+      )
       const coordinator = await part.working(name)
-      const newest = coordinator.newest(name)
-      if (newest.options.input) await parseWith(newest.options.input, stored, subject)
+      const checked = await coordinator.validated(newest, id, stored)
       await newest.protocol.check?.()
-      await coordinator.begin(newest, id, stored)
+      await coordinator.begin(newest, id, { input: stored, checked })
       return { id }
     },
     async run(input, given) {
@@ -77,7 +107,7 @@ export function coordinated<Step extends object>(
       }
       const { id } = await made.begin(input, given)
       return made.wait(id, given).catch((cause: unknown) => {
-        if (outcomeOf(cause) === 'invalid') throw cause
+        if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
         const message = `${way} "${name}" with id "${id}" has begun and goes on; wait(id) tells its end`
         throw new OutcomeUnknownError(message, { cause, details: { name, id } })
       })
@@ -85,13 +115,17 @@ export function coordinated<Step extends object>(
     async wait(id, waiting) {
       requireText('id', id, 200)
       requireOptions('options', waiting)
-      return (await part.opened()).waiters.wait(commitKey(name, id), waiting?.signal)
+      checkOptionNames(node, ofCall, waiting, runOptionNames)
+      const { waiters } = await part.opened()
+      const { state, outcome } = await waiters.wait(commitKey(name, id), waiting?.signal)
+      return endOf(state, outcome, readerOf(state)) as End<unknown>
     },
   }
   return made
 }
 
-function addStep(plan: CommitPlan, name: string, step: object): void {
+/** @returns its subject in messages. */
+function requireStep(plan: CommitPlan, name: string, step: object): string {
   const whole = `${plan.way} "${plan.name}"`
   requireName(`name of a step of ${whole}`, name)
   const subject = `step "${name}" of ${whole}`
@@ -106,5 +140,5 @@ function addStep(plan: CommitPlan, name: string, step: object): void {
   }
   if (plan.steps.some((known) => known.name === name))
     throw new InvalidArgumentError(`${subject} is there twice`)
-  plan.steps.push({ name, timeoutMs: plan.protocol.add(subject, step as never) })
+  return subject
 }

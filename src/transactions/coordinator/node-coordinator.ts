@@ -1,12 +1,14 @@
 /**
  * The coordinator as a part of the node: it collects definitions, opens when first needed, and stops with the node.
  */
+
 import { CapabilityMissingError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { Coordinator } from './coordinator.ts'
 import type { CommitPlan } from './protocol.ts'
 
@@ -14,6 +16,9 @@ export interface NodeCoordinator extends Part {
   /** @throws {InvalidArgumentError} this version of the name is there already. */
   define(plan: CommitPlan): void
   opened(): Promise<Coordinator>
+  /** Of a name that is defined. */
+  newest(name: string): CommitPlan
+  planOf(name: string, version: number | undefined): CommitPlan | undefined
   /** Completes the name in all its versions, and lets this process work on it. */
   working(name: string): Promise<Coordinator>
 }
@@ -23,7 +28,7 @@ export function coordinatorOf(node: HoldfastNode): NodeCoordinator {
 }
 
 function coordinatorPart(node: HoldfastNode): NodeCoordinator {
-  const over = new AbortController()
+  const life = lifecycle('the coordinator', { drain: (drainMs) => coordinator?.close(drainMs) })
   const shared = decisionRunnerOf(node)
   const plans: CommitPlan[] = []
   let coordinator: Coordinator | undefined
@@ -53,20 +58,22 @@ function coordinatorPart(node: HoldfastNode): NodeCoordinator {
   async function start({ name, protocol }: CommitPlan): Promise<void> {
     await working(name)
     await protocol.check?.().catch((error: unknown) => {
-      // A database that is down must not keep this process from freeing the locks in the others.
+      // A database that is down must not keep this process from freeing the locks in the others. The recovery
+      // scan reports it.
       if (outcomeOf(error) === 'invalid') throw error
     })
   }
 
-  async function stop({ drainMs = 0 } = {}): Promise<void> {
-    await coordinator?.close(drainMs)
-    over.abort()
-  }
-
   return {
-    ...{ opened, working, stop },
+    ...{ opened, working },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
+    newest: (name) =>
+      plans
+        .filter((plan) => plan.name === name)
+        .reduce((one, other) => (one.options.version > other.options.version ? one : other)),
+    planOf: (name, version) =>
+      plans.find((plan) => plan.name === name && plan.options.version === version),
     define(plan) {
       requireNew(plans, plan)
       plans.push(plan)
@@ -77,7 +84,6 @@ function coordinatorPart(node: HoldfastNode): NodeCoordinator {
       isStarted = true
       await Promise.all(plans.map(start))
     },
-    [Symbol.asyncDispose]: stop,
   }
 }
 

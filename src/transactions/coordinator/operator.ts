@@ -2,16 +2,20 @@
  * Requests from outside: cancel, retry, skip and force. Each is left in the log, and the owner acts on it, so they
  * need no definition here.
  */
+
 import { LimitExceededError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import type { ResultReader } from '../saga/state.ts'
 import {
   type CommitRequest,
+  type CommitState,
   commitKey,
   commitView,
+  isBlocked,
   rolledBack,
   type StoredCommit,
 } from './state.ts'
@@ -29,6 +33,7 @@ export interface OperatorActions {
 export function commitOperator(
   node: HoldfastNode,
   name: string,
+  readerOf?: (state: CommitState | null) => ResultReader,
 ): OperatorActions & Pick<Durable<never, End<unknown>>, 'find' | 'cancel'> {
   const log = async () => decisions(node.runtime, await node.port('records'))
 
@@ -44,22 +49,27 @@ export function commitOperator(
     if (answer === 'full') throw new LimitExceededError(`too many requests wait for "${key}"`)
     // The owner sees it at its next write; if that is this process, let it be now.
     const own = (await decisionRunnerOf(node).runner()).owned(key)
-    await own?.extend().catch(() => {})
+    await own?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return answer === 'stored'
   }
 
-  const ifParked = async (id: string, body: CommitRequest): Promise<boolean> =>
-    (await read(id))?.state?.parked !== undefined && ask(id, body)
+  /** Without its definition it can only be ended. */
+  async function ifParked(id: string, body: CommitRequest): Promise<boolean> {
+    const found = await read(id)
+    const canAct = isBlocked(found) ? body.kind === 'force' : found?.state?.parked !== undefined
+    return canAct && ask(id, body)
+  }
 
   return {
     async find(id) {
       const found = await read(id)
-      return found && commitView(found)
+      return found && commitView(found, readerOf?.(found.state))
     },
     async cancel(id, reason) {
       requireText('reason', reason, 500)
       const found = await read(id)
       if (found?.outcome !== undefined || found?.state?.arbiter !== undefined) return false
+      if (isBlocked(found)) return false
       const unseen = { when: (there: unknown) => there === undefined }
       const early = await (await log()).decide(commitKey(name, id), rolledBack(reason), unseen)
       return early?.won ?? ask(id, { kind: 'cancel', reason })
@@ -69,7 +79,7 @@ export function commitOperator(
       if (step !== undefined) requireText('step', step, 100)
       const found = await read(id)
       // Without a decision there is nothing that the step could have heard.
-      const parked = found?.outcome && found.state?.parked
+      const parked = isBlocked(found) ? undefined : found?.outcome && found.state?.parked
       if (parked === undefined || parked.step !== (step ?? parked.step)) return false
       return ask(id, { kind: 'skip', step: parked.step })
     },

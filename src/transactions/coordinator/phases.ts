@@ -26,6 +26,7 @@ export function newXid({ clock, random }: Runtime, epoch: number): string {
 /** Ends when the transaction is settled or given up. What it throws leaves it to the next owner. */
 export async function coordinate(round: Round, isNew: boolean): Promise<void> {
   const { own, state } = round
+  state.blocked = undefined
   const answered = ['cancel', ...own.requests.map(({ id }) => id)]
   if (obeyOperator(round) === 'forced') return settle(round, own.outcome ?? rolledBack('forced'))
   if (state.parked !== undefined) return own.giveUp({ state: round.written(), answered })
@@ -41,6 +42,25 @@ export async function coordinate(round: Round, isNew: boolean): Promise<void> {
   } finally {
     participants.close?.()
   }
+}
+
+/** Its definition has changed: records that and leaves it due for a process with the original one, or ends it by force. */
+export async function block(round: Round): Promise<void> {
+  const { own, state, node, id, plan } = round
+  const force = own.requests
+    .map(({ body }) => body as CommitRequest)
+    .find(({ kind }) => kind === 'force')
+  if (force?.kind === 'force') {
+    state.mixed = force.reason
+    return settle(round, own.outcome ?? rolledBack('forced'))
+  }
+  const { name, version, steps } = state
+  const step = steps.find((one, index) => one.name !== plan.steps[index]?.name)?.name ?? ''
+  const reason = `the definition of version ${version} has changed: it was a ${state.way} with the steps ${steps.map((one) => one.name).join(', ')}. Deploy the original steps under this version and the new ones under a higher one, or force the transaction`
+  state.blocked = { step, reason, epoch: own.epoch }
+  await own.giveUp({ state: round.written(), dueInMs: 0 })
+  node.observer.event('commitParked', { name, id, step, error: reason })
+  node.emit('transactionParked', { name, id, step })
 }
 
 /** `undefined`: the arbiter has the decision, and does not answer. */

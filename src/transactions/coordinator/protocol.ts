@@ -2,10 +2,12 @@
  * The contract between the coordinator and a way to commit. The coordinator owns the log and the order of the phases;
  * the way says how its participants vote and how they hear the decision.
  */
+
 import type { BranchOutcome } from '../../ports/database-store.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
-import type { TransactionOptions } from '../saga/definition.ts'
-import type { StepContext } from '../saga/saga.ts'
+import type { StepContext } from '../steps/step.ts'
+import type { RetainedOptions } from '../steps/transaction-options.ts'
 import type { Round } from './round.ts'
 import type { Way } from './state.ts'
 
@@ -46,8 +48,13 @@ export interface Arbiter {
 export interface CommitPlan {
   readonly way: Way
   readonly name: string
-  readonly options: TransactionOptions<unknown>
-  readonly steps: { readonly name: string; readonly timeoutMs: number }[]
+  readonly options: RetainedOptions<unknown>
+  readonly inputValues: StoredValues
+  readonly steps: {
+    readonly name: string
+    readonly timeoutMs: number
+    readonly values: StoredValues
+  }[]
   readonly protocol: CommitProtocol<never>
   /** The coordinator works with it, so it takes no more steps. */
   isComplete: boolean

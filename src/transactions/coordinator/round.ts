@@ -1,14 +1,16 @@
 /**
  * One owner's round of a transaction: its copy of the state, and calls of participants with a deadline and a span.
  */
+
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { StepContext } from '../saga/saga.ts'
-import { type StepError, stepError } from '../saga/state.ts'
+import { type StepError, stepError, stepErrorFields } from '../saga/state.ts'
 import { type AttemptEnding, attempt } from '../saga/step-attempt.ts'
+import { checkedOutput } from '../steps/checked-input.ts'
+import type { StepContext } from '../steps/step.ts'
 import { type CommitPlan, callMsDefault } from './protocol.ts'
 import {
   type BranchState,
@@ -63,9 +65,12 @@ export class Round {
 
   /** The input as the steps get it. */
   async input(): Promise<unknown> {
-    const { options, name } = this.plan
-    const stored: unknown = JSON.parse(JSON.stringify(this.state.input))
-    return options.input ? parseWith(options.input, stored, `input of "${name}"`) : stored
+    const { options, name, inputValues } = this.plan
+    const { input, checked } = this.state
+    const stored = inputValues.decode(input)
+    return checked
+      ? checkedOutput(checked, stored)
+      : parseWith(options.input, stored, `input of "${name}"`)
   }
 
   step(index: number): BranchState {
@@ -91,7 +96,7 @@ export class Round {
     const failure = ending.kind === 'failed' ? ending.error.message : 'its coordinator stopped'
     this.#veto = this.objection() ?? `step "${step.name}" failed: ${failure}`
     this.#notify()
-    return ending.kind
+    return ending.kind === 'refused' && ending.isInDoubt ? 'failed' : ending.kind
   }
 
   async call(index: number, phase: Phase, work: Work): Promise<AttemptEnding> {
@@ -107,12 +112,13 @@ export class Round {
       deadlines: this.#deadlines,
       timeoutMs: Math.min(plan.steps[index]?.timeoutMs ?? callMsDefault, leftMs),
       own: this.#watched(),
+      values: isVote ? plan.steps[index]?.values : undefined,
       isCancelled: () => isVote && this.objection() !== undefined,
     }
     const contextOf = (limit: { readonly signal: AbortSignal }): StepContext<unknown> => ({
       id: `${plan.name}/${id}/${step.name}`,
       attempt: isVote ? 1 : step.attempts,
-      results: resultsOf(state.steps),
+      results: resultsOf(state.steps, (stored, _, at) => plan.steps[at]?.values.decode(stored)),
       get signal() {
         return limit.signal
       },
@@ -126,7 +132,11 @@ export class Round {
         span.set('ending', ending.kind)
         step.endedAtMs = clock.wallMs()
         if (ending.kind === 'failed') this.#failed(step, phase, ending.error)
-        if (ending.kind === 'refused') step.error = stepError(ending.reason, 'not-applied')
+        if (ending.kind !== 'refused') return ending
+        const error = { ...stepError(ending.reason, 'not-applied'), code: 'refused' }
+        // A confirm or cancel that refuses has failed.
+        if (isVote) step.error = error
+        else this.#failed(step, phase, error)
         return ending
       },
     )
@@ -153,7 +163,7 @@ export class Round {
       id: this.id,
       step: step.name,
       phase,
-      error: error.message,
+      ...stepErrorFields(error),
     }
     this.node.observer.event('transactionStepFailed', fields)
   }

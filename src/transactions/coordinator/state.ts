@@ -1,10 +1,12 @@
 /**
  * The coordinator's log: what is stored of one TCC, two-phase or three-phase commit, and its views.
  */
+
 import type { BranchOutcome } from '../../ports/database-store.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { Decision } from '../../primitives/decision/decision-contract.ts'
-import type { StepError } from '../saga/state.ts'
+import type { ResultReader, StepError } from '../saga/state.ts'
+import type { CheckedInput } from '../steps/checked-input.ts'
 
 export type Way = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
@@ -15,6 +17,8 @@ export interface CommitState {
   readonly name: string
   readonly version: number
   readonly input: unknown
+  /** Absent without an input schema, and in records of 0.2: then the schema runs before each call. */
+  readonly checked?: CheckedInput | undefined
   readonly startedAtMs: number
   readonly traceparent?: string | undefined
   readonly tracestate?: string | undefined
@@ -26,6 +30,8 @@ export interface CommitState {
   /** Rounds in a row that did not end it. */
   failures?: number
   parked?: { readonly step: string; readonly reason: string; readonly sinceMs: number } | undefined
+  /** Its definition was changed without a new version. As in a saga, it holds only while `epoch` is that of the record. */
+  blocked?: { readonly step: string; readonly reason: string; readonly epoch: number } | undefined
   /** Why it did not end as decided everywhere. */
   mixed?: string
   /** There exactly when it is settled. */
@@ -73,9 +79,20 @@ export const rolledBack = (reason: string): Verdict => ({
   reason: reason.slice(0, 700).toWellFormed(),
 })
 
-export function resultsOf(steps: readonly BranchState[]): Record<string, unknown> {
+export const isBlocked = (stored: Pick<StoredCommit, 'state' | 'epoch'> | undefined): boolean =>
+  stored?.state?.blocked !== undefined && stored.state.blocked.epoch === stored.epoch
+
+/** For callers that have no definition. Each reads the record anew, so nothing is shared. */
+const asStored: ResultReader = (stored) => stored
+
+export function resultsOf(
+  steps: readonly BranchState[],
+  read: ResultReader,
+): Record<string, unknown> {
   return Object.fromEntries(
-    steps.filter((step) => 'result' in step).map(({ name, result }) => [name, result]),
+    steps.flatMap((step, index) =>
+      'result' in step ? [[step.name, read(step.result, step.name, index)]] : [],
+    ),
   )
 }
 
@@ -83,23 +100,32 @@ export function resultsOf(steps: readonly BranchState[]): Record<string, unknown
 export function endOf(
   state: CommitState | null,
   verdict: Verdict | undefined,
+  read: ResultReader = asStored,
 ): End<unknown> | undefined {
   if (verdict === undefined || (state !== null && state.endedAtMs === undefined)) return undefined
   if (state?.mixed !== undefined) return { status: 'mixed', reason: state.mixed }
   const { status, reason = '' } = verdict
   return status === 'committed'
-    ? { status, results: resultsOf(state?.steps ?? []) }
+    ? { status, results: resultsOf(state?.steps ?? [], read) }
     : { status, reason }
 }
 
-export function commitView({ key, state, outcome }: StoredCommit): DurableView<End<unknown>> {
+export function commitView(
+  stored: StoredCommit,
+  read: ResultReader = asStored,
+): DurableView<End<unknown>> {
+  const { key, state, outcome } = stored
   const [, name = ''] = key.split('/')
   const steps = (state?.steps ?? []).map(({ result: _, doubt: __, error, ...step }) =>
-    error === undefined ? step : { ...step, error: error.message },
+    error === undefined
+      ? step
+      : { ...step, error: error.message, ...(error.stack && { errorStack: error.stack }) },
   )
-  const end = endOf(state, outcome)
+  const end = endOf(state, outcome, read)
   if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end }
-  return { name, id: idOf(key), status: state?.parked ? 'parked' : 'running', steps }
+  const parked = isBlocked(stored) ? state?.blocked : state?.parked
+  if (parked === undefined) return { name, id: idOf(key), status: 'running', steps }
+  return { name, id: idOf(key), status: 'parked', steps, reason: parked.reason }
 }
 
 const consoleEnds = {

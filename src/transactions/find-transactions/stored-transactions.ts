@@ -21,8 +21,8 @@ export const storedKinds: readonly {
   readonly prefix: string
   viewOf(stored: Decision<never, never>): TransactionView
 }[] = [
-  { prefix: sagaPrefix, viewOf: durableViewOf },
-  { prefix: commitPrefix, viewOf: commitView },
+  { prefix: sagaPrefix, viewOf: (stored) => durableViewOf(stored) },
+  { prefix: commitPrefix, viewOf: (stored) => commitView(stored) },
   { prefix: choreographyPrefix, viewOf: choreographyViewOf },
 ]
 
@@ -67,12 +67,12 @@ export async function storedInput(
 }
 
 export interface OperatorRequest {
-  readonly action: 'retry' | 'skip' | 'force'
+  readonly action: 'retry' | 'skip' | 'rollBack' | 'force'
   readonly name: string
   readonly id: string
   /** For `skip`: only if it is parked at this one. */
   readonly step?: string | undefined
-  /** For `force`. */
+  /** For `force`, and for `rollBack`, which only sagas have. */
   readonly reason?: string | undefined
 }
 
@@ -80,10 +80,10 @@ export interface OperatorRequest {
 export async function operate(node: HoldfastNode, request: OperatorRequest): Promise<boolean> {
   requireGiven('request', request)
   const { action, name, id, step, reason = '' } = request
-  requireOneOf('action', action, ['retry', 'skip', 'force'])
+  requireOneOf('action', action, ['retry', 'skip', 'rollBack', 'force'])
   requireText('name', name, 100)
-  const detail = (action === 'force' ? reason : step) as string
-  if (await commitOperator(node, name)[action](id, detail)) return true
+  const detail = (action === 'force' || action === 'rollBack' ? reason : step) as string
+  if (action !== 'rollBack' && (await commitOperator(node, name)[action](id, detail))) return true
   if (action === 'force' && (await forceChoreography(node, name, id, reason))) return true
   const answer = await (await sagasOf(node).engine())[action](name, id, detail)
   if (answer === 'full')

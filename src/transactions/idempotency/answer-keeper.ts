@@ -1,59 +1,141 @@
 /**
- * Answers in transactions, for one idempotency: keeps them, and forgets them when no attempt can ask for them any more.
+ * Answers in the user's transactions, for one idempotency: keeps them, finds them for later attempts, and deletes them when
+ * no attempt can ask for them any more.
  */
-import { isHoldfastError } from '../../errors.ts'
+import { errorText } from '../../errors/describe-error.ts'
+import { outcomeOf } from '../../errors.ts'
+import type { DatabaseStore } from '../../ports/database-store.ts'
+import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Joined, Transaction } from '../../ports/transaction.ts'
+import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
+import { isMissingTable } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
+import type { KeptAnswers } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
-import { forgetAnswers, keepAnswer } from './transactional-answer.ts'
+import type { KeptAnswer } from './key-record.ts'
+import {
+  type AnswerPlace,
+  firstAnswer,
+  forgetAnswers,
+  keepAnswer,
+  readAnswer,
+} from './transactional-answer.ts'
 
-export type AnswerKeeper = <Tx extends Transaction, Response>(
-  tx: Tx,
-  id: string,
-  attempt: KeyAttempt,
-  response: Response,
-) => Joined<Tx, Response>
+export interface AnswerKeeper extends KeptAnswers {
+  keep<Tx extends Transaction, Response>(
+    tx: Tx,
+    id: string,
+    attempt: KeyAttempt,
+    response: Response,
+  ): Joined<Tx, Response>
+  close(): Promise<void>
+}
 
 export interface AnswerKeeperOptions {
   readonly node: HoldfastNode
   readonly name: string
+  /** The database of the user's transactions. Default: the node's. */
+  readonly database: Driver<'database'> | undefined
+  readonly values: StoredValues
   /** Longer than an attempt at the same request can come. */
   readonly keepMs: number
-  /** Ends the forgetting. */
+  /** Ends the deleting. */
   readonly over: AbortSignal
 }
 
 const forgetEveryMsMax = 3_600_000
 
-export function answerKeeper({ node, name, keepMs, over }: AnswerKeeperOptions): AnswerKeeper {
-  const { clock, random, tasks, timers } = node.runtime
+export function answerKeeper(options: AnswerKeeperOptions): AnswerKeeper {
+  const { node, name, database, values, keepMs, over } = options
+  const { runtime, namespace, observer, encryption } = node
+  const own = openOnce(async () =>
+    database?.open({ runtime, namespace, observer, ports: ['database'] }),
+  )
+  const store = async (): Promise<DatabaseStore> => (await own())?.database ?? node.port('database')
+  /** Attempts that have called `keep`. */
+  const keeping = new WeakSet<KeyAttempt>()
+  let isUsed = database !== undefined
   let isForgetting = false
 
-  /** The node's `database` is the one that the transactions are of; if it has none, they pile up, and this says so. */
-  async function forgetForever(): Promise<void> {
-    while (!over.aborted) {
-      try {
-        await forgetAnswers(await node.port('database'), clock.wallMs())
-      } catch (error) {
-        if (!isHoldfastError(error)) throw error
-        if (!over.aborted)
-          node.observer.event('answersNotForgotten', { name, error: error.message })
-      }
-      const everyMs = Math.min(keepMs / 4, forgetEveryMsMax)
-      const pauseMs = spreadMs(everyMs, 0.2, random, 'answers-forget')
-      await sleep(timers, pauseMs, { signal: over, background: true }).catch(() => {})
+  /** If the transactions are of another database, the answers pile up there, and this says so. */
+  function startForgetting(): void {
+    if (isForgetting) return
+    isForgetting = true
+    const everyMs = Math.min(keepMs / 4, forgetEveryMsMax)
+    const task = `cleanup of the answers of idempotency "${name}"`
+    const loop = {
+      outage: outage(node, {
+        task,
+        fields: { name },
+        failedEvent: 'answersNotForgotten',
+        signal: over,
+      }),
+      backoff: { baseMs: Math.min(1_000, everyMs), capMs: everyMs },
+      ...{ signal: over, stream: 'answers-forget', background: true },
     }
+    runtime.tasks.spawn('answers-forget', () =>
+      repeatUntilStopped(runtime, loop, async () => {
+        await forgetAnswers(await store(), runtime.clock.wallMs())
+        return spreadMs(everyMs, 0.2, runtime.random, 'answers-forget')
+      }),
+    )
   }
 
-  return (tx, id, attempt, response) => {
-    const { answeredBefore, record } = attempt
-    const forgetAtMs = clock.wallMs() + keepMs
-    const place = { id: `${node.namespace}/${id}`, request: record.request, forgetAtMs }
-    const kept = keepAnswer(tx, { ...place, answeredBefore, encryption: node.encryption }, response)
-    if (!isForgetting) tasks.spawn('answers-forget', forgetForever)
-    isForgetting = true
-    return kept
+  function placeOf(id: string, { record: { request } }: KeyAttempt): AnswerPlace {
+    const forgetAtMs = runtime.clock.wallMs() + keepMs
+    return { id: `${namespace}/${id}`, request, forgetAtMs, encryption }
+  }
+
+  /** Each statement is a transaction of its own. `absent`: there is no database or no table, so nothing was kept there. */
+  async function ask<Result>(
+    make: (dialect: DatabaseStore['dialect']) => TransactionPart<Result>,
+  ): Promise<Result | 'absent'> {
+    if (database === undefined && !node.hasEngine('database')) return 'absent'
+    const opened = await store()
+    const part = make(opened.dialect)
+    let step = part.next()
+    while (!step.done) {
+      const answer = await opened.run(step.value).catch((error: unknown) => {
+        const isForeign = !isUsed && outcomeOf(error) === 'invalid'
+        if (!isForeign && !isMissingTable(errorText(error))) throw error
+      })
+      if (answer === undefined) return 'absent'
+      step = part.next(answer)
+    }
+    return step.value
+  }
+
+  async function find(id: string, attempt: KeyAttempt): Promise<KeptAnswer | undefined> {
+    const found = await ask((dialect) => readAnswer(dialect, placeOf(id, attempt)))
+    return found === 'absent' ? undefined : found
+  }
+
+  return {
+    find,
+    keep(tx, id, attempt, response) {
+      isUsed = true
+      keeping.add(attempt)
+      const place = { ...placeOf(id, attempt), answeredBefore: attempt.answeredBefore, values }
+      const kept = keepAnswer(tx, place, response)
+      startForgetting()
+      return kept
+    },
+    async settle(id, attempt, answer) {
+      const hasKept = keeping.has(attempt)
+      if (hasKept && answer.kind === 'response') return undefined
+      if (!hasKept && attempt.record.attempts === 1) {
+        // The engine of the keys may have lost an earlier attempt.
+        return isUsed && answer.kind === 'error' ? find(id, attempt) : undefined
+      }
+      const first = await ask((dialect) => firstAnswer(dialect, placeOf(id, attempt), answer))
+      if (first === 'absent') return hasKept ? 'unknown' : undefined
+      startForgetting()
+      return first
+    },
+    close: async () => (await own.settled())?.close(),
   }
 }

@@ -133,9 +133,7 @@ describe('idempotency', () => {
       const ended = Promise.allSettled([waiting, long])
       await leaving.stop({ drainMs: 1_000 })
       expect(await short).toEqual({ status: 'executed', response: 'done' })
-      for (const one of await ended) {
-        expect(one).toMatchObject({ status: 'rejected', reason: { outcome: 'not-applied' } })
-      }
+      expect((await ended).map(({ reason }) => reason.outcome)).toEqual(['not-applied', 'unknown'])
       await expect(charges.run('new', {}, async () => 1)).rejects.toMatchObject({ code: 'closed' })
     }),
   )
@@ -156,7 +154,9 @@ describe('idempotency', () => {
         }
         await expect(charges.run(value, {}, async () => 1)).rejects.toMatchObject(refused)
       }
-      await expect(charges.run('id', 1n, async () => 1)).rejects.toMatchObject(refused)
+      await expect(charges.run('id', 'x'.repeat(2_000_000), async () => 1)).rejects.toMatchObject(
+        refused,
+      )
       for (const id of ['  ', 'x'.repeat(256)]) {
         await expect(charges.run(id, {}, async () => 1)).rejects.toMatchObject(refused)
       }

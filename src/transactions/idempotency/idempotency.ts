@@ -2,22 +2,31 @@
  * Idempotency: a request that comes twice takes effect once, and both callers get the same answer.
  */
 
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
-import { CancelledError, CapabilityMissingError, ClosedError, type Refusal } from '../../errors.ts'
+import { CancelledError, CapabilityMissingError, type Refusal } from '../../errors.ts'
 import {
-  drainMsOf,
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireNode,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
+import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
-import { canonicalJson } from '../../primitives/canonical-json.ts'
+import {
+  type Arrived,
+  type Codec,
+  type IfConcrete,
+  requireCodec,
+} from '../../ports/values/codec.ts'
+import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AnswerKeeper, answerKeeper } from './answer-keeper.ts'
+import { fingerprintOf } from './fingerprint.ts'
 import { type IdempotentAnswer, type IdempotentKeys, idempotentKeys } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 
@@ -29,11 +38,22 @@ export interface IdempotencyOptions {
   readonly ttlMs: number
   /** How long an answer is remembered: longer than any client repeats. 1_000 to 100 years. Default: one day. */
   readonly retainMs?: number
+  /** `lossless` from `holdfast/codecs` keeps a `Date`, `Map` or `bigint` in responses and progress. Default: JSON. */
+  readonly codec?: Codec
+  /** The database of the transactions that you give to `keep`, where later attempts look for the answer. Default: the node's. */
+  readonly database?: Driver<'database'>
+  /**
+   * A refusal also proves that no earlier attempt took effect, as when every effect commits with `keep`. Default `false`: a
+   * refusal after a failed attempt or a crash has the outcome `unknown`.
+   */
+  readonly refusalIsFinal?: boolean
 }
 
-export interface IdempotentAttempt extends Required<Waiting> {
+export interface IdempotentAttempt<Chosen = undefined> extends Required<Waiting> {
   /** Stands for the name and the id together: send it to others as *their* idempotency key. */
   readonly id: string
+  /** 1 at first. */
+  readonly attempt: number
   /** What an earlier attempt saved, as JSON. `undefined`: this is the first, or it saved nothing. */
   readonly saved: unknown
   /** Saves how far the work is, for the next attempt. @throws `lease-lost`: another attempt has begun, so stop. */
@@ -43,6 +63,11 @@ export interface IdempotentAttempt extends Required<Waiting> {
    * earlier attempt has committed one, this throws, your transaction is rolled back, and `run` gives the earlier answer
    * as `replayed`. Keep it last, and return what `keep` returns.
    */
+  keep<Tx extends Transaction, Response>(
+    tx: Tx & IfConcrete<Response>,
+    response: Response,
+  ): Joined<Tx, Arrived<Response, Chosen>>
+  /** In generic code, where the stored form of `Response` is not known. */
   keep<Tx extends Transaction, Response>(tx: Tx, response: Response): Joined<Tx, Response>
 }
 
@@ -51,19 +76,27 @@ export interface IdempotentAttempt extends Required<Waiting> {
  * its process dies or is paused longer than `ttlMs`, it begins again: do its effect under `attempt.id`, or keep the
  * answer in the transaction of the effect.
  */
-export interface Idempotency {
+export interface Idempotency<Chosen = undefined> {
   /**
-   * Does the work, or gives the answer of whoever did. The answer goes through JSON, also the first time: a `Date`
-   * in it comes as text. A refusal and an `invalid` error are answers, too: repeats get the same one. After any
-   * other error the id is free for the next attempt.
+   * Does the work, or gives the answer of the call that did. Without a codec the answer goes through JSON, also the first
+   * time. A refusal and an error about the request are answers, too: repeats get the same one. After any other error the id
+   * is free for the next attempt. An error of the work keeps its code, and has the outcome `unknown`.
    *
    * @param id of the request, as its sender chose it. 1 to 255 characters.
-   * @param request what was asked, as JSON: the same id with another request is `id-reused`.
+   * @param request what was asked: the same id with another request is `id-reused`. JSON, or a `Map`, `Set`, `FormData`,
+   * `URLSearchParams`, `Blob` or bytes.
    */
+  run<Response>(
+    id: string & IfConcrete<Response>,
+    request: unknown,
+    work: (attempt: IdempotentAttempt<Chosen>) => Promise<Response | Refusal>,
+    options?: IdempotentRunOptions,
+  ): Promise<IdempotentAnswer<Arrived<Response, Chosen>>>
+  /** In generic code, where the stored form of `Response` is not known. */
   run<Response>(
     id: string,
     request: unknown,
-    work: (attempt: IdempotentAttempt) => Promise<Response | Refusal>,
+    work: (attempt: IdempotentAttempt<Chosen>) => Promise<Response | Refusal>,
     options?: IdempotentRunOptions,
   ): Promise<IdempotentAnswer<Response>>
 }
@@ -73,19 +106,46 @@ export interface IdempotentRunOptions extends Waiting {
   readonly waitMs?: number
 }
 
-const requestLengthMax = 1_048_576
+/** For the middleware. An option of `run`: a part of the request that stays out of the fingerprint that 0.2 compares. */
+export const requestScope: unique symbol = Symbol.for('holdfast.idempotency.scope')
+/** For the middleware: where an idempotency reports unknown options. */
+export const misuseContext: unique symbol = Symbol.for('holdfast.idempotency.context')
+
+const names = optionNames<IdempotencyOptions>(
+  { ttlMs: true, retainMs: true, codec: true, database: true, refusalIsFinal: true },
+  { holdMs: 'ttlMs', expiresAfterSeconds: 'retainMs' },
+)
+const runNames = optionNames<IdempotentRunOptions>(
+  { waitMs: true, signal: true },
+  { timeoutMs: 'waitMs' },
+)
 
 /** Defines what must not happen twice: `charge`. Ids of different names never meet. Opens nothing. */
 export function idempotency(
   node: HoldfastNode,
   name: string,
+  options: IdempotencyOptions & { readonly codec: Codec },
+): Idempotency<Codec>
+export function idempotency(
+  node: HoldfastNode,
+  name: string,
   options: IdempotencyOptions,
-): Idempotency {
+): Idempotency
+export function idempotency(
+  node: HoldfastNode,
+  name: string,
+  options: IdempotencyOptions,
+): unknown {
   requireNode(node)
   requireText('name of the idempotency', name, 100)
   requireOptions(`options of the idempotency "${name}"`, options)
   requireInteger(`ttlMs of the idempotency "${name}"`, options?.ttlMs, 100, 3_600_000)
-  const { retainMs = 86_400_000 } = options
+  checkOptionNames(node, `idempotency "${name}"`, options, names)
+  const { retainMs = 86_400_000, refusalIsFinal = false, database, codec } = options
+  requireBoolean(`refusalIsFinal of the idempotency "${name}"`, refusalIsFinal)
+  requireCodec(`codec of the idempotency "${name}"`, codec)
+  if (database !== undefined)
+    requireFunction(`database.open of the idempotency "${name}"`, database?.open)
   requireInteger(`retainMs of the idempotency "${name}"`, retainMs, 1_000, 100 * 365 * 86_400_000)
   return node.part('idempotency', name, options, () => idempotencyPart(node, name, options))
 }
@@ -93,14 +153,29 @@ export function idempotency(
 function idempotencyPart(
   node: HoldfastNode,
   name: string,
-  { ttlMs, retainMs = 86_400_000 }: IdempotencyOptions,
-): Idempotency & Part {
+  { ttlMs, retainMs = 86_400_000, codec, database, refusalIsFinal = false }: IdempotencyOptions,
+): Part & { readonly run: unknown; readonly [misuseContext]: MisuseContext } {
   const { runtime, observer } = node
-  const closing = new AbortController()
-  const over = new AbortController()
+  const life = lifecycle(`the idempotency "${name}"`, {
+    async drain(drainMs, reason) {
+      await settledWithin(runtime.timers, drainMs, Promise.allSettled([...working]))
+      keys?.abort(reason)
+    },
+    close: () => kept.close(),
+  })
+  const values = storedValues(node, `a value of idempotency "${name}"`, codec)
+  const ofRun = `run() of idempotency "${name}"`
+  const subject = `the request of idempotency "${name}"`
   const working = new Set<Promise<unknown>>()
   const keepMs = 2 * Math.max(retainMs, 2 * ttlMs)
-  const keep = answerKeeper({ node, name, keepMs, over: over.signal })
+  const kept: AnswerKeeper = answerKeeper({
+    node,
+    name,
+    database,
+    values,
+    keepMs,
+    over: life.signal,
+  })
   let keys: IdempotentKeys | undefined
 
   async function open(): Promise<IdempotentKeys> {
@@ -112,7 +187,15 @@ function idempotencyPart(
       )
     }
     requireInteger(`ttlMs of the idempotency "${name}"`, ttlMs, dueStepMs, 3_600_000)
-    keys ??= idempotentKeys(runtime, records, { name, observer, holdMs: ttlMs, retainMs })
+    keys ??= idempotentKeys(runtime, records, {
+      name,
+      observer,
+      holdMs: ttlMs,
+      retainMs,
+      values,
+      kept,
+      refusalIsFinal,
+    })
     return keys
   }
 
@@ -124,53 +207,58 @@ function idempotencyPart(
   }
 
   async function run<Response>(
-    ...[id, request, work, options]: Parameters<typeof part.run<Response>>
+    id: string,
+    request: unknown,
+    work: (attempt: IdempotentAttempt) => Promise<Response | Refusal>,
+    options?: IdempotentRunOptions & { readonly [requestScope]?: string },
   ): Promise<IdempotentAnswer<Response>> {
-    if (closing.signal.aborted) throw closing.signal.reason
+    if (life.stopping.aborted) throw life.stopping.reason
     requireText('id', id, 255)
     requireFunction(`work of the idempotency "${name}"`, work)
     requireOptions('options', options)
+    checkOptionNames(node, ofRun, options, runNames)
     const { waitMs = 0, signal } = options ?? {}
     requireInteger('waitMs', waitMs, 0, 600_000)
-    const text = canonicalJson(`request "${id.slice(0, 100)}"`, request, requestLengthMax)
-    const fingerprint = bytesToHex(sha256(utf8ToBytes(text)))
+    const fingerprint = await fingerprintOf(request, {
+      context: node,
+      subject,
+      scope: options?.[requestScope],
+    })
     if (signal?.aborted)
       throw new CancelledError('aborted before it began', { cause: signal.reason })
     // Of its own for each call: a thousand listeners on one signal would be a warning.
-    const ends = waitMs === 0 ? undefined : AbortSignal.any([closing.signal, signal].flatMap(given))
+    const ends = waitMs === 0 ? undefined : AbortSignal.any([life.stopping, signal].flatMap(given))
     const key = `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
-    const asked = { request: fingerprint, waitMs, signal: ends }
+    const asked = { ...fingerprint, waitMs, signal: ends }
     return (await open()).run<Response>(key, asked, (attempt) =>
       observer.span(`run ${name}`, { attributes: { name, id } }, () =>
-        work(handle(key, attempt, keep)),
+        work(handle(key, attempt, kept, values)),
       ),
     )
   }
 
-  const part: Idempotency & Part = {
-    run: (...request) => inFlight(run(...request)),
-    signal: over.signal,
+  return {
+    ...life.running,
+    run: (...request: Parameters<typeof run>) => inFlight(run(...request)),
     start: () => open().then(() => {}),
-    async stop(stopOptions) {
-      const drainMs = drainMsOf(stopOptions)
-      const reason = new ClosedError(`the node stops, and with it the idempotency "${name}"`)
-      closing.abort(reason)
-      await settledWithin(runtime.timers, drainMs, Promise.allSettled([...working]))
-      keys?.abort(reason)
-      over.abort(reason)
-    },
-    [Symbol.asyncDispose]: () => part.stop(),
+    [misuseContext]: node,
   }
-  return part
 }
 
 /** Its signal is made when somebody reads it: most work never does. */
-function handle(id: string, attempt: KeyAttempt, keep: AnswerKeeper): IdempotentAttempt {
+function handle(
+  id: string,
+  attempt: KeyAttempt,
+  kept: AnswerKeeper,
+  values: StoredValues,
+): IdempotentAttempt {
   return {
     id,
-    saved: attempt.record.saved,
+    attempt: attempt.record.attempts,
+    saved: values.decode(attempt.record.saved),
     save: attempt.save,
-    keep: (tx, response) => keep(tx, id, attempt, response),
+    keep: <Tx extends Transaction, Response>(tx: Tx, response: Response) =>
+      kept.keep(tx, id, attempt, response),
     get signal() {
       return attempt.signal
     },

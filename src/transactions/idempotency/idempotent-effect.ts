@@ -126,8 +126,9 @@ export function effectNotes(db: SqlDatabase, key: EffectKey): EffectNotes {
       expect: 1,
     }),
     change: (from, to) => ({
-      sql: `UPDATE ${table} SET state = ?1 WHERE scope = ?2 AND id = ?3 AND state = ?4`,
-      parameters: [to, scope, id, from],
+      sql: `UPDATE ${table} SET state = ?1${atMs === 0 ? '' : ', at_ms = ?5'}
+        WHERE scope = ?2 AND id = ?3 AND state = ?4`,
+      parameters: [to, scope, id, from, ...(atMs === 0 ? [] : [atMs])],
       expect: 1,
     }),
     async read() {

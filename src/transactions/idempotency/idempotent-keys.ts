@@ -6,16 +6,20 @@
  * Without trouble a key costs two writes, one to begin and one for the answer. Whoever meets a key at which somebody
  * is at work asks the store for those that gave no sign of life: dead attempts are found when their keys are wanted.
  */
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   CancelledError,
   type HoldfastError,
   isHoldfastError,
   isRefusal,
+  OutcomeUnknownError,
   type Refusal,
 } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
 import { grownMs, spreadMs } from '../../runtime/backoff.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
@@ -46,9 +50,9 @@ import {
 export interface IdempotentKeys {
   /**
    * @throws {KeyReusedError} the key came before with another request.
-   * What `work` throws passes through. An `invalid` error and a refusal are answers: they are stored and thrown
-   * again for every repeat, as a `HoldfastError` of the same code. After any other error the key is free at once
-   * for the next attempt: nothing is stored, since a repeat may well succeed.
+   * What `work` throws passes through, with the outcome `unknown` unless it is a refusal. A refusal and an error about
+   * the request are answers: they are stored and thrown again for every repeat, with the same code. After any other
+   * error the key is free at once for the next attempt.
    */
   run<Response>(
     key: string,
@@ -69,11 +73,31 @@ export interface IdempotentKeysOptions {
   readonly holdMs: number
   /** What is stored for a response. The API of 0.1 has other limits and error codes. */
   readonly answerOf?: typeof keptResponse
+  /** Default: JSON. */
+  readonly values?: StoredValues
+  readonly kept?: KeptAnswers
+  /** A refusal also proves that earlier attempts had no effect. Default `false`. */
+  readonly refusalIsFinal?: boolean
+}
+
+/** Answers that attempts have committed together with their effects. They win over every later attempt. */
+export interface KeptAnswers {
+  find(key: string, attempt: KeyAttempt): Promise<KeptAnswer | undefined>
+  /**
+   * Makes sure that no other attempt has committed an answer, or still can.
+   * @returns the answer that wins instead. `unknown`: this attempt may have committed one, and it cannot be read.
+   */
+  settle(
+    key: string,
+    attempt: KeyAttempt,
+    answer: KeptAnswer,
+  ): Promise<KeptAnswer | 'unknown' | undefined>
 }
 
 export interface KeyRequest {
   /** Stands for what was asked: a hash. */
   readonly request: string
+  readonly exact?: string | undefined
   /** How long to wait for another's answer. */
   readonly waitMs: number
   readonly signal?: AbortSignal | undefined
@@ -87,6 +111,13 @@ export type IdempotentAnswer<Response> =
 interface Done<Response> {
   readonly status: 'executed' | 'replayed'
   readonly response: Response
+}
+
+interface Conclusion {
+  readonly status: Done<unknown>['status']
+  readonly answer: KeptAnswer
+  /** What the work threw here, with its stack, if that is the answer. */
+  readonly error?: HoldfastError
 }
 
 /** What a caller finds: the right to do the work, the answer, or (`undefined`) somebody at work. */
@@ -107,8 +138,18 @@ export function idempotentKeys(
   options: IdempotentKeysOptions,
 ): IdempotentKeys {
   const { clock, timers, random } = runtime
-  const { name, observer = silentObserver, holdMs, retainMs } = options
-  const settings: KeySettings = { runtime, records, space, holdMs, retainMs }
+  const { name, observer = silentObserver, holdMs, retainMs, kept, refusalIsFinal } = options
+  const { values = storedValues({ observer }, `a value of idempotency "${name}"`) } = options
+  const heartbeats = outage({ runtime, observer }, { task: `heartbeat of idempotency "${name}"` })
+  const settings: KeySettings = {
+    runtime,
+    records,
+    space,
+    holdMs,
+    retainMs,
+    values,
+    outage: heartbeats,
+  }
   const working = new Set<KeyAttempt>()
   /** Of this process, by key: who waits beside the work need not poll. */
   const ended = topicSubscribers()
@@ -155,13 +196,13 @@ export function idempotentKeys(
   /** Takes the key if it is fresh or free: a fresh one in one write. */
   async function find(
     key: string,
-    request: string,
+    asked: KeyRequest,
     first: StoredRecord | undefined,
   ): Promise<Found> {
     let stored = first
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = stored && decodeKey(key, stored.value)
-      if (before !== undefined) requireSameRequest(key, request, before)
+      if (before !== undefined) requireSameRequest(key, asked, before)
       if (before?.answer !== undefined) return { answer: before.answer }
       if (before?.owner !== undefined) {
         if (!(await freeDead())) return undefined
@@ -169,7 +210,14 @@ export function idempotentKeys(
         continue
       }
       const owner = random.id('idempotent-attempt')
-      const record = { request, attempts: (before?.attempts ?? 0) + 1, owner, saved: before?.saved }
+      const { request, exact } = asked
+      const record = {
+        request,
+        exact,
+        attempts: (before?.attempts ?? 0) + 1,
+        owner,
+        saved: before?.saved,
+      }
       const sentMs = clock.monotonicMs()
       const put = await putOrFind(records, {
         ...{ space, key, value: encodeKey(record), expected: stored?.version ?? 'absent' },
@@ -183,31 +231,52 @@ export function idempotentKeys(
     return undefined
   }
 
+  /** @throws what leaves the key free. */
+  async function conclusion<Response>(
+    key: string,
+    attempt: KeyAttempt,
+    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
+  ): Promise<Conclusion> {
+    const isRetry = attempt.record.attempts > 1
+    const earlier = isRetry ? await kept?.find(key, attempt) : undefined
+    if (earlier !== undefined) return { status: 'replayed', answer: earlier }
+    let own: Conclusion
+    try {
+      const response = await work(attempt)
+      if (isRefusal(response)) throw response
+      own = {
+        status: 'executed',
+        answer: (options.answerOf ?? keptResponse)(key, response, values),
+      }
+    } catch (thrown) {
+      if (attempt.committed !== undefined) return { status: 'replayed', answer: attempt.committed }
+      if (!isAnswer(thrown)) throw thrown
+      // A refusal speaks for its own attempt.
+      const isCertain = isRefusal(thrown) && (!isRetry || refusalIsFinal === true)
+      const error = (isCertain ? thrown : withUnknownOutcome(thrown)) as HoldfastError
+      own = { status: 'executed', answer: keptError(error), error }
+    }
+    const first = attempt.committed ?? (await kept?.settle(key, attempt, own.answer))
+    if (first === undefined) return own
+    if (first !== 'unknown') return { status: 'replayed', answer: first }
+    throw own.error ?? new OutcomeUnknownError(`the answer that "${key}" has kept cannot be read`)
+  }
+
   async function perform<Response>(
     key: string,
     attempt: KeyAttempt,
     work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-  ): Promise<Done<Response> | typeof superseded> {
-    let answer: KeptAnswer
-    let failure: { readonly error: unknown } | undefined
+  ): Promise<Conclusion | typeof superseded> {
+    let concluded: Conclusion
     try {
-      const response = await work(attempt)
-      if (isRefusal(response)) throw response
-      answer = (options.answerOf ?? keptResponse)(key, response)
+      concluded = await conclusion(key, attempt, work)
     } catch (error) {
-      if (attempt.committed === undefined && !isAnswer(error)) {
-        if (await attempt.giveUp().catch(outOfReach)) throw error
-        return superseded
-      }
-      failure = { error }
-      answer = keptError(error as HoldfastError)
+      if (await attempt.giveUp().catch(outOfReach)) throw error
+      return superseded
     }
-    const { committed } = attempt
-    if (committed !== undefined) answer = { kind: 'response', ...committed }
+    const { answer } = concluded
     if (!(await attempt.answer(answer))) return superseded
-    if (committed !== undefined) return { status: 'replayed', response: openedAnswer(answer) }
-    if (failure !== undefined) throw failure.error
-    return { status: 'executed', response: openedAnswer(answer) }
+    return concluded
   }
 
   /** Until something changed, or it is time to look anyway. @throws {CancelledError} */
@@ -219,40 +288,59 @@ export function idempotentKeys(
     if (signal?.aborted) throw new CancelledError('the wait was aborted', { cause: signal.reason })
   }
 
-  return {
-    async run<Response>(
-      key: string,
-      { request, waitMs, signal }: KeyRequest,
-      work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-    ): Promise<IdempotentAnswer<Response>> {
-      const untilMs = clock.monotonicMs() + waitMs
-      let stored: StoredRecord | undefined
-      for (let looks = 1; ; looks += 1) {
-        const found = await find(key, request, stored)
-        if (found !== undefined && 'answer' in found) {
-          observer.count('idempotentReplays', { name })
-          return { status: 'replayed', response: openedAnswer<Response>(found.answer) }
-        }
-        if (found !== undefined) {
-          const { attempt } = found
-          const { attempts } = attempt.record
-          if (attempts > 1) observer.event('idempotentTakeover', { name, attempts })
-          working.add(attempt)
-          lookAfterAll()
-          const done = await perform(key, attempt, work).finally(() => {
-            working.delete(attempt)
-            ended.notify(key)
-          })
-          if (done !== superseded) return done
-          observer.event('idempotentAttemptLost', { name, attempts })
-        } else {
-          const leftMs = untilMs - clock.monotonicMs()
-          if (leftMs <= 0) return { status: 'in-progress', retryAfterMs: Math.min(holdMs, 1_000) }
-          const pauseMs = spreadMs(grownMs(poll, looks), 0.25, random, 'idempotency-poll')
-          await change(key, Math.min(leftMs, pauseMs), signal)
-        }
-        stored = await records.get(space, key)
+  /** @param onWork is called before the work runs. */
+  async function answerOf<Response>(
+    key: string,
+    asked: KeyRequest,
+    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
+    onWork: () => void,
+  ): Promise<Conclusion | undefined> {
+    const { waitMs, signal } = asked
+    const untilMs = clock.monotonicMs() + waitMs
+    let stored: StoredRecord | undefined
+    for (let looks = 1; ; looks += 1) {
+      const found = await find(key, asked, stored)
+      if (found !== undefined && 'answer' in found) {
+        observer.count('idempotentReplays', { name })
+        return { status: 'replayed', answer: found.answer }
       }
+      if (found !== undefined) {
+        const { attempt } = found
+        const { attempts } = attempt.record
+        if (attempts > 1) observer.event('idempotentTakeover', { name, attempts })
+        working.add(attempt)
+        onWork()
+        lookAfterAll()
+        const done = await perform(key, attempt, work).finally(() => {
+          working.delete(attempt)
+          ended.notify(key)
+        })
+        if (done !== superseded) return done
+        observer.event('idempotentAttemptLost', { name, attempts })
+      } else {
+        const leftMs = untilMs - clock.monotonicMs()
+        if (leftMs <= 0) return undefined
+        const pauseMs = spreadMs(grownMs(poll, looks), 0.25, random, 'idempotency-poll')
+        await change(key, Math.min(leftMs, pauseMs), signal)
+      }
+      stored = await records.get(space, key)
+    }
+  }
+
+  return {
+    async run(key, asked, work) {
+      let hasRun = false
+      const concluded = await answerOf(key, asked, work, () => {
+        hasRun = true
+      }).catch((error: unknown) => {
+        // Once the work has begun, no error of one call, its own or the store's, speaks for the request.
+        throw hasRun ? withUnknownOutcome(error) : error
+      })
+      if (concluded === undefined)
+        return { status: 'in-progress', retryAfterMs: Math.min(holdMs, 1_000) }
+      const { status, answer, error } = concluded
+      if (error !== undefined) throw error
+      return { status, response: openedAnswer(answer, values) }
     },
     abort(reason) {
       for (const attempt of working) attempt.abort(reason)

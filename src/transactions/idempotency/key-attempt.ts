@@ -2,9 +2,12 @@
  * One attempt at the work of an idempotency key: the right to write its record, for as long as it gives signs of
  * life. Its version is the fence: once another attempt has begun, no write of this one is accepted.
  */
-import { isHoldfastError, LeaseLostError, outcomeOf } from '../../errors.ts'
+
+import { LeaseLostError, outcomeOf } from '../../errors.ts'
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-store.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeKey, type KeptAnswer, type KeyRecord, keptProgress } from './key-record.ts'
 
@@ -16,6 +19,9 @@ export interface KeySettings {
   /** Time without a sign of life after which another may take over. */
   readonly holdMs: number
   readonly retainMs: number
+  readonly values: StoredValues
+  /** Of the heartbeats. */
+  readonly outage: Outage
 }
 
 export interface KeyAttempt {
@@ -26,9 +32,9 @@ export interface KeyAttempt {
   save(progress: unknown): Promise<void>
   /** Ends it for good. @returns `false`: another attempt has taken over, and its answer counts. */
   answer(answer: KeptAnswer): Promise<boolean>
-  /** An earlier attempt has committed this response together with its effect: it is the answer. */
-  answeredBefore(response: unknown): void
-  readonly committed: { readonly response: unknown } | undefined
+  /** An earlier attempt has committed this answer together with its effect: it is the answer. */
+  answeredBefore(answer: KeptAnswer): void
+  readonly committed: KeptAnswer | undefined
   /** Leaves the key to the next attempt. @returns `false`: it has begun already. */
   giveUp(): Promise<boolean>
   /** Gives a sign of life if it is time, or gives up hope. To be called every `lookEveryMs`. */
@@ -80,7 +86,7 @@ export function keyAttempt(
   const { runtime, records, space, holdMs, retainMs } = settings
   const { clock, tasks } = runtime
   const open = { dueInMs: holdMs, expiresInMs: openExpiryMs(settings) }
-  const { request, attempts } = record
+  const { request, exact, attempts } = record
   let text = encodeKey(record)
   let current = version
   let aliveMs = sentMs
@@ -104,6 +110,7 @@ export function keyAttempt(
     for (let tries = 0; tries < triesMax; tries += 1) {
       const startMs = clock.monotonicMs()
       const put = await putOrFind(records, { space, key, expected: current, ...change })
+      settings.outage.recovered()
       if ('version' in put) {
         current = put.version
         text = change.value ?? text
@@ -120,16 +127,16 @@ export function keyAttempt(
   /** One after the other: each needs the version that the one before got. */
   function writeNext(change: Partial<RecordWrite>): Promise<boolean> {
     const next = last.then(() => write(change))
-    last = next.catch(() => {})
+    last = next.catch(() => {}) // its caller gets the failure
     return next
   }
 
   async function renew(): Promise<void> {
     isRenewing = true
     try {
-      await writeNext(open)
-    } catch (error) {
-      if (!isHoldfastError(error)) throw error // out of reach: the next look tries again
+      await settings.outage.track(writeNext(open))
+    } catch {
+      // `track` has reported it, and the next look tries again.
     } finally {
       isRenewing = false
     }
@@ -142,8 +149,8 @@ export function keyAttempt(
     get committed() {
       return committed
     },
-    answeredBefore(response) {
-      committed = { response }
+    answeredBefore(answer) {
+      committed = answer
     },
     get signal() {
       if (over === undefined) {
@@ -153,17 +160,17 @@ export function keyAttempt(
       return over.signal
     },
     async save(progress) {
-      const kept = keptProgress(key, progress)
+      const kept = keptProgress(key, progress, settings.values)
       const value = encodeKey({ ...record, saved: kept })
       if (!(await writeNext({ value, ...open }))) throw reason
       saved = kept
     },
     answer(answer) {
-      const value = encodeKey({ request, attempts, answer })
+      const value = encodeKey({ request, exact, attempts, answer })
       return writeNext({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
     giveUp() {
-      const value = encodeKey({ request, attempts, saved })
+      const value = encodeKey({ request, exact, attempts, saved })
       return writeNext({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
     look() {

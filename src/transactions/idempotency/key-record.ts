@@ -1,6 +1,8 @@
 /**
  * The stored form of an idempotency key: who is at it, how far the work is, and at last its answer.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   CorruptDataError,
   FormatTooNewError,
@@ -11,10 +13,13 @@ import {
   KeyReusedError,
   refuse,
 } from '../../errors.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
 
 export interface KeyRecord {
   /** Stands for what was asked. */
   readonly request: string
+  /** Covers what JSON loses of the request; empty if it loses nothing. Absent in records of 0.2. */
+  readonly exact?: string | undefined
   /** How many have begun the work, the present one included. */
   readonly attempts: number
   /** Names the attempt that is at it, and no other. Absent: nobody is. */
@@ -31,6 +36,8 @@ export type KeptAnswer =
       readonly kind: 'error'
       readonly code: string
       readonly message: string
+      /** Of a refusal: an earlier attempt may have taken effect. */
+      readonly isInDoubt?: true
       /** Of a refusal. */
       readonly details?: Readonly<Record<string, unknown>>
     }
@@ -55,61 +62,98 @@ export function decodeKey(key: string, text: string): KeyRecord {
 }
 
 /** @throws {KeyReusedError} */
-export function requireSameRequest(key: string, asked: string, { request }: KeyRecord): void {
-  if (request === asked) return
+export function requireSameRequest(
+  key: string,
+  asked: Pick<KeyRecord, 'request' | 'exact'>,
+  { request, exact = asked.exact }: KeyRecord,
+): void {
+  if (request === asked.request && exact === (asked.exact ?? exact)) return
   throw new KeyReusedError(`the key "${key}" came before with another request`)
 }
 
-/** Would a repeat be answered the same way? */
-export function isAnswer(error: unknown): error is HoldfastError {
-  return isRefusal(error) || (isHoldfastError(error) && error.outcome === 'invalid')
-}
+const requestCodes: readonly string[] = ['invalid-argument', 'schema-mismatch', 'id-reused']
 
 /**
- * The response as every repeat will get it: through JSON, so a `Date` is text from the first time on. The work is
- * done, so what cannot be kept must not make it be done again.
+ * Does the error lie in the request, so that every process would answer a repeat the same way? One with a cause comes
+ * from an engine or a library, such as a database that lacks a column during a deployment.
  */
-export function keptResponse(key: string, response: unknown): KeptAnswer {
-  if (response === undefined) return { kind: 'response' }
-  const text = toText(response)
-  if (text !== undefined && text.length <= responseLengthMax) {
-    return { kind: 'response', response: JSON.parse(text) }
-  }
-  const size = text === undefined ? 'no JSON' : `${text.length} characters long`
-  const message = `the work of "${key}" is done, but its response is ${size} and was not kept`
-  return { kind: 'error', code: 'invalid-argument', message }
-}
-
-export function keptError(error: HoldfastError): KeptAnswer {
-  const { code, details } = error
-  const message = error.message.slice(0, errorLengthMax).toWellFormed()
-  const text = isRefusal(error) ? toText(details) : undefined
-  if (text === undefined || text.length > errorLengthMax) return { kind: 'error', code, message }
-  return { kind: 'error', code, message, details: JSON.parse(text) }
-}
-
-/** @throws {InvalidArgumentError} not JSON, or too long. */
-export function keptProgress(key: string, progress: unknown): unknown {
-  if (progress === undefined) return undefined
-  const text = toText(progress)
-  if (text !== undefined && text.length <= savedLengthMax) return JSON.parse(text)
-  const size = text === undefined ? 'no JSON' : `${text.length} characters long`
-  throw new InvalidArgumentError(
-    `the progress of "${key}" is ${size}; expected JSON of at most ${savedLengthMax} characters`,
+export function isAnswer(error: unknown): error is HoldfastError {
+  if (!isHoldfastError(error)) return false
+  const { code, cause } = error
+  return (
+    code === 'refused' ||
+    (innerOutcomeOf(error) === 'invalid' && requestCodes.includes(code) && cause === undefined)
   )
 }
 
-/** @throws {HoldfastError} the answer was an error. */
-export function openedAnswer<Response>(answer: KeptAnswer): Response {
-  if (answer.kind === 'response') return answer.response as Response
-  if (answer.code === 'refused') throw refuse(answer.message, answer.details)
-  throw new HoldfastError(answer.code, 'invalid', answer.message)
+/** The response as every repeat will get it. The work is done, so what cannot be stored must not make it run again. */
+export function keptResponse(key: string, response: unknown, values: StoredValues): KeptAnswer {
+  if (response === undefined) return { kind: 'response' }
+  try {
+    return { kind: 'response', response: encoded(response, values, responseLengthMax) }
+  } catch (error) {
+    const message = `the work of "${key}" is done, but its response ${errorMessage(error)} and was not kept`
+    return { kind: 'error', code: 'invalid-argument', message }
+  }
+}
+
+/** @throws an error whose message goes on from "it". */
+function encoded(value: unknown, values: StoredValues, lengthMax: number): unknown {
+  let text: string | undefined
+  try {
+    text = values.stringify(value)
+  } catch (cause) {
+    throw new Error(`is no JSON (${errorMessage(cause)})`, { cause })
+  }
+  if (text === undefined) throw new Error('is no JSON')
+  if (text.length > lengthMax) throw new Error(`is ${text.length} characters long`)
+  return JSON.parse(text)
+}
+
+export function keptError(error: HoldfastError): KeptAnswer {
+  const { code } = error
+  const message = error.message.slice(0, errorLengthMax).toWellFormed()
+  const text = isRefusal(error) ? toText(error.details) : undefined
+  const doubt =
+    isRefusal(error) && error.outcome === 'unknown' ? ({ isInDoubt: true } as const) : {}
+  const details =
+    text === undefined || text.length > errorLengthMax ? {} : { details: JSON.parse(text) }
+  return { kind: 'error', code, message, ...doubt, ...details }
+}
+
+/** @throws {InvalidArgumentError} not JSON, or too long. */
+export function keptProgress(key: string, progress: unknown, values: StoredValues): unknown {
+  if (progress === undefined) return undefined
+  try {
+    return encoded(progress, values, savedLengthMax)
+  } catch (cause) {
+    throw new InvalidArgumentError(
+      `the progress of "${key}" ${errorMessage(cause)}; expected JSON of at most ${savedLengthMax} characters`,
+      { cause },
+    )
+  }
+}
+
+/** @throws {HoldfastError} the answer was an error. Only a refusal says that the work had no effect. */
+export function openedAnswer<Response>(answer: KeptAnswer, values: StoredValues): Response {
+  if (answer.kind === 'response') {
+    try {
+      return values.decode(answer.response) as Response
+    } catch (error) {
+      throw withUnknownOutcome(error)
+    }
+  }
+  if (answer.code !== 'refused') {
+    throw withUnknownOutcome(new HoldfastError(answer.code, 'invalid', answer.message))
+  }
+  const refusal = refuse(answer.message, answer.details)
+  throw answer.isInDoubt ? withUnknownOutcome(refusal) : refusal
 }
 
 function toText(value: unknown): string | undefined {
   try {
     return JSON.stringify(value)
   } catch {
-    return undefined
+    return undefined // the refusal is stored without its details
   }
 }

@@ -4,7 +4,7 @@
  * answer when it wants to keep its own, is rolled back, and gives the first one.
  */
 
-import { InvalidArgumentError, LeaseLostError } from '../../errors.ts'
+import { InvalidArgumentError, isRefusal, LeaseLostError } from '../../errors.ts'
 import type { Encryption } from '../../ports/data/encryption.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type {
@@ -14,9 +14,10 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
 import { join } from '../../primitives/join/join.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
-import { keptResponse } from './key-record.ts'
+import { type KeptAnswer, keptResponse } from './key-record.ts'
 
 /** Ids are compared exactly, so they are bytes in MariaDB. `forget_at` is a wall clock. */
 export const answerTables: PartTables = {
@@ -68,8 +69,12 @@ export interface AnswerPlace {
   readonly request: string
   readonly forgetAtMs: number
   readonly encryption: Encryption
-  /** Called with the response that an earlier attempt has committed, before `keepAnswer` throws. */
-  answeredBefore(response: unknown): void
+}
+
+export interface KeepingPlace extends AnswerPlace {
+  readonly values: StoredValues
+  /** Called with the answer that another attempt has committed, before `keepAnswer` throws. */
+  answeredBefore(answer: KeptAnswer): void
 }
 
 /**
@@ -78,30 +83,51 @@ export interface AnswerPlace {
  */
 export function keepAnswer<Tx extends Transaction, Response>(
   tx: Tx,
-  place: AnswerPlace,
+  place: KeepingPlace,
   response: Response,
 ): Joined<Tx, Response> {
-  const kept = keptResponse(place.id, response)
+  // Thrown, so that the transaction rolls back. Kept, it would be stored as a response.
+  if (isRefusal(response)) throw response
+  const kept = keptResponse(place.id, response, place.values)
   if (kept.kind === 'error') throw new InvalidArgumentError(kept.message)
   return join(tx, function* (dialect): TransactionPart<Response> {
-    const { id, request, forgetAtMs, encryption } = place
-    const where = ['answer', id, request]
-    const answer = encryption.encrypt(JSON.stringify(kept), where)
-    const values = [id, request, answer, Math.round(forgetAtMs)]
-    if (yield* insertFirst(dialect, values)) return kept.response as Response
-    // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
-    // The failed insert holds a shared lock already; upgrading it deadlocks with whoever waits for the row.
-    const lock = dialect === 'mysql' ? ' LOCK IN SHARE MODE' : ''
-    const { rows } = yield {
-      text: `SELECT answer FROM holdfast_answer WHERE id = ? AND request = ?${lock}`,
-      values: [id, request],
-    }
-    const [row] = rows
-    if (row !== undefined) {
-      place.answeredBefore(JSON.parse(encryption.decrypt(String(row.answer), where)).response)
-    }
-    throw new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
+    const first = yield* firstAnswer(dialect, place, kept)
+    if (first === undefined) return place.values.decode(kept.response) as Response
+    place.answeredBefore(first)
+    throw takenBy(place)
   })
+}
+
+const takenBy = ({ id }: AnswerPlace): LeaseLostError =>
+  new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
+
+/** Stores the answer unless there is one. @returns the one that was there. */
+export function* firstAnswer(
+  dialect: SqlDialect,
+  place: AnswerPlace,
+  answer: KeptAnswer,
+): TransactionPart<KeptAnswer | undefined> {
+  const { id, request, forgetAtMs, encryption } = place
+  const text = encryption.encrypt(JSON.stringify(answer), ['answer', id, request])
+  if (yield* insertFirst(dialect, [id, request, text, Math.round(forgetAtMs)])) return undefined
+  const first = yield* readAnswer(dialect, place)
+  if (first === undefined) throw takenBy(place)
+  return first
+}
+
+export function* readAnswer(
+  dialect: SqlDialect,
+  { id, request, encryption }: AnswerPlace,
+): TransactionPart<KeptAnswer | undefined> {
+  // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
+  // A failed insert holds a shared lock already; upgrading it deadlocks with whoever waits for the row.
+  const lock = dialect === 'mysql' ? ' LOCK IN SHARE MODE' : ''
+  const { rows } = yield {
+    text: `SELECT answer FROM holdfast_answer WHERE id = ? AND request = ?${lock}`,
+    values: [id, request],
+  }
+  const [row] = rows
+  return row && JSON.parse(encryption.decrypt(String(row.answer), ['answer', id, request]))
 }
 
 /** Insertion first, never "look, then insert": two attempts at once would both look and see nothing. */

@@ -5,6 +5,8 @@
  * Promised: at most one attempt commits; a commit without an answer is never repeated.
  * Not promised: more isolation than the engine gives at that level (docs/guides/isolation.md), nor that the work runs once.
  */
+
+import { errorFields } from '../../errors/describe-error.ts'
 import {
   DeadlineExceededError,
   InvalidArgumentError,
@@ -23,7 +25,10 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Database, type Isolation, isolations } from '../../ports/transaction.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { runOptionNames } from '../steps/transaction-options.ts'
 import { retryConflicts } from './conflict-retry.ts'
 
 export interface TransactionRunnerOptions<Tx> {
@@ -56,6 +61,11 @@ export interface TransactionRunner<Tx> {
   run<Result>(work: Work<Tx, Result>, options?: Waiting): Promise<Result>
 }
 
+const names = optionNames<TransactionRunnerOptions<unknown>>(
+  { database: true, isolation: true, attemptsMax: true, timeoutMs: true },
+  { isolationLevel: 'isolation', attempts: 'attemptsMax', retries: 'attemptsMax' },
+)
+
 export function transaction<Tx>(
   node: HoldfastNode,
   name: string,
@@ -65,6 +75,7 @@ export function transaction<Tx>(
   requireText('name of the transaction', name, 100)
   const of = `of the transaction "${name}"`
   requireGiven(`options ${of}`, options)
+  checkOptionNames(node, `transaction "${name}"`, options, names)
   const { database, isolation, attemptsMax = 20, timeoutMs = 30_000 } = options
   if (typeof database?.session !== 'function') {
     throw new InvalidArgumentError(
@@ -84,8 +95,7 @@ function transactionPart<Tx>(
   { database, isolation, attemptsMax, timeoutMs }: Required<TransactionRunnerOptions<Tx>>,
 ): TransactionRunner<Tx> & Part {
   const { timers, tasks } = node.runtime
-  const over = new AbortController()
-  const stop = async (): Promise<void> => over.abort()
+  const ofRun = `run() of transaction "${name}"`
 
   async function once<Result>(
     work: Work<Tx, Result>,
@@ -100,18 +110,29 @@ function transactionPart<Tx>(
     const result = await database.transaction(
       (tx) => {
         const answer = work(tx, { attempt, afterCommit })
-        return answer instanceof Promise ? answer.then(accepted) : accepted(answer)
+        // Not `instanceof`: query builders and other realms have promises of their own.
+        const isPending = typeof Object(answer).then === 'function'
+        return isPending ? Promise.resolve(answer).then(accepted) : accepted(answer)
       },
       { isolation, signal },
     )
     // The failure of a hook must not look like that of the transaction.
-    for (const hook of hooks) tasks.spawn('after-commit', async () => void (await hook()))
+    for (const hook of hooks) {
+      tasks.spawn('after-commit', async () => {
+        try {
+          await hook()
+        } catch (error) {
+          node.observer.event('afterCommitFailed', { name, ...errorFields(error) })
+        }
+      })
+    }
     return result as Result
   }
 
   async function run<Result>(work: Work<Tx, Result>, options?: Waiting): Promise<Result> {
     requireFunction('work', work)
     requireOptions('options', options)
+    checkOptionNames(node, ofRun, options, runOptionNames)
     const limit = new AbortController()
     const { signal } = limit
     const caller = options?.signal
@@ -135,7 +156,7 @@ function transactionPart<Tx>(
     }
   }
 
-  return { run, signal: over.signal, stop, [Symbol.asyncDispose]: stop }
+  return { ...lifecycle(`transaction "${name}"`).running, run }
 }
 
 function accepted(answer: unknown): unknown {
@@ -149,12 +170,14 @@ const conflicts: readonly unknown[] = ['40001', '40P01', '55P03', 1020, 1213, 12
 /** Query builders put the error of the client into `cause`. */
 export function isSqlConflict(error: unknown): boolean {
   if (isHoldfastError(error) && error.outcome === 'unknown') return false
-  return [error, (error as Error | undefined)?.cause].some((one) => {
-    const { code, errno, message } = (one ?? {}) as Readonly<Record<string, unknown>>
-    return (
-      conflicts.includes(code) ||
-      conflicts.includes(errno) ||
-      /database is locked/.test(String(message))
-    )
-  })
+  try {
+    return [error, Object(error).cause].some((one) => {
+      const { code, errno, message } = Object(one)
+      return (
+        conflicts.includes(code) || conflicts.includes(errno) || /database is locked/.test(message)
+      )
+    })
+  } catch {
+    return false // no client throws a value that cannot be read; the caller gets it
+  }
 }

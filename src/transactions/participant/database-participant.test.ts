@@ -66,10 +66,27 @@ describe('participant on a database', () => {
   )
 
   it(
-    'TC-7: ids are forgotten after retainMs',
+    'TC-7: an applied id outlives retainMs, and is forgotten that long after its undo',
     withNode(async ({ node }) => {
       const { database, rows } = await shelf(node)
       const holds = participant(node, 'holds', { retainMs: 1_000 })
+      const later = (id) =>
+        sleep(node.runtime.timers, 2_000).then(() => holds.apply(database, id, []))
+      await holds.apply(database, 'o-1', take(1))
+      await later('o-2')
+      await later('o-3')
+      await holds.undo(database, 'o-1', [{ sql: 'CREATE TABLE undone (id)' }])
+      expect(await rows('SELECT * FROM undone')).toEqual([])
+      await later('o-4')
+      expect(await rows(`SELECT id FROM holdfast_effects WHERE id = 'o-1'`)).toEqual([])
+    }),
+  )
+
+  it(
+    'TC-7: applied ids are forgotten after appliedRetainMs',
+    withNode(async ({ node }) => {
+      const { database, rows } = await shelf(node)
+      const holds = participant(node, 'holds', { retainMs: 1_000, appliedRetainMs: 1_000 })
       await holds.apply(database, 'o-1', take(1))
       await sleep(node.runtime.timers, 2_000)
       await holds.apply(database, 'o-2', take(1))

@@ -1,10 +1,12 @@
 /**
  * The participant's way on a `SqlDatabase`: the effect and its note are one batch of statements.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
 import { effectNotes, effectOnceTables } from '../idempotency/idempotent-effect.ts'
+import { heldMs, type Retention } from './effect-notes.ts'
 import { outOfOrder, participant } from './participant.ts'
 
 export type Applied = 'applied' | 'refused' | 'undone'
@@ -21,26 +23,35 @@ export interface DatabaseParticipant {
   confirm(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<void>
 }
 
-/** Two for each new one, so that the table cannot grow for ever. */
-const purge = `DELETE FROM holdfast_effects WHERE (scope, id) IN
-  (SELECT scope, id FROM holdfast_effects WHERE at_ms < ?1 AND scope = ?2 ORDER BY at_ms LIMIT 2)`
+/** Two for each new one. */
+const oldest = `(scope, id) IN (SELECT scope, id FROM holdfast_effects
+  WHERE scope = ?1 AND at_ms > ?2 AND at_ms < ?3 ORDER BY at_ms LIMIT 2)`
+const purge = `DELETE FROM holdfast_effects WHERE ${oldest}`
+const hold = `UPDATE holdfast_effects SET at_ms = at_ms + ${heldMs} WHERE state = 'applied' AND`
 
 export function databaseParticipant(
   scope: string,
-  { retainMs, wallMs }: { readonly retainMs: number; wallMs(): number },
+  { retainMs, appliedRetainMs, wallMs }: Retention & { wallMs(): number },
 ): DatabaseParticipant {
   const nowMs = (): number => Math.round(wallMs())
-  const purged = (statements: readonly SqlStatement[]): readonly SqlStatement[] => [
-    ...statements,
-    { sql: purge, parameters: [nowMs() - retainMs, scope] },
-  ]
+  function purged(statements: readonly SqlStatement[]): readonly SqlStatement[] {
+    const parameters = [scope, 0, nowMs() - retainMs]
+    const held =
+      appliedRetainMs === undefined ? [] : [[scope, heldMs, heldMs + nowMs() - appliedRetainMs]]
+    return [
+      ...statements,
+      { sql: `${purge} AND state <> 'applied'`, parameters },
+      { sql: `${hold} ${oldest}`, parameters },
+      ...held.map((range) => ({ sql: purge, parameters: range })),
+    ]
+  }
   return {
     async apply(database, id, statements) {
       const noted = participant(database, { scope, nowMs })
       return (await withTable(database, () => noted.apply(id, purged(statements)))).status
     },
     async confirm(database, id, statements) {
-      const notes = effectNotes(database, { scope, id })
+      const notes = effectNotes(database, { scope, id, atMs: nowMs() })
       const batch = { statements: [notes.change('applied', 'confirmed'), ...statements] }
       const { refusedAt } = await withTable(database, () => database.run(batch))
       if (refusedAt === undefined) return
@@ -73,7 +84,7 @@ async function withTable<Result>(
   try {
     return await work()
   } catch (error) {
-    if (!String(error).includes('no such table: holdfast_effects')) throw error
+    if (!errorText(error).includes('no such table: holdfast_effects')) throw error
     const statements = effectOnceTables.split(';').filter((sql) => sql.trim() !== '')
     await database.run({ statements: statements.map((sql) => ({ sql })) })
     return work()

@@ -66,19 +66,56 @@ export function* lockNote(
   return (yield { text, values: [scope, id] }).rows[0] as unknown as Note
 }
 
-export function* changeNote({ scope, id }: NoteKey, note: Note): TransactionPart<void> {
+/**
+ * Added to `at_ms` of an applied note, which a compensation or confirm may still need. That moves it out of the range that
+ * the purge scans, also the purge of 0.2.
+ */
+export const heldMs = 4_000_000_000_000_000
+
+export interface Retention {
+  readonly retainMs: number
+  readonly appliedRetainMs: number | undefined
+}
+
+export function* changeNote(
+  { scope, id }: NoteKey,
+  note: Note,
+  nowMs: number,
+): TransactionPart<void> {
   yield {
-    text: 'UPDATE holdfast_effects SET state = ?, result = ? WHERE scope = ? AND id = ?',
-    values: [note.state, note.result, scope, id],
+    text: 'UPDATE holdfast_effects SET state = ?, result = ?, at_ms = ? WHERE scope = ? AND id = ?',
+    values: [note.state, note.result, note.state === 'applied' ? heldMs + nowMs : nowMs, scope, id],
   }
 }
 
-/** Deletes old notes in any state. It finds them first: deleting a range would lock its gaps in MariaDB. */
-export function* purgeNotes(scope: string, beforeMs: number, count: number): TransactionPart<void> {
-  const old = 'FROM holdfast_effects WHERE scope = ? AND at_ms < ?'
-  const values = [scope, beforeMs]
-  const { rows } = yield { text: `SELECT id ${old} ORDER BY at_ms LIMIT ${count}`, values }
-  for (const { id } of rows) {
-    yield { text: `DELETE ${old} AND id = ?`, values: [...values, String(id)] }
+/**
+ * Deletes old notes, but holds the applied ones that 0.2 wrote. Notes of 0.1 have no time (0), and stay. It finds them
+ * first: deleting a range would lock its gaps in MariaDB.
+ */
+export function* purgeNotes(
+  scope: string,
+  { retainMs, appliedRetainMs }: Retention,
+  nowMs: number,
+  count: number,
+): TransactionPart<void> {
+  const ranges = [[0, nowMs - retainMs]]
+  if (appliedRetainMs !== undefined) ranges.push([heldMs, heldMs + nowMs - appliedRetainMs])
+  const old = 'WHERE scope = ? AND at_ms > ? AND at_ms < ?'
+  for (const range of ranges) {
+    const values = [scope, ...range]
+    const { rows } = yield {
+      text: `SELECT id, state FROM holdfast_effects ${old} ORDER BY at_ms LIMIT ${count}`,
+      values,
+    }
+    for (const { id, state } of rows) {
+      const isNeeded = state === 'applied' && range[0] === 0
+      const verb = isNeeded
+        ? `UPDATE holdfast_effects SET at_ms = at_ms + ${heldMs}`
+        : 'DELETE FROM holdfast_effects'
+      yield {
+        text: `${verb} ${old} AND id = ? AND state = ?`,
+        values: [...values, String(id), String(state)],
+      }
+    }
   }
 }

@@ -87,10 +87,50 @@ describe('participant', () => {
   )
 
   it(
-    'TC-7: ids are forgotten after retainMs',
+    'a refusal leaves no writes, and an undo or confirm that refuses has failed',
+    withNode(async ({ node }) => {
+      const { db, free, take, giveBack, transaction } = shop()
+      const holds = participant(node, 'holds')
+      const half = () => take() && refuse('sold out')
+      expect(transaction(() => holds.apply(db, 'o-1', half))).toMatchObject({ code: 'refused' })
+      transaction(() => holds.apply(db, 'o-2', take))
+      for (const verb of ['undo', 'confirm']) {
+        transaction(() => expect(() => holds[verb](db, 'o-2', half)).toThrow('sold out'))
+      }
+      expect(free()).toBe(2)
+      transaction(() => holds.undo(db, 'o-2', giveBack))
+      expect(free()).toBe(3)
+    }),
+  )
+
+  it.each([
+    ['this release', ''],
+    ['0.2', 'UPDATE holdfast_effects SET at_ms = 1'],
+    ['0.1', 'UPDATE holdfast_effects SET at_ms = 0'],
+  ])('TC-7: an id that %s applied outlives retainMs, until it is undone', (_, rewrite) =>
+    withNode(async ({ node }) => {
+      const { db, free, take, giveBack, transaction } = shop()
+      const holds = participant(node, 'holds', { retainMs: 1_000 })
+      const later = (id) =>
+        sleep(node.runtime.timers, 2_000).then(() =>
+          transaction(() => holds.apply(db, id, () => {})),
+        )
+      transaction(() => holds.apply(db, 'o-1', take))
+      db.exec(rewrite)
+      await later('o-2')
+      await later('o-3')
+      transaction(() => holds.undo(db, 'o-1', giveBack))
+      expect(free()).toBe(3)
+      await later('o-4')
+      expect(db.prepare(`SELECT id FROM holdfast_effects WHERE id = 'o-1'`).all()).toEqual([])
+    })(),
+  )
+
+  it(
+    'TC-7: applied ids are forgotten after appliedRetainMs',
     withNode(async ({ node }) => {
       const { db, take, transaction } = shop()
-      const holds = participant(node, 'holds', { retainMs: 1_000 })
+      const holds = participant(node, 'holds', { appliedRetainMs: 1_000 })
       transaction(() => holds.apply(db, 'o-1', take))
       await sleep(node.runtime.timers, 2_000)
       transaction(() => holds.apply(db, 'o-2', take))

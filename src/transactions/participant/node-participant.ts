@@ -3,6 +3,7 @@
  * wrong order. A note in the caller's own transaction remembers each id, so effect and note commit together.
  */
 
+import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isRefusal, type Refusal, refuse } from '../../errors.ts'
 import {
   requireFunction,
@@ -13,20 +14,40 @@ import {
 } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type {
   AsyncTransaction,
   SqlDialect,
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
+import { checkJson } from '../../ports/values/stored-values.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
-import { changeNote, lockNote, type Note, participantSchema, purgeNotes } from './effect-notes.ts'
+import {
+  changeNote,
+  lockNote,
+  type Note,
+  participantSchema,
+  purgeNotes,
+  type Retention,
+} from './effect-notes.ts'
 import { outOfOrder } from './participant.ts'
+import {
+  inSavepoint,
+  inTurn,
+  runAsync,
+  runSync,
+  type Steps,
+  withNestedCalls,
+} from './savepoints.ts'
 
 /** better-sqlite3 and node:sqlite, inside a transaction that the caller began. */
 export interface SyncTransaction {
@@ -36,8 +57,16 @@ export interface SyncTransaction {
 /** In a transaction of yours, or on a `sqliteDatabase`: the first argument decides. */
 export type Participant = AsyncParticipant & SyncParticipant & DatabaseParticipant
 
+/** A result is stored as JSON, and arrives as that the first time too. */
+export type EffectResult<Result> = Result extends Refusal ? Result : AsJson<Result>
+
 /** As `SyncParticipant`, in a transaction of pg, postgres.js, mysql2, Kysely or Drizzle. */
 export interface AsyncParticipant {
+  apply<Result>(
+    tx: AsyncTransaction,
+    id: string & IfConcrete<Result>,
+    work: () => Promise<Result>,
+  ): Promise<EffectResult<Result>>
   apply<Result>(tx: AsyncTransaction, id: string, work: () => Promise<Result>): Promise<Result>
   confirm(tx: AsyncTransaction, id: string, work: () => Promise<unknown>): Promise<void>
   undo(tx: AsyncTransaction, id: string, work: () => Promise<unknown>): Promise<void>
@@ -45,20 +74,36 @@ export interface AsyncParticipant {
 
 export interface SyncParticipant {
   /**
-   * Does the work once for this id. A repeat gets the first result, as JSON; a refusal that the work returned is
-   * remembered, too. What the work throws passes through: roll back, and nothing is noted.
+   * Does the work once for this id. A repeat gets the first result, as JSON. If the work returns a refusal, its writes
+   * are rolled back to a savepoint, and the refusal is remembered. What the work throws passes through: roll back, and nothing is noted.
    * @throws {Refusal} it was undone before it came.
    */
+  apply<Result>(
+    tx: SyncTransaction,
+    id: string & IfConcrete<Result>,
+    work: () => Result,
+  ): EffectResult<Result>
   apply<Result>(tx: SyncTransaction, id: string, work: () => Result): Result
-  /** For TCC: makes final what `apply` reserved, once. @throws {InvalidArgumentError} it is not applied. */
+  /** For TCC: makes final what `apply` reserved, once. @throws {InvalidArgumentError} it is not applied. @throws {Refusal} the work refused. */
   confirm(tx: SyncTransaction, id: string, work: () => unknown): void
-  /** Undoes what `apply` did, once. If it has not come yet, the work is left out and the late `apply` is refused. */
+  /**
+   * Undoes what `apply` did, once. If it has not come yet, the work is left out and the late `apply` is refused.
+   * @throws {Refusal} the work refused, so nothing was undone.
+   */
   undo(tx: SyncTransaction, id: string, work: () => unknown): void
 }
 
 export interface ParticipantOptions {
-  /** How long are ids remembered? Longer than a request can be late. 1_000 to 100 years. Default: 30 days. */
+  /**
+   * How long an id is remembered after it was confirmed, undone or refused. Longer than a request can be late. 1_000 to
+   * 100 years. Default: 30 days.
+   */
   readonly retainMs?: number
+  /**
+   * How long an id is remembered while it is only applied. After that its `undo` does nothing and its `confirm` fails, so it
+   * must exceed the time for which a transaction can stay parked. 1_000 to 100 years. Default: for ever.
+   */
+  readonly appliedRetainMs?: number
   /** Where `node.start()` makes the table of notes. Without it, Postgres and MariaDB need `npx holdfast tables`. */
   readonly database?: Driver<'database'>
 }
@@ -67,6 +112,10 @@ const dayMs = 86_400_000
 const resultLengthMax = 65_536
 /** On a server a look for old notes is a round trip, so only one call in so many makes it. */
 const purgeEvery = 16
+const names = optionNames<ParticipantOptions>(
+  { retainMs: true, appliedRetainMs: true, database: true },
+  { ttlMs: 'retainMs' },
+)
 
 /** Defines who remembers: `holds`. Ids of different names never meet. */
 export function participant(
@@ -77,32 +126,42 @@ export function participant(
   requireNode(node)
   requireText('name of the participant', name, 99)
   requireOptions(`options of the participant "${name}"`, options)
-  const { retainMs = 30 * dayMs, database } = options
+  checkOptionNames(node, `participant "${name}"`, options, names)
+  const { retainMs = 30 * dayMs, appliedRetainMs, database } = options
+  if (appliedRetainMs !== undefined) {
+    requireInteger(
+      `appliedRetainMs of the participant "${name}"`,
+      appliedRetainMs,
+      1_000,
+      100 * 365 * dayMs,
+    )
+  }
   if (database !== undefined)
     requireFunction(`database.open of the participant "${name}"`, database?.open)
   requireInteger(`retainMs of the participant "${name}"`, retainMs, 1_000, 100 * 365 * dayMs)
   return node.part('participant', name, options, () =>
-    participantPart(node, name, retainMs, database),
+    participantPart(node, name, { retainMs, appliedRetainMs }, database),
   )
 }
 
 function participantPart(
   node: HoldfastNode,
   name: string,
-  retainMs: number,
+  retention: Retention,
   database: ParticipantOptions['database'],
 ): Participant & Part {
   const { runtime, namespace, observer, encryption } = node
   const scope = `${namespace}/${name}`
-  const over = new AbortController()
-  const onDatabase = databaseParticipant(scope, { retainMs, wallMs: runtime.clock.wallMs })
+  const wallMs = (): number => Math.round(runtime.clock.wallMs())
+  const resultSubject = `a result of participant "${name}"`
+  const onDatabase = databaseParticipant(scope, { ...retention, wallMs })
   let calls = 0
 
-  /** Purges two notes for each new one, so that the table cannot grow for ever. */
+  /** Purges two notes for each new one, so that the finished ones cannot pile up. */
   function* lock(dialect: SqlDialect, id: string): TransactionPart<Note> {
-    const nowMs = Math.round(runtime.clock.wallMs())
+    const nowMs = wallMs()
     const every = dialect === 'sqlite' ? 1 : purgeEvery
-    if (calls++ % every === 0) yield* purgeNotes(scope, nowMs - retainMs, 2 * every)
+    if (calls++ % every === 0) yield* purgeNotes(scope, retention, nowMs, 2 * every)
     const note = yield* lockNote(dialect, { scope, id }, nowMs)
     // New notes, and those of `databaseParticipant`, have no result.
     if (note.result === 'null') return note
@@ -115,21 +174,22 @@ function participantPart(
     const locked = () => join(tx, (dialect) => lock(dialect, id))
     const change = ({ state, result }: Note) => {
       const stored = result === 'null' ? result : encryption.encrypt(result, ['effect', scope, id])
-      return join(tx, () => changeNote({ scope, id }, { state, result: stored }))
+      return join(tx, () => changeNote({ scope, id }, { state, result: stored }, wallMs()))
+    }
+    const textOf = (result: unknown): string => {
+      const text = canonicalJson(`result of "${id}"`, result, resultLengthMax)
+      checkJson(node, resultSubject, result, text)
+      return text
     }
     if (statementRunner(tx).sync) {
-      const steps = verbs[verb](id, withTable(tx as SyncTransaction, locked) as Note, work, change)
-      for (let step = steps.next(); ; step = steps.next(step.value)) {
-        if (step.done) return step.value
-        requireSynchronous(name, step.value)
-      }
+      const before = withTable(tx as SyncTransaction, locked) as Note
+      const guarded = () => runSync(inSavepoint(tx, () => synchronous(name, work())))
+      return runSync(verbs[verb](id, before, guarded, { change, textOf }))
     }
-    return Promise.resolve(locked()).then(async (before) => {
-      const steps = verbs[verb](id, before, work, change)
-      let step = steps.next()
-      while (!step.done) step = steps.next(await step.value)
-      return step.value
-    })
+    const guarded = () => runAsync(inSavepoint(tx, () => withNestedCalls(tx, work)))
+    return inTurn(tx, async () =>
+      runAsync(verbs[verb](id, await locked(), guarded, { change, textOf })),
+    )
   }
 
   /** The first argument says which way it goes; the compiler cannot follow. Drizzle has a `dialect`, too. */
@@ -144,56 +204,58 @@ function participantPart(
     apply: either('apply') as Participant['apply'],
     confirm: either('confirm') as Participant['confirm'],
     undo: either('undo') as Participant['undo'],
-    signal: over.signal,
+    ...lifecycle(`the participant "${name}"`).running,
     async start() {
       const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })
       if (opened === undefined) return
       await ensureSchema(node, opened.database, participantSchema).finally(() => opened.close())
     },
-    async stop() {
-      over.abort()
-    },
-    [Symbol.asyncDispose]: async () => over.abort(),
   }
 }
 
 type Verb = 'apply' | 'confirm' | 'undo'
-/** Yields what may be a promise and hears its value, so that one text serves all clients. */
 type Transition = (
   id: string,
   before: Note,
   work: () => unknown,
-  change: (note: Note) => unknown,
-) => Generator<unknown, unknown, unknown>
+  notes: { change(note: Note): unknown; textOf(result: unknown): string },
+) => Steps
 
 const verbs: Readonly<Record<Verb, Transition>> = {
-  *apply(id, before, work, change) {
+  *apply(id, before, work, { change, textOf }) {
     if (before.state !== 'new') return repeated(id, before)
     const result = yield work()
     const state = isRefusal(result) ? 'refused' : 'applied'
     const kept = isRefusal(result) ? result.message : result
-    const text = canonicalJson(`result of "${id}"`, kept, resultLengthMax)
+    const text = textOf(kept)
     yield change({ state, result: text })
     return state === 'refused' || result === undefined ? result : JSON.parse(text)
   },
-  *confirm(id, { state, result }, work, change) {
+  *confirm(id, { state, result }, work, { change }) {
     if (state === 'confirmed') return
     if (state !== 'applied') throw outOfOrder(id, 'confirmed', state)
-    yield work()
+    requireDone(yield work())
     yield change({ state: 'confirmed', result })
   },
-  *undo(id, { state }, work, change) {
+  *undo(id, { state }, work, { change }) {
     if (state === 'confirmed') throw outOfOrder(id, 'undone', state)
     if (state === 'undone' || state === 'refused') return
-    if (state === 'applied') yield work()
+    if (state === 'applied') requireDone(yield work())
     yield change({ state: 'undone', result: 'null' })
   },
+}
+
+/** A confirm or undo that refuses has failed, and must not be noted. */
+function requireDone(answer: unknown): void {
+  if (isRefusal(answer)) throw answer
 }
 
 function repeated<Result>(id: string, { state, result }: Note): Result {
   if (state === 'undone') throw refuse(`"${id}" was undone before it came`)
   const value: unknown = JSON.parse(String(result))
-  return (state === 'refused' ? (refuse(String(value)) satisfies Refusal) : value) as Result
+  return (
+    state === 'refused' ? (refuse(String(value ?? `"${id}" was refused`)) satisfies Refusal) : value
+  ) as Result
 }
 
 /** The first use makes the table, in the caller's transaction. */
@@ -201,7 +263,7 @@ function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
   try {
     return work()
   } catch (error) {
-    if (!String(error).includes('no such table: holdfast_effects')) throw error
+    if (!errorText(error).includes('no such table: holdfast_effects')) throw error
     join(tx, function* () {
       for (const text of allStatementsOf(participantSchema, 'sqlite')) yield { text, values: [] }
     })
@@ -209,8 +271,9 @@ function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
   }
 }
 
-function requireSynchronous(name: string, result: unknown): void {
-  if (typeof (result as { then?: unknown } | null | undefined)?.then !== 'function') return
+function synchronous(name: string, result: unknown): unknown {
+  // The error below stands for a rejection.
+  if (!catchRejection(result, () => {})) return result
   throw new InvalidArgumentError(
     `the work of participant "${name}" returned a promise; a synchronous transaction ends before it does`,
   )

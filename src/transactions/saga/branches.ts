@@ -45,7 +45,7 @@ export async function runBranches(
 
   function ended(index: number, answer: AttemptEnding): void {
     const ending = withinRecord(state, answer) // other branches have added their results since the call
-    state = after(plan, state, runOf(index), ending, clock.wallMs())
+    state = after(execution, state, runOf(index), ending, clock.wallMs())
     if (ending.kind === 'done' || ending.kind === 'cut') return
     const pauseMs = pauseAfter(execution, state, runOf(index))
     tellEnding(execution, state, runOf(index), ending, pauseMs)

@@ -1,13 +1,19 @@
 /**
- * The contract of the saga engine. Picture a clerk with a folder per order: he writes down what he is about to do,
- * does it, writes down how it went. If he drops, another takes the folder up at the last line. The folder
- * tells the first clerk, should he come back, that it is no longer his.
+ * The contract of the saga engine. An executor stores the intent of each call before it makes it, and the ending before
+ * the next. After a crash another executor resumes at the last write, and the record fences the first one off.
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { StopOptions } from '../../ports/node.ts'
 import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import type { SagaDefinition } from './definition.ts'
-import type { Parked, StepState, StoredOutcome, TurnCause } from './state.ts'
+import type {
+  Parked,
+  ResultReader,
+  SagaState,
+  StepState,
+  StoredOutcome,
+  TurnCause,
+} from './state.ts'
 
 /**
  * Guaranteed: a saga whose `begin` returned ends, or is parked and announced; each step's intent is
@@ -15,7 +21,7 @@ import type { Parked, StepState, StoredOutcome, TurnCause } from './state.ts'
  * took effect or may have is undone in reverse; one outcome per id while it is retained; at most one
  * executor's writes are accepted.
  * Not guaranteed: isolation (others see the steps one by one; see the README), nor that a step runs once:
- * it must be idempotent by its key and refuse it after its compensation, as `participant` does.
+ * it must be idempotent by its id and refuse it after its compensation, as `participant` does.
  */
 export interface SagaEngine extends AsyncDisposable {
   /**
@@ -28,7 +34,13 @@ export interface SagaEngine extends AsyncDisposable {
   /** An instance with its steps, open or ended, or `undefined` if nothing is known (any more). */
   inspect(name: string, id: string): Promise<SagaView | undefined>
   /** Waits for the end of a saga that may run anywhere, and for its beginning if need be. */
-  wait(name: string, id: string, signal?: AbortSignal): Promise<SagaOutcome<unknown>>
+  wait(
+    name: string,
+    id: string,
+    signal?: AbortSignal,
+    /** Default: by the definitions that are registered. */
+    readerOf?: (state: SagaState | null) => ResultReader,
+  ): Promise<SagaOutcome<unknown>>
   /** Instances in order of name and id, after `after` (a `cursor`). `limit` 1 to 1_000. */
   list(page: { readonly after?: string; readonly limit: number }): Promise<readonly SagaView[]>
   /** Turns the saga back, unless the pivot has begun. An id never seen is ended before it starts. */
@@ -37,6 +49,8 @@ export interface SagaEngine extends AsyncDisposable {
   retry(name: string, id: string): Promise<OperatorAnswer>
   /** Lets a parked saga go on as if the step it is parked at were settled; only if it is this one, if `step` says. */
   skip(name: string, id: string, step?: string): Promise<OperatorAnswer>
+  /** Rolls back a saga that is parked at its pivot, which the operator knows not to have taken effect. */
+  rollBack(name: string, id: string, reason: string): Promise<OperatorAnswer>
   /** Ends a parked saga as it is. What is undone or missing is the operator's to put right. */
   force(name: string, id: string, reason: string): Promise<OperatorAnswer>
   /** Takes no more, and hands running sagas over at their next step. */
@@ -110,7 +124,7 @@ export interface SagaEngineOptions {
   /** `concurrency` of definitions that do not say. 1 to 1_000. Default 16. */
   readonly concurrency?: number
   /** `ttlMs` of definitions that do not say. 100 to 3_600_000. Default 10_000. */
-  readonly holdMs?: number
+  readonly ttlMs?: number
   /** How often to look for due instances when no hint came. 10 to 600_000. Default 5_000. */
   readonly pollMs?: number
   /** How long an ended saga is remembered, against late repeats. Default 7 days. */

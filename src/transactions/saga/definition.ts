@@ -7,11 +7,29 @@
  * C. Richardson, *Microservices Patterns*, chapter 4.
  */
 
-import { InvalidArgumentError, type Refusal } from '../../errors.ts'
-import { requireFunction, requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../errors.ts'
+import { silentObserver } from '../../observability/observer.ts'
+import {
+  requireBoolean,
+  requireFunction,
+  requireInteger,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
-import { parseWith, requireSchema } from '../../ports/schema.ts'
+import { type Codec, requireCodec } from '../../ports/values/codec.ts'
+import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
 import { requireRetention } from '../../primitives/decision/decision.ts'
+import type { SagaStep, StepRetry } from '../steps/step.ts'
+import {
+  type RetainedOptions,
+  requireName,
+  requireTransaction,
+  retainedOptionNames,
+} from '../steps/transaction-options.ts'
 
 /**
  * `compensatable`: can be undone, or needs no undoing. `pivot`: the point of no return; at most one.
@@ -34,7 +52,7 @@ export interface SagaDefinition<Input, Results> extends SagaPlan {
 }
 
 export type Branch<Input, Results, Result = unknown> =
-  | StepOptions<Input, Results, Result>
+  | SagaStep<Input, Results, Result>
   | NestedOptions
 
 /** The steps of another saga become steps of this one, named `outer:inner`. (docs/decisions/0034) */
@@ -53,162 +71,105 @@ export interface SagaPlan {
   readonly ttlMs: number | undefined
   readonly retainMs?: number | undefined
   readonly input?: Schema<unknown>
+  readonly inputValues: StoredValues
   readonly steps: readonly PlannedStep[]
+  /** Stored with each instance, to detect a change without a new version. See `SagaState.shape`. */
+  readonly shape: string
 }
 
-export interface TransactionOptions<Input> {
-  /**
-   * 1 to 1_000_000. Raise it when steps are added, removed or reordered: an instance ends on the version that it
-   * began with, so keep the old definition until none is left.
-   */
-  readonly version: number
-  readonly input?: Schema<Input>
-  /**
-   * Rolls back if the pivot has not begun this long after the start, by the wall clocks of the machines
-   * involved; a step that runs then is cut short. 1 to one year. Default: never.
-   */
-  readonly timeoutMs?: number
-  /** How many at a time in this process? 1 to 1_000. Default 16. */
-  readonly concurrency?: number
-  /**
-   * How long after the death of its process does another go on? 100 to 3_600_000. Default 10_000. Shorter: faster
-   * takeover, more renewals, and more takeovers of processes that were only slow.
-   */
-  readonly ttlMs?: number
-}
-
-/** Of sagas and TCC. The recovery of a two-phase commit needs its decisions for the whole default. */
-export interface RetainedOptions<Input> extends TransactionOptions<Input> {
-  /** How long is an ended one remembered? After that its id begins a new one. 1_000 to 7 days, the default. */
-  readonly retainMs?: number
-}
-
-export interface StepOptions<Input, Results, Result> {
-  /**
-   * May run more than once for one saga, at worst at the same time on two machines, so it must be
-   * idempotent by `context.key`. Its result is kept as JSON, at most 16_384 characters.
-   */
-  readonly run: (
-    input: Input,
-    context: StepContext<Results>,
-  ) => Promise<Result | Refusal> | Result | Refusal
-  /**
-   * Undoes the step under the same key. It may be called for a step that never ran: then it must leave
-   * a tombstone, so that a late original is refused. It may not refuse.
-   */
-  readonly compensate?: (
-    input: Input,
-    context: UndoContext<Results, Result>,
-  ) => Promise<unknown> | unknown
-  /**
-   * The point of no return: once it is done, or may be, the steps after it are repeated until they succeed. If it
-   * surely failed, the saga turns back. At most one step, and never undone.
-   */
-  readonly pivot?: boolean
-  /** How long one attempt may take; then its outcome is unknown. 1 to 86_400_000. Default 30_000. */
-  readonly timeoutMs?: number
-  readonly retry?: StepRetry
-}
-
-export interface StepRetry {
-  /** Failures before a compensatable step is given up and undone. 1 to 1_000. Default 5. */
-  readonly attemptsMax?: number
-  /**
-   * Failures of a compensation, a retriable step or a pivot in doubt before the saga is parked for an
-   * operator. 1 to 100_000. Default 30.
-   */
-  readonly parkAfter?: number
-  /** First pause; it doubles, with full jitter. 1 to 3_600_000. Default 100. */
-  readonly baseMs?: number
-  /** Longest pause. Default 30_000. */
-  readonly capMs?: number
-}
-
-export interface StepContext<Results> {
-  readonly id: string
-  readonly saga: string
-  readonly step: string
-  /** The same for every attempt of this step of this saga, and for its compensation with `/undo`. */
-  readonly key: string
-  /** Grows with every change of executor. */
-  readonly epoch: number
-  /** 1 at first. */
-  readonly attempt: number
-  /** Aborts at the step's timeout, on cancellation and when the ownership is lost. */
-  readonly signal: AbortSignal
-  /** Results of the steps before. */
-  readonly results: Results
-}
-
-export interface UndoContext<Results, Result> extends StepContext<Results> {
-  /** The key under which the step ran: `key` without `/undo`. */
-  readonly originalKey: string
-  /** Absent if the step's outcome is unknown. */
-  readonly result?: Result
-}
-
-export interface PlannedStep {
+export interface PlannedStep extends Pick<Step, 'run'> {
   readonly name: string
   readonly kind: StepKind
   /** The steps that may run at the same time. Absent outside of parallel branches. */
   readonly beside?: readonly string[]
+  /** The nested sagas that it belongs to, the outermost first. */
+  readonly scopes?: readonly Scope[]
   readonly timeoutMs: number
   readonly retry: Required<StepRetry>
-  readonly run: (input: unknown, context: StepContext<unknown>) => unknown
-  readonly compensate:
-    | ((input: unknown, context: UndoContext<unknown, unknown>) => unknown)
-    | undefined
+  readonly refusalIsFinal: boolean
+  readonly resultValues: StoredValues
+  readonly compensate: Step['compensate']
+}
+
+/** A nested saga, whose steps see their own input and results. */
+export interface Scope {
+  readonly name: string
+  readonly subject: string
+  readonly input: NonNullable<NestedOptions['input']>
+  readonly schema: Schema<unknown> | undefined
+}
+
+type Step = SagaStep<unknown, unknown, unknown>
+
+interface Draft extends SagaPlan {
+  readonly context: MisuseContext
+  readonly codec: Codec | undefined
 }
 
 const stepsMax = 50
 const dayMs = 86_400_000
-const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]*$/
+const stepNames = optionNames<Step>(
+  {
+    run: true,
+    compensate: true,
+    pivot: true,
+    refusalIsFinal: true,
+    timeoutMs: true,
+    attemptsMax: true,
+    retry: true,
+  },
+  {
+    undo: 'compensate',
+    rollback: 'compensate',
+    compensation: 'compensate',
+    cancel: 'compensate',
+    attempts: 'attemptsMax',
+    retries: 'attemptsMax',
+    backoff: 'retry',
+    startToCloseTimeout: 'timeoutMs',
+  },
+)
+const retryNames = optionNames<StepRetry>(
+  { attemptsMax: true, parkAfter: true, baseMs: true, capMs: true },
+  { maximumAttempts: 'attemptsMax', initialInterval: 'baseMs', maximumInterval: 'capMs' },
+)
 
 /** @throws {InvalidArgumentError} */
 export function sagaDefinition<Input = unknown>(
   name: string,
   options: RetainedOptions<Input>,
+  context: MisuseContext = { observer: silentObserver },
 ): SagaDefinition<Input, Record<never, never>> {
   requireTransaction('saga', name, options)
-  const { version, timeoutMs, concurrency, ttlMs, retainMs, input } = options
+  checkOptionNames(context, `saga "${name}"`, options, retainedOptionNames)
+  const { version, timeoutMs, concurrency, ttlMs, retainMs, input, codec } = options
   requireRetention(`of the saga "${name}"`, retainMs)
+  requireCodec(`codec of the saga "${name}"`, codec)
   const schema = input === undefined ? {} : { input }
-  return extended({ name, version, timeoutMs, concurrency, ttlMs, retainMs, ...schema, steps: [] })
+  const inputValues = storedValues(context, `input of saga "${name}"`, codec)
+  const settings = { name, version, timeoutMs, concurrency, ttlMs, retainMs, context, codec }
+  return extended({ ...settings, ...schema, inputValues, steps: [], shape: '' }, [])
 }
 
-/** Name and options, as all ways to commit take them. @throws {InvalidArgumentError} */
-export function requireTransaction(
-  way: string,
-  name: string,
-  options: TransactionOptions<unknown>,
-): void {
-  requireName(`name of the ${way}`, name)
-  const { version, timeoutMs, concurrency, ttlMs, input } = optionsOf(options)
-  const of = `of the ${way} "${name}"`
-  requireInteger(`version ${of}`, version, 1, 1_000_000)
-  if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 365 * dayMs)
-  if (concurrency !== undefined) requireInteger(`concurrency ${of}`, concurrency, 1, 1_000)
-  if (ttlMs !== undefined) requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
-  requireSchema(`input ${of}`, input)
+export function letterOf({ kind, compensate }: PlannedStep): string {
+  if (kind === 'compensatable') return compensate === undefined ? 'n' : 'c'
+  return kind === 'pivot' ? 'p' : 'r'
 }
 
-/** Whatever comes in, even what the types forbid, is no TypeError. */
-function optionsOf<Options extends object>(options: Options): Partial<Options> & Options {
-  return options ?? {}
-}
-
-function extended<Input, Results>(plan: SagaPlan): SagaDefinition<Input, Results> {
+function extended<Input, Results>(
+  before: Draft,
+  added: readonly PlannedStep[],
+): SagaDefinition<Input, Results> {
+  const steps = [...before.steps, ...added]
+  const plan = { ...before, steps, shape: steps.map(letterOf).join('') }
   return {
     ...(plan as SagaPlan & { readonly input?: Schema<Input> }),
-    step(name, options) {
-      return extended({ ...plan, steps: [...plan.steps, ...stepsOf(plan, name, options)] })
-    },
-    parallel: (branches) =>
-      extended({ ...plan, steps: [...plan.steps, ...sideBySide(plan, branches)] }),
+    step: (name, options) => extended(plan, stepsOf(plan, name, options)),
+    parallel: (branches) => extended(plan, sideBySide(plan, branches)),
   }
 }
 
-function stepsOf(plan: SagaPlan, name: string, options: object): readonly PlannedStep[] {
+function stepsOf(plan: Draft, name: string, options: object): readonly PlannedStep[] {
   requireName(`name of a step of saga "${plan.name}"`, name)
   const subject = `step "${name}" of saga "${plan.name}"`
   if (plan.steps.some((step) => step.name.split(':')[0] === name))
@@ -216,14 +177,14 @@ function stepsOf(plan: SagaPlan, name: string, options: object): readonly Planne
   const isNested = (options as Partial<NestedOptions> | undefined)?.saga !== undefined
   const added = isNested
     ? nested(plan, name, options as NestedOptions)
-    : [planned(plan, name, options as StepOptions<unknown, unknown, unknown>)]
+    : [planned(plan, name, options as Step)]
   if (plan.steps.length + added.length > stepsMax)
     refuseOrder(`${subject} is one too many; at most ${stepsMax}`)
   return added
 }
 
 function sideBySide(
-  plan: SagaPlan,
+  plan: Draft,
   branches: Readonly<Record<string, object>>,
 ): readonly PlannedStep[] {
   requireInteger(
@@ -259,19 +220,10 @@ function nested(
   if (saga.timeoutMs !== undefined)
     refuseOrder(`${subject} has a timeoutMs; expected it on the outer saga`)
   const named = (inner: string): string => `${name}:${inner}`
-  /** The inner step sees its own input and results. */
-  const scoped =
-    <Context extends StepContext<unknown>>(call: (input: unknown, context: Context) => unknown) =>
-    async (outerInput: unknown, context: Context): Promise<unknown> => {
-      const all = context.results as Record<string, unknown>
-      const given = await input(outerInput, { results: all })
-      const own = saga.input ? await parseWith(saga.input, given, `input of ${subject}`) : given
-      const results = Object.hasOwn(all, name) ? all[name] : {}
-      return call(own, { ...context, signal: context.signal, results })
-    }
+  const scope: Scope = { name, subject: `input of ${subject}`, input, schema: saga.input }
   const added: PlannedStep[] = []
   for (const step of saga.steps) {
-    const { run, compensate, beside } = step
+    const { compensate, beside, scopes = [] } = step
     const inner = `step "${step.name}" of ${subject}`
     requireText(`whole name of ${inner}`, named(step.name), 100)
     added.push({
@@ -284,20 +236,24 @@ function nested(
         step.kind === 'pivot',
         compensate !== undefined,
       ),
-      run: scoped(run),
-      compensate: compensate && scoped(compensate),
+      scopes: [scope, ...scopes],
     })
   }
   return added
 }
 
-function planned<Input, Results, Result>(
-  { name: sagaName, steps }: SagaPlan,
+function planned(
+  { name: sagaName, steps, context, codec }: Draft,
   name: string,
-  options: StepOptions<Input, Results, Result>,
+  options: Step,
 ): PlannedStep {
   const subject = `step "${name}" of saga "${sagaName}"`
-  const { run, compensate, pivot = false, timeoutMs = 30_000, retry = {} } = optionsOf(options)
+  const { run, compensate, pivot = false, timeoutMs = 30_000, retry, attemptsMax } = options ?? {}
+  const { refusalIsFinal = false } = options ?? {}
+  checkOptionNames(context, subject, options, stepNames)
+  requireOptions(`retry of ${subject}`, retry)
+  checkOptionNames(context, `retry of ${subject}`, retry, retryNames)
+  requireBoolean(`refusalIsFinal of ${subject}`, refusalIsFinal)
   requireFunction(`run of ${subject}`, run)
   if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)
   if (typeof pivot !== 'boolean') {
@@ -309,9 +265,15 @@ function planned<Input, Results, Result>(
     name,
     kind,
     timeoutMs,
-    retry: checkedRetry(subject, retry, kind),
-    run: run as PlannedStep['run'],
-    compensate: compensate as PlannedStep['compensate'],
+    retry: checkedRetry(
+      subject,
+      { ...retry, ...(attemptsMax !== undefined && { attemptsMax }) },
+      kind,
+    ),
+    refusalIsFinal,
+    resultValues: storedValues(context, `the result of ${subject}`, codec),
+    run,
+    compensate,
   }
 }
 
@@ -342,14 +304,6 @@ function checkedRetry(subject: string, retry: StepRetry, kind: StepKind): Requir
   requireInteger(`baseMs of ${subject}`, baseMs, 1, 3_600_000)
   requireInteger(`capMs of ${subject}`, capMs, baseMs, dayMs)
   return { attemptsMax, parkAfter, baseMs, capMs }
-}
-
-/** @throws {InvalidArgumentError} */
-export function requireName(subject: string, name: string): void {
-  requireText(subject, name, 100)
-  if (!namePattern.test(name)) {
-    refuseOrder(`${subject} is "${name}"; expected letters, digits, ".", "_" and "-"`)
-  }
 }
 
 function refuseOrder(message: string): never {

@@ -4,18 +4,30 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
-import type { SagaPlan } from './definition.ts'
-import type { SagaState } from './state.ts'
+import type { Decision } from '../../primitives/decision/decision-contract.ts'
+import { letterOf, type PlannedStep, type SagaPlan } from './definition.ts'
+import type { Parked, ResultReader, SagaState } from './state.ts'
+import { isCommitted, mayHaveEffect, resumed, withDoubts } from './transitions.ts'
 
 const kindsShownMax = 100
+
+type Progress = Pick<Decision<unknown, unknown>, 'requests'> & { readonly outcome?: unknown }
+type Change = Pick<Parked, 'step' | 'reason'>
+
+export interface Fit {
+  readonly plan: SagaPlan
+  /** The definition differs from the one that the instance began with, so the plan must not run it. */
+  readonly change?: Change
+}
 
 export interface Definitions {
   /** @throws {InvalidArgumentError} this version is there already. */
   add(plan: SagaPlan): void
   /** @throws {InvalidArgumentError} nothing of this name is registered. */
   newest(name: string): SagaPlan
-  /** The plan an instance began with, or `undefined` if this process lacks it. */
-  planOf(state: SagaState | null): SagaPlan | undefined
+  /** `undefined`: this process lacks the version that the instance began with. */
+  fitOf(state: SagaState | null, record: Progress): Fit | undefined
+  readerOf(state: SagaState | null): ResultReader
   /** Notes what was due and could not be executed here at the last look. */
   passedOver(instances: readonly { readonly state: SagaState }[]): void
   /** How many instances were passed over at the last look, by `name@version`. */
@@ -40,11 +52,20 @@ export function definitions(observer: Observer): Definitions {
       if (plan === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
       return plan
     },
-    planOf(state) {
+    fitOf(state, { requests, outcome }) {
       if (state?.format !== 1) return undefined
       const plan = plans.get(tagOf(state.saga, state.version))
-      return plan && hasSameSteps(plan, state) ? plan : undefined
+      if (plan === undefined) return undefined
+      const change = outcome === undefined ? changeOf(plan, state) : undefined
+      if (change === undefined) return { plan }
+      const isUnwanted = state.direction === 'back' || requests.some(({ id }) => id === 'cancel')
+      const rollback = isUnwanted ? rollbackPlan(plan, state) : undefined
+      return rollback === undefined ? { plan, change } : { plan: rollback }
     },
+    readerOf: (state) =>
+      resultReader(
+        state ? (plans.get(tagOf(state.saga, state.version)) ?? newest.get(state.saga)) : undefined,
+      ),
     passedOver(instances) {
       const counted: Record<string, number> = {}
       for (const { state } of instances) {
@@ -67,10 +88,63 @@ function tagOf(name: string, version: number): string {
   return `${name}@${version}`
 }
 
-/** A definition that was changed without a new version must not run on the old one's state. */
-function hasSameSteps(plan: SagaPlan, { steps }: SagaState): boolean {
-  return (
-    steps.length === plan.steps.length &&
-    steps.every(({ name }, index) => name === plan.steps[index]?.name)
+/** By name: the plan may be of another version. */
+export function resultReader(plan: SagaPlan | undefined): ResultReader {
+  return (stored, name) => {
+    const values = plan?.steps.find((step) => step.name === name)?.resultValues ?? plan?.inputValues
+    return values === undefined ? JSON.parse(JSON.stringify(stored)) : values.decode(stored)
+  }
+}
+
+/** Would a cancellation roll it back? @param plan of its version, if this process has it. */
+export function isCancellable(plan: SagaPlan | undefined, state: SagaState): boolean {
+  if (plan !== undefined && changeOf(plan, state) !== undefined) {
+    return rollbackPlan(plan, state) !== undefined
+  }
+  const shape = state.shape ?? plan?.shape ?? ''
+  return state.direction === 'back' || !isCommitted({ shape }, withDoubts(state))
+}
+
+/** A compensation that was added is no change: it can only help. */
+function changeOf(plan: SagaPlan, { steps, shape = plan.shape }: SagaState): Change | undefined {
+  const changed = (step: string | undefined, what: string): Change => ({
+    step: step ?? '',
+    reason: `the definition of version ${plan.version} has changed: ${what}. Deploy the original steps under this version and the new ones under a higher one, or cancel or force the saga`,
+  })
+  for (let index = 0; index < Math.max(steps.length, plan.steps.length); index += 1) {
+    const [was, is] = [steps[index]?.name, plan.steps[index]?.name]
+    if (was === is) continue
+    const shown = (name: string | undefined): string =>
+      name === undefined ? 'absent' : `"${name}"`
+    return changed(was ?? is, `step ${index + 1} was ${shown(was)} and is ${shown(is)}`)
+  }
+  if (shape === plan.shape) return undefined
+  const [was, is] = [shape.indexOf('p'), plan.shape.indexOf('p')]
+  if (was !== is) return changed(steps[was === -1 ? is : was]?.name, 'the pivot has moved')
+  const bare = steps.find((_, index) => shape[index] === 'c' && plan.shape[index] !== 'c')
+  return bare && changed(bare.name, `step "${bare.name}" has lost its compensation`)
+}
+
+/**
+ * The stored steps with the compensations that have their names now. It can only roll back.
+ * @returns `undefined`: the saga is past its pivot, or a compensation that it needs is gone.
+ */
+function rollbackPlan(plan: SagaPlan, stored: SagaState): SagaPlan | undefined {
+  const [first] = plan.steps
+  if (first === undefined) return undefined
+  const named = stored.steps.map(({ name }) => plan.steps.find((step) => step.name === name))
+  const shape = stored.shape ?? named.map((step) => (step ? letterOf(step) : 'c')).join('')
+  const steps = stored.steps.map(({ name }, index): PlannedStep => {
+    const gone = { ...first, name, compensate: undefined, resultValues: plan.inputValues }
+    const kind =
+      shape[index] === 'p' ? 'pivot' : shape[index] === 'r' ? 'retriable' : 'compensatable'
+    return { ...(named[index] ?? gone), kind }
+  })
+  const rollback = { ...plan, steps, shape }
+  const state = resumed(rollback, stored, 0)
+  if (state.direction === 'forward' && isCommitted(rollback, state)) return undefined
+  const isLacking = state.steps.some(
+    (step, index) => shape[index] === 'c' && mayHaveEffect(step) && !steps[index]?.compensate,
   )
+  return isLacking ? undefined : rollback
 }

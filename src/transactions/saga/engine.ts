@@ -3,13 +3,13 @@
  * which executes here what this process can. See `contract.ts` for what it promises.
  */
 
+import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError, KeyReusedError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import { causedBy, traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'
 import type { StopOptions } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { parseWith } from '../../ports/schema.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions, retainMsDefault } from '../../primitives/decision/decision.ts'
 import {
@@ -19,6 +19,7 @@ import {
 } from '../../primitives/decision/decision-runner.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { checkInput, type InputCheck } from '../steps/checked-input.ts'
 import type {
   RunOptions,
   SagaEngine,
@@ -27,9 +28,9 @@ import type {
   SagaOutcome,
   SagaView,
 } from './contract.ts'
-import type { SagaDefinition } from './definition.ts'
+import type { SagaDefinition, SagaPlan } from './definition.ts'
 import { definitions } from './definitions.ts'
-import { execute, type SagaOwnership } from './executor.ts'
+import { block, type Execution, execute, type SagaOwnership } from './executor.ts'
 import { inputLengthMax, isSameInput, type SagaInputs, sagaInputs } from './inputs.ts'
 import { operator } from './operator.ts'
 import type { SagaEnd, SagaState } from './state.ts'
@@ -37,6 +38,11 @@ import { begin, begun } from './transitions.ts'
 import { idOf, keyOf, outcomeOfEnd, prefixOf, type StoredSaga, sagaPrefix, viewOf } from './view.ts'
 
 type SagaKind = DecisionKind<SagaState, SagaEnd>
+
+interface Ended {
+  readonly outcome: SagaEnd
+  readonly state: SagaState | null
+}
 
 const snapshotMax = 100
 /** Ended sagas kept in memory, for the console. */
@@ -47,10 +53,10 @@ export function sagaEngine(
   records: RecordStore,
   options: SagaEngineOptions = {},
 ): SagaEngine {
-  const { observer = silentObserver, concurrency = 16, holdMs = 10_000 } = options
+  const { observer = silentObserver, concurrency = 16, ttlMs = 10_000 } = options
   const { retainMs = retainMsDefault, parked = () => {} } = options
   requireInteger('concurrency', concurrency, 1, 1_000)
-  requireInteger('holdMs', holdMs, 100, 3_600_000)
+  requireInteger('ttlMs', ttlMs, 100, 3_600_000)
   if (options.pollMs !== undefined) requireInteger('pollMs', options.pollMs, 10, 600_000)
   const stored = decisions(runtime, records, { retainMs })
   const inputs = sagaInputs(runtime, records, retainMs)
@@ -77,7 +83,7 @@ export function sagaEngine(
   const waits = completionWaiters({
     runtime,
     isHere: (key) => runner.owned(key) !== undefined,
-    read: outcomeOf,
+    read: readEnd,
   })
 
   /** In order of birth: those that run at the same time lie side by side in the store. */
@@ -87,34 +93,66 @@ export function sagaEngine(
     return `${atMs}-${runtime.identity.incarnation.slice(0, 12)}-${born.toString(36)}`
   }
 
-  async function outcomeOf(key: string): Promise<SagaOutcome<unknown> | undefined> {
+  async function readEnd(key: string): Promise<Ended | undefined> {
     const found = await stored.find<SagaState | null, SagaEnd>(key)
-    return found?.outcome && outcomeOfEnd(found.outcome, found.state)
+    return found?.outcome && { outcome: found.outcome, state: found.state }
   }
+
+  /** Each caller gets its own copy of the results. */
+  const outcomeOf = ({ outcome, state }: Ended, readerOf = known.readerOf): SagaOutcome<unknown> =>
+    outcomeOfEnd(outcome, state, readerOf(state))
 
   /** Lasts as long as the saga runs here. */
   async function work(own: SagaOwnership, isNew: boolean): Promise<void> {
-    const plan = known.planOf(own.state)
-    if (plan === undefined) return // its right runs out, and somebody who knows it takes over
+    const fit = known.fitOf(own.state, own)
+    if (fit === undefined) return // its lease expires, and a process that knows it takes over
+    const { plan, change } = fit
     const id = idOf(own.key)
-    const pauseHereMs = (plan.ttlMs ?? holdMs) / 2
+    const pauseHereMs = (plan.ttlMs ?? ttlMs) / 2
     const { deadlines } = runner
     const isDraining = (): boolean => runner.isDraining
-    const site = { runtime, observer, deadlines, inputs, plan, id, pauseHereMs, isDraining, parked }
+    const site: Execution = {
+      runtime,
+      observer,
+      deadlines,
+      inputs,
+      plan,
+      id,
+      pauseHereMs,
+      isDraining,
+      parked,
+      nested: new Map(),
+    }
     const attributes = { saga: plan.name, id, version: plan.version, epoch: String(own.epoch) }
     try {
       const { kind } = await observer.span(
         `run ${plan.name}`,
         causedBy(own.state, 'consumer', attributes),
-        () => execute(site, own, isNew),
+        () => (change === undefined ? execute(site, own, isNew) : block(site, own, change)),
       )
       if (kind === 'ended' || kind === 'parked') recent.push(lastOf(own))
       if (recent.length > recentMax) recent.shift()
     } catch (cause) {
       // Lost to another executor, or the store is out of reach: the record says where to go on.
-      const error = String(cause).slice(0, 500)
-      observer.event('sagaInterrupted', { saga: plan.name, id, error })
+      observer.event('sagaInterrupted', { saga: plan.name, id, ...errorFields(cause) })
       observer.count('sagasInterrupted', { saga: plan.name })
+    }
+  }
+
+  /** A repeat joins its saga even if a rule of the schema, such as "in the future", no longer holds. */
+  async function validated(
+    plan: SagaPlan,
+    key: string,
+    text: string,
+  ): Promise<InputCheck['checked']> {
+    if (plan.input === undefined) return undefined
+    try {
+      const arrived = plan.inputValues.parse(text)
+      return (await checkInput(plan.input, arrived, `input of saga "${plan.name}"`)).checked
+    } catch (error) {
+      const state = (await stored.find<SagaState | null, SagaEnd>(key))?.state
+      if (state && isSameInput(await inputs.of(key, state), JSON.parse(text))) return undefined
+      throw error
     }
   }
 
@@ -125,9 +163,10 @@ export function sagaEngine(
     if (kind === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
     const id = given ?? newId()
     requireText('id', id, 200)
-    const text = jsonOf(`input of saga "${name}"`, input)
-    if (plan.input !== undefined) await parseWith(plan.input, input, `input of saga "${name}"`)
+    const text = plan.inputValues.stringify(input) ?? 'null'
+    requireLength(`input of saga "${name}"`, text, inputLengthMax)
     const key = keyOf(name, id)
+    const checked = plan.input && (await validated(plan, key, text))
     const kept = await inputs.keep(key, text)
     const attributes = { saga: name, id, version: plan.version }
     const opened = await observer.span(
@@ -135,7 +174,11 @@ export function sagaEngine(
       { kind: 'producer', attributes },
       (span): Promise<Begun<SagaState | null, SagaEnd>> => {
         const nowMs = runtime.clock.wallMs()
-        const state = begin(plan, { ...kept, ...traceHeaders(span) }, nowMs)
+        const state = begin(
+          plan,
+          { ...kept, ...(checked && { checked }), ...traceHeaders(span) },
+          nowMs,
+        )
         // Who owns it from the start has its first intent stored with it.
         const stateOf = (isOwned: boolean): SagaState =>
           isOwned ? begun(state, { kind: 'run', index: 0 }, nowMs) : state
@@ -150,8 +193,8 @@ export function sagaEngine(
     return id
   }
 
-  const wait = (name: string, id: string, signal?: AbortSignal): Promise<SagaOutcome<unknown>> =>
-    waits.wait(keyOf(name, id), signal)
+  const wait: SagaEngine['wait'] = (name, id, signal, readerOf) =>
+    waits.wait(keyOf(name, id), signal).then((ended) => outcomeOf(ended, readerOf))
 
   const act = operator({ runtime, observer }, stored, runner.owned)
 
@@ -165,7 +208,10 @@ export function sagaEngine(
         return wait(name, id, runOptions.signal) as Promise<SagaOutcome<Results>>
       },
       wait: (id, signal) => wait(name, id, signal) as Promise<SagaOutcome<Results>>,
-      result: (id) => outcomeOf(keyOf(name, id)) as Promise<SagaOutcome<Results> | undefined>,
+      async result(id) {
+        const ended = await readEnd(keyOf(name, id))
+        return ended && (outcomeOf(ended) as SagaOutcome<Results>)
+      },
       cancel: (id, reason) => act.cancel(name, id, reason),
     }
     return own
@@ -175,6 +221,7 @@ export function sagaEngine(
   async function rereadParked(): Promise<void> {
     isRereading = true
     for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
+      // The runner's poll reports an outage.
       const found = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
       if (found !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = found
     }
@@ -209,11 +256,17 @@ export function sagaEngine(
       const kind: SagaKind = {
         prefix: prefixOf(name),
         concurrency: newest.concurrency ?? concurrency,
-        ttlMs: newest.ttlMs ?? holdMs,
+        ttlMs: newest.ttlMs ?? ttlMs,
         retainMs: newest.retainMs,
-        accepts: (state) => known.planOf(state) !== undefined,
+        accepts(state, record) {
+          const fit = known.fitOf(state, record)
+          // One whose definition has changed is taken once, to record that.
+          return (
+            fit !== undefined && (fit.change === undefined || state.blocked?.epoch !== record.epoch)
+          )
+        },
         work,
-        left: ({ key, state, outcome }) => waits.left(key, outcome && outcomeOfEnd(outcome, state)),
+        left: ({ key, state, outcome }) => waits.left(key, outcome && { outcome, state }),
       }
       kinds.set(name, kind)
       runner.add(kind)
@@ -265,16 +318,4 @@ function lastOf({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
   const status = outcome === undefined ? 'open' : 'settled'
   const last = { key, status, epoch, state, requests: [] } as const
   return outcome === undefined ? last : { ...last, outcome }
-}
-
-/** @throws {InvalidArgumentError} */
-function jsonOf(subject: string, value: unknown): string {
-  let text: string
-  try {
-    text = JSON.stringify(value ?? null) ?? 'null'
-  } catch (cause) {
-    throw new InvalidArgumentError(`${subject} is not JSON`, { cause })
-  }
-  requireLength(subject, text, inputLengthMax)
-  return text
 }

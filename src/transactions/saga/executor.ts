@@ -3,16 +3,27 @@
  * writes for N steps. A crash between any two of these resumes at the last intent, and an executor that lost the
  * ownership is refused at its next write.
  */
+
 import type { Observer } from '../../observability/observer.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { CheckedInput } from '../steps/checked-input.ts'
 import { runBranches } from './branches.ts'
 import type { SagaPlan } from './definition.ts'
 import type { SagaInputs } from './inputs.ts'
-import type { SagaEnd, SagaState } from './state.ts'
+import type { Parked, SagaEnd, SagaState } from './state.ts'
 import { after, isLost, pause, pauseAfter, performStep, tellEnding, timedOut } from './step-call.ts'
-import { begun, cancelled, type Move, nextMove, resumed, skipped, unparked } from './transitions.ts'
+import {
+  begun,
+  cancelled,
+  type Move,
+  nextMove,
+  resumed,
+  rolledBack,
+  skipped,
+  unparked,
+} from './transitions.ts'
 
 export type SagaOwnership = Ownership<SagaState, SagaEnd>
 
@@ -24,6 +35,8 @@ export interface Execution {
   readonly plan: SagaPlan
   /** The saga's own id, without its name. */
   readonly id: string
+  /** The inputs of nested sagas that were validated in this execution. They are stored with the next write. */
+  readonly nested: Map<string, CheckedInput>
   /** Longer pauses give the instance back until it is due. */
   readonly pauseHereMs: number
   /** Should the instance be handed over at the next step? */
@@ -40,6 +53,7 @@ export type Stop =
 /** What an outsider may ask; see `transitions.ts` for what each does. */
 export type SagaRequest =
   | { readonly kind: 'cancel'; readonly reason: string }
+  | { readonly kind: 'roll-back'; readonly reason: string }
   | { readonly kind: 'retry' }
   | { readonly kind: 'skip'; readonly step: string }
 
@@ -86,7 +100,7 @@ export async function execute(
     }
     const ending = await performStep(execution, own, { state, move, input })
     if (isLost(own)) throw own.stopped
-    state = after(plan, state, move, ending, clock.wallMs())
+    state = after(execution, state, move, ending, clock.wallMs())
     if (ending.kind === 'done' || ending.kind === 'cut') continue
     const pauseMs = pauseAfter(execution, state, move)
     tellEnding(execution, state, move, ending, pauseMs)
@@ -106,7 +120,21 @@ async function park(
 ): Promise<Stop> {
   const isNews = own.state.parked === undefined
   await own.giveUp({ state, answered })
-  if (isNews) tellParked(execution, state)
+  if (isNews && state.parked !== undefined) tellParked(execution, state.parked)
+  return { kind: 'parked' }
+}
+
+/** Records that its definition has changed, and leaves it due for a process that has the original one. */
+export async function block(
+  execution: Execution,
+  own: SagaOwnership,
+  change: Pick<Parked, 'step' | 'reason'>,
+): Promise<Stop> {
+  const { state, epoch } = own
+  const sinceMs = execution.runtime.clock.wallMs()
+  const blocked = { ...change, direction: state.direction, sinceMs, epoch }
+  await own.giveUp({ state: { ...state, blocked }, dueInMs: 0 })
+  tellParked(execution, blocked)
   return { kind: 'parked' }
 }
 
@@ -146,6 +174,8 @@ function asked(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
   switch (request.kind) {
     case 'cancel':
       return cancelled(plan, state, { kind: 'cancelled', reason: request.reason })
+    case 'roll-back':
+      return rolledBack(state, request.reason)
     case 'retry':
       return unparked(state)
     case 'skip':
@@ -155,8 +185,7 @@ function asked(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
   }
 }
 
-function tellParked({ observer, plan, id, parked: tell }: Execution, { parked }: SagaState): void {
-  if (parked === undefined) return
+function tellParked({ observer, plan, id, parked: tell }: Execution, parked: Parked): void {
   const { step, reason: error, direction } = parked
   observer.event('sagaParked', { saga: plan.name, id, step, error, direction })
   observer.count('sagasParked', { saga: plan.name })

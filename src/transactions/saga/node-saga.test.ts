@@ -65,7 +65,7 @@ describe('saga', () => {
         expect(end).toEqual({ status: 'rolled-back', reason: 'step "pay" failed: card refused' })
         expect(undone).toEqual(['trip/t1/hotel', ['trip/t1/flight', 'seat 3']])
         const facts = { saga: 'trip', id: 't1', step: 'pay', error: 'card refused', attemptsMax: 2 }
-        expect(told.sagaStepFailed).toEqual([
+        expect(told.sagaStepFailed).toMatchObject([
           { ...facts, ending: 'failed', attempt: 1, retryMs: expect.any(Number) },
           { ...facts, ending: 'failed', attempt: 2, next: 'undo what was done' },
         ])

@@ -7,12 +7,13 @@ import { requireText } from '../../ports/arguments.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { OperatorAnswer, SagaEngine } from './contract.ts'
 import { type Execution, type SagaRequest, tellEnded } from './executor.ts'
-import type { Parked, SagaEnd, SagaState } from './state.ts'
+import { type Parked, parkedOf, type SagaEnd, type SagaState } from './state.ts'
+import { isParkedAtPivot } from './transitions.ts'
 import { keyOf } from './view.ts'
 
 type Answer = Promise<OperatorAnswer>
 
-export type Operator = Pick<SagaEngine, 'cancel' | 'retry' | 'skip' | 'force'>
+export type Operator = Pick<SagaEngine, 'cancel' | 'retry' | 'skip' | 'rollBack' | 'force'>
 
 export function operator(
   { runtime, observer }: Pick<Execution, 'runtime' | 'observer'>,
@@ -26,15 +27,23 @@ export function operator(
     // The owner sees it at the next write or sign of life; if that is here, let it be now.
     await runningHere(key)
       ?.extend()
-      .catch(() => {})
+      .catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return 'asked'
   }
 
-  async function ifParked(key: string, act: (parked: Parked, state: SagaState) => Answer): Answer {
+  /** @param isEnding also if its definition has changed: then no executor would act on a request. */
+  async function ifParked(
+    key: string,
+    act: (parked: Parked, state: SagaState) => Answer,
+    isEnding = false,
+  ): Answer {
     const found = await stored.find<SagaState | null, SagaEnd>(key)
     if (found === undefined) return 'absent'
     if (found.status !== 'open') return 'ended'
-    return found.state?.parked ? act(found.state.parked, found.state) : 'not-parked'
+    const { state, epoch } = found
+    const parked = parkedOf(state, epoch)
+    if (state === null || parked === undefined) return 'not-parked'
+    return isEnding || parked === state.parked ? act(parked, state) : 'not-parked'
   }
 
   return {
@@ -64,22 +73,31 @@ export function operator(
         return ask(key, requestId, { kind: 'skip', step: parked.step })
       })
     },
+    rollBack(name, id, reason) {
+      requireText('reason', reason, 500)
+      const key = keyOf(name, id)
+      return ifParked(key, async (_, state) => {
+        if (!isParkedAtPivot(state)) return 'not-parked'
+        return ask(key, runtime.random.id('saga-request'), { kind: 'roll-back', reason })
+      })
+    },
     force(name, id, reason) {
       requireText('reason', reason, 500)
       const key = keyOf(name, id)
       const outcome = { status: 'forced', reason } as const
-      return ifParked(key, async (_, { inputLength }) => {
+      const force = async (_: Parked, { inputLength }: SagaState): Answer => {
         // An executor forgets a large input, and announces the end after that.
         const followUp = inputLength !== undefined
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
         const forced = await stored.decide<SagaState | null, SagaEnd>(key, end, {
-          when: (found) => found?.state?.parked !== undefined,
+          when: (found) => found !== undefined && parkedOf(found.state, found.epoch) !== undefined,
           followUp,
         })
         if (forced === undefined) return 'not-parked'
         if (forced.won && !followUp) tellEnded(observer, name, id, end)
         return forced.won ? 'done' : 'ended'
-      })
+      }
+      return ifParked(key, force, true)
     },
   }
 }

@@ -5,6 +5,7 @@
  * After H. Garcia-Molina and K. Salem, *Sagas* (1987). What is promised stands in `contract.ts`.
  */
 
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
   CancelledError,
   InvalidArgumentError,
@@ -21,21 +22,23 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
-import type { HoldfastNode, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames } from '../../ports/options/option-names.ts'
+import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
+import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import type { SagaStep, StoredResult, With } from '../steps/step.ts'
+import { type RetainedOptions, runOptionNames } from '../steps/transaction-options.ts'
 import type { OperatorAnswer, SagaOutcome } from './contract.ts'
-import {
-  type NestedOptions,
-  type RetainedOptions,
-  type StepOptions,
-  sagaDefinition,
-} from './definition.ts'
+import { type NestedOptions, sagaDefinition } from './definition.ts'
+import { isCancellable, resultReader } from './definitions.ts'
 import { type DefinedSaga, type Definition, sagasOf, storedSagas } from './sagas.ts'
-import type { SagaEnd, SagaState } from './state.ts'
-import { isCommitted } from './transitions.ts'
+import type { ResultReader, SagaEnd, SagaState } from './state.ts'
 import { durableViewOf, endOf, keyOf } from './view.ts'
 
-export interface Saga<Input, Results> extends Durable<Input, End<Results>> {
+/** `Input` is what `run` takes, `Seen` is what the steps get, and `Chosen` is the type of the option `codec`. */
+export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
+  extends Durable<Input, End<Results>> {
   /** For operators: lets a saga that is parked try again. `false`: it is not parked. */
   retry(id: string): Promise<boolean>
   /**
@@ -43,25 +46,40 @@ export interface Saga<Input, Results> extends Durable<Input, End<Results>> {
    * it is not parked, or at another `step` than the one you name.
    */
   skip(id: string, step?: string): Promise<boolean>
+  /**
+   * For operators: rolls back a saga that is parked at its pivot, after you have verified that the pivot did not take effect.
+   * `false`: it is not parked there.
+   */
+  rollBack(id: string, reason: string): Promise<boolean>
   /** For operators: ends a saga that is parked as it is, as `mixed`. `false`: it is not parked. */
   force(id: string, reason: string): Promise<boolean>
   /** Adds a step at the end. @throws {InvalidArgumentError} the saga is complete, or it cannot come here. */
   step<Name extends string, Result>(
     name: Name,
-    step: SagaStep<Input, Results, Result>,
-  ): Saga<Input, With<Results, Name, Result>>
+    step: SagaStep<Seen, Results, Result, StoredResult<Result, Chosen>> & IfConcrete<Result>,
+  ): Saga<Input, With<Results, Name, StoredResult<Result, Chosen>>, Seen, Chosen>
+  /** In generic code, where the stored form of `Result` is not known. */
+  step<Name extends string, Result>(
+    name: Name,
+    step: SagaStep<Seen, Results, Result>,
+  ): Saga<Input, With<Results, Name, Result>, Seen, Chosen>
   /** Adds the steps of another saga. They are undone with this one, and their pivot is the pivot of this one. */
   step<Name extends string, Inner, Result>(
     name: Name,
-    step: NestedSaga<Input, Results, Inner, Result>,
-  ): Saga<Input, With<Results, Name, Result>>
+    step: NestedSaga<Seen, Results, Inner, Result>,
+  ): Saga<Input, With<Results, Name, Result>, Seen, Chosen>
   /**
    * Adds branches that run at the same time, each a step or a nested saga, without a pivot. What follows waits for all
    * of them. If one fails, calls in flight end first; then all are undone, one after the other.
    */
-  parallel<Branches extends Readonly<Record<string, Branch<Input, Results>>>>(
+  parallel<Branches extends Readonly<Record<string, Branch<Seen, Results>>>>(
     branches: Branches,
-  ): Saga<Input, Results & { readonly [Name in keyof Branches]: ResultOf<Branches[Name]> }>
+  ): Saga<
+    Input,
+    Results & { readonly [Name in keyof Branches]: ResultOf<Branches[Name], Chosen> },
+    Seen,
+    Chosen
+  >
 }
 
 export interface NestedSaga<Input, Results, Inner, Result> {
@@ -75,69 +93,45 @@ export type Branch<Input, Results> =
   | SagaStep<Input, Results, unknown>
   | NestedSaga<Input, Results, unknown, unknown>
 
-type ResultOf<Step> = Step extends { readonly saga: Durable<never, End<infer Result>> }
+type ResultOf<Step, Chosen> = Step extends { readonly saga: Durable<never, End<infer Result>> }
   ? Result
   : Step extends { readonly run: (...values: never[]) => infer Result }
-    ? Exclude<Awaited<Result>, Refusal>
+    ? StoredResult<Exclude<Awaited<Result>, Refusal>, Chosen>
     : never
 
-export type With<Results, Name extends string, Result> = Results & {
-  readonly [Key in Name]: Result
-}
-
-export type Answer<Result> = Result | Refusal | Promise<Result | Refusal>
-
-export interface SagaStep<Input, Results, Result> {
-  /**
-   * May run more than once for one saga, at worst at the same time on two machines: let it take effect once per
-   * `id`. `return refuse('sold out')` turns the saga back at once. The result is kept as JSON, at most 16_384
-   * characters, so later steps see a `Date` as text; a longer one turns the saga back, too.
-   */
-  readonly run: (input: Input, context: StepContext<Results>) => Answer<Result>
-  /**
-   * Undoes the step. Absent: there is nothing to undo. It may be called for a step that never ran, or before it
-   * runs: then the late original must be refused, as `participant` does. It is repeated until it succeeds.
-   */
-  readonly compensate?: (input: Input, context: CompensateContext<Results, Result>) => unknown
-  /**
-   * The point of no return: once this step is done, the rest is repeated until it succeeds. If it surely failed, the
-   * saga turns back; while nobody knows, it is repeated. At most one step, without `compensate`.
-   */
-  readonly pivot?: boolean
-  /** How long one attempt may take; then nobody knows its outcome. 1 to 86_400_000. Default 30_000. */
-  readonly timeoutMs?: number
-  /**
-   * Failed attempts before the saga turns back or, where it must go forward, waits for an operator. 1 to 1_000.
-   * Default 5, and 30 where it must go forward. A compensation always has 30.
-   */
-  readonly attemptsMax?: number
-}
-
-export interface StepContext<Results> extends Required<Waiting> {
-  /** The same for every attempt of this step, and for its compensation: send it along. */
-  readonly id: string
-  /** 1 at first. */
-  readonly attempt: number
-  /** Of the steps before. */
-  readonly results: Results
-}
-
-export interface CompensateContext<Results, Result> extends StepContext<Results> {
-  /** What `run` gave. Absent if nobody knows whether it took effect. */
-  readonly result?: Result
-}
+type None = Record<never, never>
 
 /**
  * Defines a saga. It is complete at `node.start()` or its first run: a later `step` is an error, and so is a second
  * definition of this name and version. Versions stand side by side, and new instances begin on the highest.
  */
+export function saga<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
+  node: HoldfastNode,
+  name: string,
+  options: Omit<RetainedOptions<unknown>, 'input' | 'codec'> & {
+    readonly input: Given & IfConcrete<SchemaOutput<Given>>
+    readonly codec?: Chosen
+  },
+): Saga<SchemaInput<Given>, None, SchemaOutput<Given>, Chosen>
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options: RetainedOptions<Input> & { readonly codec: Codec },
+): Saga<Input, None, Input, Codec>
+/** Without a schema or a codec, the steps get the input as JSON. */
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string & IfConcrete<Input>,
+  options: RetainedOptions<Input> & { readonly input?: never },
+): Saga<Input, None, AsJson<Input>>
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string,
   options: RetainedOptions<Input>,
-): Saga<Input, Record<never, never>> {
+): Saga<Input, None>
+export function saga(node: HoldfastNode, name: string, options: RetainedOptions<unknown>): unknown {
   requireNode(node)
-  let current = sagaDefinition(name, options) as unknown as Definition
+  let current = sagaDefinition(name, options, node) as unknown as Definition
   const defined = sagasOf(node).define(() => current)
   let isNested = false
   function extend(what: string, next: () => Definition): never {
@@ -150,7 +144,7 @@ export function saga<Input = unknown>(
     current = next()
     return made as never
   }
-  const made: Saga<Input, Record<never, never>> = {
+  const made: Saga<unknown, None> = {
     ...verbs(node, defined, () => current),
     step: (stepName: string, step: object) =>
       extend(`step "${stepName}"`, () => current.step(stepName, planned(step))),
@@ -175,6 +169,9 @@ type Verbs = Omit<Saga<unknown, Record<never, never>>, 'step' | 'parallel'>
 function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definition): Verbs {
   const all = sagasOf(node)
   const { name, version } = current()
+  const subject = `a call of saga "${name}"`
+  const readerOf = (state: SagaState | null): ResultReader =>
+    resultReader(all.definitionOf(name, state?.version ?? version) ?? current())
   const made: Verbs = {
     async run(input, runOptions) {
       requireBegin(runOptions)
@@ -183,33 +180,35 @@ function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definiti
         throw new CancelledError('aborted before it began', { cause: signal.reason })
       const { id } = await made.begin(input, runOptions)
       return made.wait(id, runOptions).catch((cause: unknown) => {
-        if (outcomeOf(cause) === 'invalid') throw cause
+        if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
         const message = `saga "${name}" with id "${id}" has begun and goes on; wait(id) tells its end`
         throw new OutcomeUnknownError(message, { cause, details: { name, id } })
       })
     },
     async begin(input, runOptions) {
       requireBegin(runOptions)
+      checkOptionNames(node, subject, runOptions, runOptionNames)
       const id = runOptions?.id
       return (await defined.working()).begin(input, id === undefined ? {} : { id })
     },
     async wait(id, waiting) {
       requireText('id', id, 200)
       requireOptions('options', waiting)
-      const outcome = await (await all.engine()).wait(name, id, waiting?.signal)
+      checkOptionNames(node, subject, waiting, runOptionNames)
+      const outcome = await (await all.engine()).wait(name, id, waiting?.signal, readerOf)
       return endOf(outcome as SagaOutcome<Record<never, never>>)
     },
     async find(id) {
       requireText('id', id, 200)
       const found = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(keyOf(name, id))
-      return found && durableViewOf(found)
+      return found && durableViewOf(found, readerOf(found.state))
     },
     async cancel(id, reason) {
       requireText('id', id, 200)
       requireText('reason', reason, 500)
       const found = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(keyOf(name, id))
       const state = found?.status === 'open' ? found.state : null
-      if (state?.version === version && isCommitted(current(), state)) return false
+      if (state && !isCancellable(all.definitionOf(name, state.version), state)) return false
       return accepted(name, id, await (await all.engine()).cancel(name, id, reason))
     },
     async retry(id) {
@@ -220,6 +219,10 @@ function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definiti
       requireText('id', id, 200)
       if (step !== undefined) requireText('step', step, 100)
       return accepted(name, id, await (await all.engine()).skip(name, id, step))
+    },
+    async rollBack(id, reason) {
+      requireText('id', id, 200)
+      return accepted(name, id, await (await all.engine()).rollBack(name, id, reason))
     },
     async force(id, reason) {
       requireText('id', id, 200)
@@ -243,19 +246,10 @@ function requireBegin(options: BeginOptions | undefined): void {
   if (id !== undefined) requireText('id', id, 200)
 }
 
-type Planned = StepOptions<unknown, unknown, unknown>
-
-/** The step as the engine calls it: with a wider context. What is no step is refused by the definition. */
-function planned(step: object): Planned | NestedOptions {
+/** What is no step is refused by the definition. */
+function planned(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {
   requireGiven('step', step)
-  if ('saga' in step) return nested(step)
-  const { run, compensate, attemptsMax, ...rest } = step as SagaStep<unknown, unknown, unknown>
-  return {
-    ...rest,
-    run: typeof run === 'function' ? running(run) : run,
-    ...(attemptsMax === undefined ? {} : { retry: { attemptsMax } }),
-    ...(compensate === undefined ? {} : { compensate: undoing(compensate) }),
-  }
+  return 'saga' in step ? nested(step) : (step as SagaStep<unknown, unknown, unknown>)
 }
 
 function nested(step: { readonly saga: unknown }): NestedOptions {
@@ -268,43 +262,4 @@ function nested(step: { readonly saga: unknown }): NestedOptions {
   const definition = nestings.get(step.saga as object)
   if (definition !== undefined) return { ...step, saga: definition() }
   throw new InvalidArgumentError(`saga is ${shownValue(step.saga)}; expected what saga() returns`)
-}
-
-function running(run: SagaStep<unknown, unknown, unknown>['run']): Planned['run'] {
-  return (input, context) => run(input, new AuthorContext(context, context.key))
-}
-
-type Undo = NonNullable<Planned['compensate']>
-
-function undoing(compensate: NonNullable<SagaStep<unknown, unknown, unknown>['compensate']>): Undo {
-  if (typeof compensate !== 'function') return compensate
-  return (input, context) => {
-    const own = new AuthorContext(context, context.originalKey)
-    return compensate(input, 'result' in context ? { ...own, result: context.result } : own)
-  }
-}
-
-type Inner = Parameters<Planned['run']>[1]
-
-/** What the author of a step sees. Its `signal` is a property like any other, but made only for those who look. */
-class AuthorContext implements StepContext<unknown> {
-  static readonly #signal = {
-    enumerable: true,
-    get(this: AuthorContext): AbortSignal {
-      return this.#inner.signal
-    },
-  }
-  readonly id: string
-  readonly attempt: number
-  readonly results: unknown
-  declare readonly signal: AbortSignal
-  readonly #inner: Inner
-
-  constructor(inner: Inner, id: string) {
-    this.id = id
-    this.attempt = inner.attempt
-    this.results = inner.results
-    this.#inner = inner
-    Object.defineProperty(this, 'signal', AuthorContext.#signal)
-  }
 }

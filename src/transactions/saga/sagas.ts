@@ -7,6 +7,8 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import type { SagaEngine, SagaHandle } from './contract.ts'
 import type { SagaDefinition } from './definition.ts'
@@ -16,6 +18,7 @@ export interface Sagas extends Part {
   engine(): Promise<SagaEngine>
   /** @param current the definition with the steps that it has by now. */
   define(current: () => Definition): DefinedSaga
+  definitionOf(name: string, version: number): Definition | undefined
 }
 
 export interface DefinedSaga {
@@ -42,10 +45,12 @@ export function sagasOf(node: HoldfastNode): Sagas {
 }
 
 function sagasPart(node: HoldfastNode): Sagas {
-  const over = new AbortController()
   const known = new Map<string, Known>()
   const shared = decisionRunnerOf(node)
-  let opening: Promise<SagaEngine> | undefined
+  const engine = openOnce(open)
+  const life = lifecycle('the saga engine', {
+    drain: async (drainMs) => (await engine.settled())?.close({ drainMs }),
+  })
   let started = false
 
   async function open(): Promise<SagaEngine> {
@@ -54,15 +59,6 @@ function sagasPart(node: HoldfastNode): Sagas {
       node.emit('transactionParked', { name, id, step })
     const runner = await shared.runner()
     return sagaEngine(runtime, await node.port('records'), { observer, parked, runner })
-  }
-
-  /** A store that was out of reach is tried again by the next who needs it. */
-  function engine(): Promise<SagaEngine> {
-    opening ??= open().catch((error: unknown) => {
-      opening = undefined
-      throw error
-    })
-    return opening
   }
 
   /** Lets this process work on all sagas, or on those of one name. */
@@ -92,8 +88,9 @@ function sagasPart(node: HoldfastNode): Sagas {
 
   return {
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     engine,
+    definitionOf: (name, version) => known.get(`${name}@${version}`)?.current(),
     define(current) {
       const { name } = current()
       claimName(node, name, 'saga')
@@ -112,14 +109,6 @@ function sagasPart(node: HoldfastNode): Sagas {
     async start() {
       started = true
       await work()
-    },
-    async stop(options) {
-      const opened = await opening?.catch(() => undefined)
-      await opened?.close(options)
-      over.abort()
-    },
-    async [Symbol.asyncDispose]() {
-      await this.stop()
     },
   }
 }

@@ -2,6 +2,8 @@
  * What is known about one saga, as it is stored: which way it goes, how far each step is, and what is in
  * doubt. It is also the history that people see, so each step keeps its times and its last error.
  */
+import { describeError, errorFields, errorMessage } from '../../errors/describe-error.ts'
+import type { CheckedInput } from '../steps/checked-input.ts'
 
 export interface SagaState {
   /** Format of this document. */
@@ -11,6 +13,20 @@ export interface SagaState {
   /** Absent if it is large: then it is kept apart, and `inputLength` says how long it is as JSON. */
   readonly input?: unknown
   readonly inputLength?: number
+  /** Absent without an input schema, and in records of 0.2: then the schema runs before each call. */
+  readonly checked?: CheckedInput
+  /** The same for nested sagas, by their whole names. */
+  readonly nested?: Readonly<Record<string, CheckedInput>>
+  /**
+   * A letter for each step: `c` has a compensation, `n` needs none, `p` is the pivot, `r` comes after it. Absent in
+   * records of 0.2.
+   */
+  readonly shape?: string
+  /**
+   * Its definition was changed without a new version. Not `parked`, so that a process with the original definition,
+   * also one of 0.2, goes on by itself. It holds only while `epoch` is that of the record.
+   */
+  readonly blocked?: Parked & { readonly epoch: number }
   /** Wall time of the process that opened it. */
   readonly startedAtMs: number
   readonly direction: 'forward' | 'back'
@@ -62,7 +78,12 @@ export type StepStatus =
 export interface StepError {
   readonly code: string
   readonly message: string
+  /** Of the whole attempt. In records of 0.2: of the call that threw. */
   readonly outcome: 'not-applied' | 'unknown' | 'invalid'
+  /** The stack traces of the error and its causes. */
+  readonly stack?: string
+  /** The input could not be prepared, so the step was not called. */
+  readonly isBeforeCall?: true
 }
 
 export type TurnCause =
@@ -93,29 +114,47 @@ export type StoredOutcome =
   /** Ended by an operator; what is undone or missing is his to know. */
   | { readonly status: 'forced'; readonly reason: string }
 
-/** The last `messageMax` characters are where messages rarely say more. */
 const messageMax = 500
+const stackMax = 2_000
 
-export function stepError(
-  error: unknown,
-  outcome: 'not-applied' | 'unknown' | 'invalid',
-): StepError {
-  const message = error instanceof Error ? error.message : String(error)
-  const code = (error as { readonly code?: unknown } | null | undefined)?.code
+/** Never throws. */
+export function stepError(error: unknown, outcome: StepError['outcome']): StepError {
+  const { error: text, errorCode = 'error', errorStack } = errorFields(error)
+  const causesAt = describeError(error).cause === undefined ? -1 : text.indexOf('; caused by: ')
+  const message = errorMessage(error) + (causesAt === -1 ? '' : text.slice(causesAt))
   return {
-    code: typeof code === 'string' ? code.slice(0, 100) : 'error',
+    code: errorCode,
     message: message.slice(0, messageMax).toWellFormed(),
     outcome,
+    ...(errorStack !== undefined && { stack: errorStack.slice(0, stackMax).toWellFormed() }),
   }
 }
+
+/** The fields of an event about a failed step. */
+export function stepErrorFields({ message, code, stack }: StepError): Record<string, string> {
+  return {
+    error: message,
+    ...(code !== 'error' && { errorCode: code }),
+    ...(stack !== undefined && { errorStack: stack }),
+  }
+}
+
+/** Why only an operator or another deployment can move it. */
+export function parkedOf(state: SagaState | null, epoch: number): Parked | undefined {
+  return state?.blocked?.epoch === epoch ? state.blocked : state?.parked
+}
+
+/** Gives a copy of a stored result. */
+export type ResultReader = (stored: unknown, step: string, index: number) => unknown
 
 const withResult: readonly StepStatus[] = ['done', 'undoing', 'undone', 'skipped']
 
 /** Of the steps that are done. */
-export function results({ steps }: SagaState): Record<string, unknown> {
+export function results({ steps }: SagaState, read: ResultReader): Record<string, unknown> {
   const all: Record<string, unknown> = {}
-  for (const { name, status, result } of steps) {
-    if (withResult.includes(status)) place(all, name, result ?? null)
+  for (const [index, { name, status, result = null }] of steps.entries()) {
+    if (withResult.includes(status))
+      place(all, name, result === null ? null : read(result, name, index))
   }
   return all
 }

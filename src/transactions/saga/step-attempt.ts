@@ -3,7 +3,16 @@
  * refused, cut short, or failed with what is known about the effect. The call may go on after its time is up: nobody
  * can stop running code. That is why its outcome is then unknown.
  */
-import { DeadlineExceededError, InvalidArgumentError, isRefusal, outcomeOf } from '../../errors.ts'
+
+import { errorMessage } from '../../errors/describe-error.ts'
+import { innerOutcomeOf } from '../../errors/inner-outcome.ts'
+import {
+  DeadlineExceededError,
+  InvalidArgumentError,
+  isRefusal,
+  type Refusal,
+} from '../../errors.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { SagaOwnership } from './executor.ts'
@@ -21,12 +30,14 @@ export interface AttemptOptions {
   readonly deadlines: Deadlines
   readonly timeoutMs: number
   readonly own: Pick<SagaOwnership, 'heed' | 'stopped'>
+  /** Encodes the result. Absent: the result is one of our own, and is plain JSON. */
+  readonly values?: StoredValues | undefined
   /** Was it asked for that this attempt be cut short? Looked at when the owner hears of something. */
   isCancelled(): boolean
 }
 
 /** `cut`: stopped for reasons that are not the step's own; it may have taken effect. */
-export type AttemptEnding = Ending | { readonly kind: 'cut' }
+export type AttemptEnding = (Ending & { readonly thrown?: unknown }) | { readonly kind: 'cut' }
 
 export async function attempt(
   work: (limit: AttemptLimit) => unknown,
@@ -38,15 +49,18 @@ export async function attempt(
   try {
     const answer = work(limit)
     const value = isPromise(answer) ? await limit.within(answer) : answer
-    if (isRefusal(value)) return { kind: 'refused', reason: value.message }
-    return done(value)
+    return isRefusal(value) ? refused(value) : done(value, options.values)
   } catch (error) {
     if (limit.isCut) return { kind: 'cut' }
-    if (isRefusal(error)) return { kind: 'refused', reason: error.message }
-    // Out of time: whatever the error says, the call had left.
-    const isOver = limit.over !== undefined && outcomeOf(error) !== 'invalid'
-    return { kind: 'failed', error: stepError(error, isOver ? 'unknown' : outcomeOf(error)) }
+    if (isRefusal(error)) return refused(error)
+    // The outcome of the error is that of one call. The step may have made others before it.
+    const isFinal = innerOutcomeOf(error) === 'invalid'
+    return { kind: 'failed', error: stepError(error, 'unknown'), isFinal, thrown: error }
   }
+}
+
+function refused({ message, outcome }: Refusal): Ending {
+  return { kind: 'refused', reason: message, isInDoubt: outcome === 'unknown' }
 }
 
 /** One for each attempt, hence a class: a closure for each of its parts would cost more than an empty step. */
@@ -136,12 +150,16 @@ function isPromise(value: unknown): value is PromiseLike<unknown> {
 }
 
 /** Later steps see what a step would see after a restart: the result as JSON. */
-function done(value: unknown): Ending {
-  if (value === undefined || value === null || typeof value === 'boolean') {
+function done(value: unknown, values: StoredValues | undefined): Ending {
+  if (values === undefined || value === null || typeof value === 'boolean') {
     return { kind: 'done', result: value ?? null }
   }
-  const text = toText(value)
-  if (text === undefined) return unkept('its result is no JSON')
+  let text: string
+  try {
+    text = values.stringify(value) ?? 'null'
+  } catch (error) {
+    return unkept(errorMessage(error))
+  }
   if (text.length <= resultLengthMax) return { kind: 'done', result: JSON.parse(text) }
   return unkept(`its result is ${text.length} characters long; at most ${resultLengthMax} are kept`)
 }
@@ -163,15 +181,7 @@ export function withinRecord(state: SagaState, ending: AttemptEnding): AttemptEn
 const bytesOf = (text: string): number => new TextEncoder().encode(text).length
 
 /** The effect has happened, and another attempt would end the same way: there is no going on from here. */
-function unkept(why: string): Ending {
-  const error = stepError(new InvalidArgumentError(`the step is done, but ${why}`), 'invalid')
-  return { kind: 'failed', error, applied: true }
-}
-
-function toText(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value) ?? 'null'
-  } catch {
-    return undefined
-  }
+function unkept(why: string): Ending & { readonly thrown: unknown } {
+  const thrown = new InvalidArgumentError(`the step is done, but ${why}`)
+  return { kind: 'failed', error: stepError(thrown, 'unknown'), isFinal: true, thrown }
 }

@@ -3,14 +3,16 @@
  * call: the next state, the pause before another attempt, and the event of a failure.
  */
 
-import { isHoldfastError } from '../../errors.ts'
+import { isHoldfastError, isRefusal } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { parseWith } from '../../ports/schema.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
-import type { PlannedStep, SagaPlan, StepContext } from './definition.ts'
+import { checkedOutput, checkInput } from '../steps/checked-input.ts'
+import { CallContext } from '../steps/step-context.ts'
+import type { PlannedStep } from './definition.ts'
 import type { Execution, SagaOwnership, SagaRequest } from './executor.ts'
-import { results, type SagaState, type StepState, stepError } from './state.ts'
+import { results, type SagaState, stepErrorFields } from './state.ts'
 import { type AttemptEnding, type AttemptLimit, attempt, withinRecord } from './step-attempt.ts'
 import {
   cancelled,
@@ -33,28 +35,48 @@ export interface StepCall {
   readonly input: unknown
 }
 
+/** Each is written again with every step. */
+const nestedLengthMax = 4_096
+
+interface StepArguments {
+  readonly input: unknown
+  readonly results: unknown
+}
+
 export async function performStep(
   execution: Execution,
   own: CallOwner,
-  { state, move: { kind, index }, input: stored }: StepCall,
+  { state, move: { kind, index }, input }: StepCall,
 ): Promise<AttemptEnding> {
   const { runtime, observer, plan, id, deadlines } = execution
   const step = plan.steps[index]
   const progress = state.steps[index]
   if (step === undefined || progress === undefined) throw new RangeError(`no step ${index}`)
-  let input = stored
-  if (plan.input !== undefined) {
-    try {
-      input = await parseWith(plan.input, stored, `input of saga "${plan.name}"`)
-    } catch (error) {
-      return { kind: 'failed', error: stepError(error, 'invalid') }
-    }
-  }
   const isRun = kind === 'run'
   const number = isRun ? progress.attempts : (progress.undoAttempts ?? 1)
+  let isCalled = false
+  const callWith = (limit: AttemptLimit, given: StepArguments): unknown => {
+    if (limit.over !== undefined) throw limit.over
+    const stepId = `${plan.name}/${id}/${step.name}`
+    const facts = {
+      id: stepId,
+      attempt: number,
+      results: given.results,
+      sagaId: id,
+      epoch: own.epoch,
+    }
+    const context = new CallContext(facts, limit)
+    isCalled = true
+    const { run, compensate } = step
+    if (isRun) return run(given.input, context)
+    if ('result' in progress) context.result = step.resultValues.decode(progress.result)
+    return Promise.resolve(compensate?.(given.input, context)).then(onlyRefusal)
+  }
   const call = (limit: AttemptLimit): unknown => {
-    const context = new CallContext(execution, own, state, step, number, limit)
-    return isRun ? step.run(input, context) : undo(step, input, context, progress)
+    const given = argumentsOf(execution, state, step, input)
+    return given instanceof Promise
+      ? given.then((ready) => callWith(limit, ready))
+      : callWith(limit, given)
   }
   const isCancellable = isRun && step.kind === 'compensatable'
   const options = {
@@ -62,6 +84,7 @@ export async function performStep(
     deadlines,
     timeoutMs: isCancellable ? Math.min(step.timeoutMs, leftMs(execution, state)) : step.timeoutMs,
     own,
+    values: isRun ? step.resultValues : undefined,
     isCancelled: () => isCancellable && own.requests.some(isCancel),
   }
   const attributes = { saga: plan.name, id, step: step.name, attempt: number }
@@ -70,7 +93,7 @@ export async function performStep(
   const work = async (span: Span): Promise<void> => {
     ending = await attempt(call, options)
     if (ending.kind === 'refused') span.set('refused', ending.reason)
-    if (ending.kind === 'failed') throw new Error(ending.error.message)
+    if (ending.kind === 'failed') throw ending.thrown
   }
   try {
     await observer.span(`${kind} ${plan.name}.${step.name}`, { attributes }, work)
@@ -78,56 +101,70 @@ export async function performStep(
     if (ending === undefined) throw error
   }
   if (ending === undefined) throw new Error('an observer did not run the work of its span')
+  if (ending.kind === 'failed' && !isCalled) {
+    return { ...ending, error: { ...ending.error, outcome: 'not-applied', isBeforeCall: true } }
+  }
   return isRun ? withinRecord(state, ending) : ending
 }
 
-async function undo(
+/** A compensation has no result, but it can fail by returning a refusal. */
+function onlyRefusal(answer: unknown): unknown {
+  return isRefusal(answer) ? answer : undefined
+}
+
+/** New copies for each call. A promise only where a schema or a nested saga needs one. */
+function argumentsOf(
+  execution: Execution,
+  state: SagaState,
   step: PlannedStep,
-  input: unknown,
-  context: CallContext,
-  progress: StepState,
-): Promise<void> {
-  const { key: originalKey, signal } = context
-  const known = 'result' in progress ? { result: progress.result } : {}
-  const key = `${originalKey}/undo`
-  await step.compensate?.(input, { ...context, ...known, signal, originalKey, key })
+  stored: unknown,
+): StepArguments | Promise<StepArguments> {
+  const { plan } = execution
+  const decoded = plan.inputValues.decode(stored)
+  const input = state.checked === undefined ? decoded : checkedOutput(state.checked, decoded)
+  const all = results(state, (result, _, index) => plan.steps[index]?.resultValues.decode(result))
+  const isReady =
+    step.scopes === undefined && (plan.input === undefined || state.checked !== undefined)
+  return isReady ? { input, results: all } : scopedArguments(execution, state, step, input, all)
+}
+
+async function scopedArguments(
+  { plan, nested }: Execution,
+  state: SagaState,
+  { scopes = [] }: PlannedStep,
+  outerInput: unknown,
+  outerResults: Record<string, unknown>,
+): Promise<StepArguments> {
+  const schema = state.checked === undefined ? plan.input : undefined
+  let input = await parseWith(schema, outerInput, `input of saga "${plan.name}"`)
+  let all = outerResults
+  let path = ''
+  for (const scope of scopes) {
+    path += `${scope.name}:`
+    input = await scope.input(input, { results: all })
+    all = Object.hasOwn(all, scope.name) ? (all[scope.name] as typeof all) : {}
+    if (scope.schema === undefined) continue
+    const known = state.nested?.[path] ?? nested.get(path)
+    if (known !== undefined) {
+      input = checkedOutput(known, input)
+      continue
+    }
+    const { output, checked } = await checkInput(
+      scope.schema,
+      input,
+      scope.subject,
+      nestedLengthMax,
+    )
+    if (checked !== undefined && !nested.has(path)) nested.set(path, checked)
+    // A parallel branch of the same nested saga may have been faster.
+    const first = nested.get(path)
+    input = first === undefined || first === checked ? output : checkedOutput(first, output)
+  }
+  return { input, results: all }
 }
 
 function isCancel({ body }: SagaOwnership['requests'][number]): boolean {
   return (body as Partial<SagaRequest> | null)?.kind === 'cancel'
-}
-
-class CallContext implements StepContext<unknown> {
-  readonly id: string
-  readonly saga: string
-  readonly step: string
-  readonly epoch: number
-  readonly key: string
-  readonly attempt: number
-  readonly results: unknown
-  readonly #limit: AttemptLimit
-
-  constructor(
-    { plan, id }: Execution,
-    own: CallOwner,
-    state: SagaState,
-    step: PlannedStep,
-    number: number,
-    limit: AttemptLimit,
-  ) {
-    this.id = id
-    this.saga = plan.name
-    this.step = step.name
-    this.epoch = own.epoch
-    this.key = `${plan.name}/${id}/${step.name}`
-    this.attempt = number
-    this.results = results(state)
-    this.#limit = limit
-  }
-
-  get signal(): AbortSignal {
-    return this.#limit.signal
-  }
 }
 
 export function isLost({ stopped }: SagaOwnership): boolean {
@@ -135,12 +172,16 @@ export function isLost({ stopped }: SagaOwnership): boolean {
 }
 
 export function after(
-  plan: SagaPlan,
-  state: SagaState,
+  { plan, nested }: Execution,
+  before: SagaState,
   { kind, index }: Move & { index: number },
   ending: AttemptEnding,
   nowMs: number,
 ): SagaState {
+  const state =
+    nested.size === 0
+      ? before
+      : { ...before, nested: { ...before.nested, ...Object.fromEntries(nested) } }
   if (ending.kind === 'cut') return interrupted(plan, state, index, nowMs)
   const moved = kind === 'run' ? runEnded : undoEnded
   return moved(plan, state, index, ending, nowMs)
@@ -213,12 +254,12 @@ export function tellEnding(
   const step = plan.steps[index]
   const progress = state.steps[index]
   if (step === undefined || progress === undefined) return
-  const error = ending.kind === 'refused' ? ending.reason : ending.error.message
+  const error = ending.kind === 'refused' ? { error: ending.reason } : stepErrorFields(ending.error)
   const name = kind === 'run' ? 'sagaStepFailed' : 'sagaCompensationFailed'
   const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
   const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
   const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
   const next = pauseMs > 0 ? { retryMs: pauseMs } : { next: nextWords[nextMove(plan, state).kind] }
-  const facts = { saga: plan.name, id, step: step.name, ending: ending.kind, error }
+  const facts = { saga: plan.name, id, step: step.name, ending: ending.kind, ...error }
   observer.event(name, { ...facts, attempt, attemptsMax, ...next })
 }

@@ -3,46 +3,55 @@
  * newer version of the program.
  */
 import { describe, expect, it } from 'vitest'
-import { ClosedError, refuse } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
-import { silentObserver } from '../../observability/observer.ts'
+import { InvalidArgumentError, refuse, UnavailableError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { type Runtime, sleep } from '../../runtime/index.ts'
+import { sleep } from '../../runtime/index.ts'
 import { mortalRuntime } from '../../testing/conformance/killable-runtime.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
-import { sagaDefinition } from './definition.ts'
-import { sagaEngine } from './engine.ts'
+import { nodeOnRecords } from '../../testing/scenarios/saga/node-on-records.sim.ts'
+import { saga } from './saga.ts'
 
 const retry = { attemptsMax: 3, baseMs: 10, capMs: 50 }
-const holdMs = 1_000
+const ttlMs = 1_000
 
-/** Effects by key, as an idempotent participant would keep them; undone keys are closed for ever. */
+const nodeOf = async (runtime, options = {}) =>
+  nodeOnRecords(runtime, await trialRecords(runtime), options)
+
+/** Effects by id, as an idempotent participant would keep them; undone ids are closed for ever. */
 interface Ledger {
   readonly effects: Map<string, 'applied' | 'undone'>
   readonly undone: string[]
 }
 
-function journey(ledger: Ledger, ending: 'ships' | 'refused', before: () => Promise<void>) {
-  const run = async (_: unknown, { key }: { key: string }) => {
+/** The last step ships, refuses, or has its effect and then fails in a second call. */
+const endings = ['ships', 'refused', 'unavailable halfway', 'invalid halfway'] as const
+type Ending = (typeof endings)[number]
+
+function journey(node, ledger: Ledger, ending: Ending, before: () => Promise<void>) {
+  const run = async (_: unknown, { id }: { id: string }) => {
     await before()
-    if (ledger.effects.get(key) === 'undone') return refuse('undone before it came')
-    ledger.effects.set(key, 'applied')
+    if (ledger.effects.get(id) === 'undone') return refuse('undone before it came')
+    ledger.effects.set(id, 'applied')
     await before()
-    return key
+    return id
   }
-  const compensate = async (_: unknown, { originalKey }: { originalKey: string }) => {
+  const compensate = async (_: unknown, { id }: { id: string }) => {
     await before()
-    if (ledger.effects.get(originalKey) !== 'undone') ledger.undone.push(originalKey)
-    ledger.effects.set(originalKey, 'undone')
+    if (ledger.effects.get(id) === 'applied') ledger.undone.push(id)
+    ledger.effects.set(id, 'undone')
     await before()
   }
-  const last = async (input: unknown, context: { key: string }) =>
-    ending === 'refused' ? refuse('no road') : run(input, context)
-  return sagaDefinition('journey', { version: 1 })
+  const last = async (input: unknown, context: { id: string }) => {
+    if (ending === 'refused') return refuse('no road')
+    const answer = await run(input, context)
+    if (ending === 'ships') return answer
+    throw ending === 'invalid halfway' ? new InvalidArgumentError('no') : new UnavailableError('no')
+  }
+  return saga(node, 'journey', { version: 1, ttlMs })
     .step('a', { run, compensate, retry })
     .step('b', { run, compensate, retry })
-    .step('ship', { run: last, retry })
+    .step('ship', { run: last, compensate, retry })
 }
 
 /** Calls `tick` around each access, so that a death can be placed at any of them. */
@@ -58,11 +67,7 @@ function counted(records: RecordStore, tick: () => Promise<void>): RecordStore {
   return { ...records, put: around(records.put), get: around(records.get) }
 }
 
-async function dieAt(
-  fatal: number,
-  ending: 'ships' | 'refused',
-  input: unknown = {},
-): Promise<boolean> {
+async function dieAt(fatal: number, ending: Ending, input: unknown = {}): Promise<boolean> {
   return inVirtualTime(async (_world, runtime) => {
     const ledger: Ledger = { effects: new Map(), undone: [] }
     const mortal = mortalRuntime(runtime)
@@ -76,45 +81,31 @@ async function dieAt(
       mortal.die()
       return new Promise(() => {})
     }
-    const doomed = sagaEngine(mortal.runtime, counted(await trialRecords(mortal.runtime), tick), {
-      holdMs,
-    })
-    doomed.start()
-    const first = doomed.register(journey(ledger, ending, tick))
+    const doomed = nodeOnRecords(mortal.runtime, counted(await trialRecords(mortal.runtime), tick))
+    const first = journey(doomed, ledger, ending, tick)
     runtime.tasks.spawn('doomed', async () => {
       await first.run(input, { id: '1' })
     })
     await sleep(runtime.timers, 500)
-    const heir = sagaEngine(runtime, await trialRecords(runtime), { holdMs })
-    heir.start()
-    const second = heir.register(journey(ledger, ending, async () => {}))
-    // Whoever asked asks again, under the same id: he never got an answer.
-    const outcome = await second.run(input, { id: '1' })
-    const states = ['a', 'b', 'ship'].map((step) => ledger.effects.get(`journey/1/${step}`))
-    if (ending === 'ships') {
-      expect([fatal, outcome.status, ...states]).toEqual([
-        fatal,
-        'completed',
-        'applied',
-        'applied',
-        'applied',
-      ])
-    } else {
-      expect([fatal, outcome.status, states]).toEqual([
-        fatal,
-        'compensated',
-        ['undone', 'undone', undefined],
-      ])
-      expect(ledger.undone).toEqual(['journey/1/b', 'journey/1/a'])
-    }
-    await heir.close()
+    const heir = await nodeOf(runtime)
+    // The caller never got an answer, and asks again under the same id.
+    const { status } = await journey(heir, ledger, ending, async () => {}).run(input, { id: '1' })
+    const ids = ['a', 'b', 'ship'].map((step) => `journey/1/${step}`)
+    const applied = ids.filter((id) => ledger.effects.get(id) === 'applied')
+    const undone = ids.slice(0, ending === 'refused' ? 2 : 3).reverse()
+    expect({ fatal, status, applied, undone: ledger.undone }).toEqual(
+      ending === 'ships'
+        ? { fatal, status: 'committed', applied: ids, undone: [] }
+        : { fatal, status: 'rolled-back', applied: [], undone },
+    )
+    await heir.stop()
     return died
   })
 }
 
 describe('an executor that dies', () => {
-  for (const ending of ['ships', 'refused'] as const) {
-    it(`SG-1, SG-2: at any await of a saga that is ${ending}: another ends it`, async () => {
+  for (const ending of endings) {
+    it(`SG-1, SG-2: at any await of a saga whose last step ends as "${ending}": another ends it`, async () => {
       let fatal = 1
       while (await dieAt(fatal, ending)) fatal += 1
       expect(fatal).toBeGreaterThan(12) // every await was tried
@@ -130,8 +121,9 @@ describe('an executor that dies', () => {
   it('a step that kills its executor each time is given up after ten crashes', () =>
     inVirtualTime(async (_world, runtime) => {
       let attempts = 0
-      const poison = () =>
-        sagaDefinition('poison', { version: 1 }).step('a', {
+      let current = mortalRuntime(runtime)
+      const poison = (node) =>
+        saga(node, 'poison', { version: 1, ttlMs }).step('a', {
           run: (_, { attempt }) => {
             attempts = attempt
             current.die()
@@ -139,22 +131,19 @@ describe('an executor that dies', () => {
           },
           compensate: () => {},
         })
-      let current = mortalRuntime(runtime)
-      const records = await trialRecords(runtime)
-      const options = { holdMs, pollMs: 100 }
-      const last = sagaEngine(runtime, records, options)
-      const handle = last.register(poison())
-      await handle.begin({}, { id: '1' })
-      while ((await handle.result('1')) === undefined) {
+      const watched = poison(await nodeOf(runtime))
+      while ((await watched.find('1'))?.status !== 'ended') {
         current = mortalRuntime(runtime)
-        const engine = sagaEngine(current.runtime, await trialRecords(current.runtime), options)
-        engine.register(poison())
-        engine.start()
+        const doomed = poison(await nodeOf(current.runtime))
+        runtime.tasks.spawn('doomed', async () => void (await doomed.begin({}, { id: '1' })))
         await sleep(runtime.timers, 2_000)
         current.die()
       }
       expect(attempts).toBe(11)
-      expect(await handle.result('1')).toMatchObject({ cause: { kind: 'failed', step: 'a' } })
+      expect((await watched.find('1'))?.end).toEqual({
+        status: 'rolled-back',
+        reason: 'step "a" failed: the executor was lost 11 times during this step',
+      })
     }))
 })
 
@@ -162,34 +151,33 @@ describe('an executor that is paused', () => {
   it('SG-6, G-4: finds on return that another has taken over, and is refused', () =>
     inVirtualTime(async (world, runtime) => {
       const events: string[] = []
-      const observer: Observer = { ...silentObserver, event: (name) => events.push(name) }
-      const epochs: number[] = []
-      const slow = (own: Runtime, delayMs: number) =>
-        sagaDefinition('slow', { version: 1 })
-          .step('a', {
-            run: async (_, { epoch }) => {
-              epochs.push(epoch)
-              await sleep(own.timers, delayMs)
-            },
-            compensate: () => {},
-          })
-          .step('b', { run: () => sleep(own.timers, 20_000), timeoutMs: 60_000 })
+      const calls: string[] = []
+      const slow = (node, who: string, delayMs: number) => {
+        const step = (name: string, ms: number) => ({
+          run() {
+            calls.push(`${who} ${name}`)
+            return sleep(node.runtime.timers, ms)
+          },
+        })
+        return saga(node, 'slow', { version: 1, ttlMs })
+          .step('a', step('a', delayMs))
+          .step('b', step('b', 20_000))
+      }
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const engine = sagaEngine(own, await trialRecords(own), { holdMs, observer })
-        engine.start()
-        await engine.register(slow(own, 300)).begin({}, { id: '1' })
+        const node = await nodeOf(own, { observe: [{ event: (name) => events.push(name) }] })
+        await slow(node, 'sleeper', 300).begin({}, { id: '1' })
         await new Promise(() => {})
       })
       await sleep(runtime.timers, 100)
       sleeper.pause(5_000)
-      const engine = sagaEngine(runtime, await trialRecords(runtime), { holdMs, pollMs: 100 })
-      engine.start()
-      const outcome = await engine.register(slow(runtime, 10)).wait('1')
-      expect(outcome.status).toBe('completed')
+      const heir = await nodeOf(runtime)
+      const taken = slow(heir, 'heir', 10)
+      await heir.start()
+      expect((await taken.wait('1')).status).toBe('committed')
       await sleep(runtime.timers, 10_000)
-      expect(epochs).toEqual([1, 2])
+      expect(calls).toEqual(['sleeper a', 'heir a', 'heir b'])
       expect(events).toContain('sagaInterrupted')
-      await engine.close()
+      await heir.stop()
     }))
 })
 
@@ -197,122 +185,106 @@ describe('a rolling deploy', () => {
   it('SG-7: instances end on the version they began with; what nobody knows is counted', () =>
     inVirtualTime(async (_world, runtime) => {
       const calls: string[] = []
-      const version = (number: number, names: readonly string[], delayMs: number) => {
-        const step = (name: string) => ({
-          run: async () => {
-            calls.push(`v${number} ${name}`)
-            await sleep(runtime.timers, delayMs)
-          },
-          compensate: () => {},
-        })
-        const [first = '', ...rest] = names
-        const start = sagaDefinition('order', { version: number }).step(first, step(first))
-        return rest.reduce((sofar, name) => sofar.step(name, step(name)), start as typeof start)
+      const define = (node, version: number, names: readonly string[], delayMs: number) => {
+        const run = (name: string) => async () => {
+          calls.push(`v${version} ${name}`)
+          await sleep(runtime.timers, delayMs)
+        }
+        const start = saga(node, 'order', { version, ttlMs })
+        return names.reduce((sofar, name) => sofar.step(name, { run: run(name) }), start)
       }
-      const v1 = version(1, ['reserve', 'charge'], 2_000)
-      const v2 = version(2, ['check', 'reserve', 'charge'], 10)
-      const records = await trialRecords(runtime)
-      const options = { holdMs, pollMs: 100 }
+      const v1 = (node) => define(node, 1, ['reserve', 'charge'], 2_000)
 
-      const old = sagaEngine(runtime, records, options)
-      old.start()
-      await old.register(v1).begin({}, { id: 'in flight' })
+      const old = await nodeOf(runtime)
+      await v1(old).begin({}, { id: 'in flight' })
       await sleep(runtime.timers, 100)
-      await old.close() // the first step is cut short, its outcome in doubt
+      await old.stop({ drainMs: 0 }) // the first step is cut short, its outcome in doubt
 
       const events: string[] = []
-      let read: () => unknown = () => undefined
-      const observer: Observer = {
-        ...silentObserver,
+      const sections = {}
+      const observer = {
         event: (name) => events.push(name),
-        snapshot(_section, view) {
-          read = view
+        snapshot(section, read) {
+          sections[section] = read
           return () => {}
         },
       }
-      const fresh = sagaEngine(runtime, records, { ...options, observer })
-      fresh.start()
-      const handle = fresh.register(v2)
-      expect((await handle.run({}, { id: 'new' })).status).toBe('completed')
+      const fresh = await nodeOf(runtime, { observe: [observer] })
+      const orders = define(fresh, 2, ['check', 'reserve', 'charge'], 10)
+      await fresh.start()
+      expect((await orders.run({}, { id: 'new' })).status).toBe('committed')
       await sleep(runtime.timers, 20_000)
-      expect(await handle.result('in flight')).toBeUndefined()
+      expect((await orders.find('in flight'))?.status).toBe('running')
       expect(events.filter((name) => name === 'sagaUnclaimable')).toHaveLength(1)
-      expect(await read()).toMatchObject({ unclaimable: { 'order@1': 1 } })
+      expect(await sections.sagas()).toMatchObject({ unclaimable: { 'order@1': 1 } })
 
-      fresh.register(v1) // the new program brings the old definition along
-      expect((await handle.wait('in flight')).status).toBe('completed')
+      v1(fresh) // the new program brings the old definition along
+      expect((await orders.wait('in flight')).status).toBe('committed')
       expect(calls.filter((call) => call.startsWith('v1'))).toEqual([
         'v1 reserve',
         'v1 reserve',
         'v1 charge',
       ])
       expect(calls.filter((call) => call.startsWith('v2'))).toHaveLength(3)
-      await fresh.close()
+      await fresh.stop()
     }))
 })
 
-describe('drain and close', () => {
-  it('drain: the running step ends, the rest is handed over at once', () =>
+describe('shutdown', () => {
+  it('lets the running step end, and hands the rest over at once', () =>
     inVirtualTime(async (_world, runtime) => {
       const calls: string[] = []
-      const two = (name: string) => {
-        const run = async (_: unknown, { step }: { step: string }) => {
-          calls.push(`${name} ${step}`)
+      const two = (node, who: string) => {
+        const run = async (_: unknown, { id }: { id: string }) => {
+          calls.push(`${who} ${id}`)
           await sleep(runtime.timers, 300)
         }
-        return sagaDefinition('two', { version: 1 }).step('a', { run }).step('b', { run })
+        return saga(node, 'two', { version: 1, ttlMs: 60_000 })
+          .step('a', { run })
+          .step('b', { run })
       }
       const records = await trialRecords(runtime)
-      const first = sagaEngine(runtime, records, { holdMs: 60_000 })
-      first.start()
-      await first.register(two('first')).begin({}, { id: '1' })
+      const [first, second] = [nodeOnRecords(runtime, records), nodeOnRecords(runtime, records)]
+      await two(first, 'first').begin({}, { id: '1' })
       await sleep(runtime.timers, 100)
-      const second = sagaEngine(runtime, records, { holdMs: 60_000 })
-      second.start()
-      const handle = second.register(two('second'))
-      await first.drain()
+      const taken = two(second, 'second')
+      await second.start()
+      await first.stop({ drainMs: 10_000 })
       const startMs = runtime.clock.monotonicMs()
-      await handle.wait('1')
+      await taken.wait('1')
       expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(3_000)
-      expect(calls).toEqual(['first a', 'second b'])
-      await Promise.all([first.close(), second.close()])
+      expect(calls).toEqual(['first two/1/a', 'second two/1/b'])
+      await second.stop()
     }))
 
-  it('G-8: close ends the waits, and takes nothing more', () =>
+  it('G-8: ends the waits, and takes nothing more', () =>
     inVirtualTime(async (_world, runtime) => {
-      const engine = sagaEngine(runtime, await trialRecords(runtime), { holdMs })
-      engine.start()
-      const forever = sagaDefinition('forever', { version: 1 }).step('a', {
+      const node = await nodeOf(runtime)
+      const forever = saga(node, 'forever', { version: 1, ttlMs }).step('a', {
         run: () => new Promise(() => {}),
       })
-      const handle = engine.register(forever)
-      const end = handle.run({}, { id: '1' }).catch((error: unknown) => error)
+      const end = forever.run({}, { id: '1' }).catch((error: unknown) => error)
       await sleep(runtime.timers, 100)
-      await engine.close()
-      await engine.close()
-      expect(await end).toBeInstanceOf(ClosedError)
-      await expect(handle.begin({}, { id: '2' })).rejects.toThrow(ClosedError)
+      await node.stop({ drainMs: 0 })
+      expect(await end).toMatchObject({ outcome: 'unknown', cause: { code: 'closed' } })
+      await expect(forever.begin({}, { id: '2' })).rejects.toMatchObject({ code: 'closed' })
     }))
 
   it('G-11: no more than `concurrency` at a time, and the rest in turn', () =>
     inVirtualTime(async (_world, runtime) => {
       let now = 0
       let most = 0
-      const engine = sagaEngine(runtime, await trialRecords(runtime), { concurrency: 3 })
-      engine.start()
-      const handle = engine.register(
-        sagaDefinition('busy', { version: 1 }).step('a', {
-          run: async () => {
-            now += 1
-            most = Math.max(most, now)
-            await sleep(runtime.timers, 50)
-            now -= 1
-          },
-        }),
-      )
-      const ids = Array.from({ length: 20 }, (_, index) => `${index}`)
-      await Promise.all(ids.map((id) => handle.run({}, { id })))
+      const node = await nodeOf(runtime)
+      const busy = saga(node, 'busy', { version: 1, concurrency: 3 }).step('a', {
+        run: async () => {
+          now += 1
+          most = Math.max(most, now)
+          await sleep(runtime.timers, 50)
+          now -= 1
+        },
+      })
+      await Promise.all(Array.from({ length: 20 }, (_, index) => busy.run({}, { id: `${index}` })))
       expect(most).toBe(3)
-      await engine.close()
+      await node.stop()
     }))
 })

@@ -51,7 +51,7 @@ function endingOf(what: Happening): Ending {
   if (what === 'refused') return { kind: 'refused', reason: 'no' }
   const outcome = what === 'not-applied' || what === 'invalid' ? what : 'unknown'
   const error: StepError = { code: 'x', message: 'x', outcome }
-  return { kind: 'failed', error }
+  return { kind: 'failed', error, isFinal: what === 'invalid' }
 }
 
 /** Runs the course against a world that notes what really happened. */
@@ -63,10 +63,7 @@ function drive(plan: SagaPlan, script: readonly Happening[]) {
   let turnedAfterCommit = false
   for (let turn = 0; turn < 500; turn += 1) {
     const move = nextMove(plan, state)
-    const next = script[turn] ?? 'done'
-    // Who did it knows the key, and does not refuse it afterwards.
-    const known = move.kind === 'run' && applied.has(move.index)
-    const what = next === 'refused' && known ? 'done' : next
+    const what = script[turn] ?? 'done'
     if (move.kind === 'end')
       return { status: move.outcome.status, applied, undone, turnedAfterCommit }
     if (move.kind === 'park') {
@@ -81,7 +78,8 @@ function drive(plan: SagaPlan, script: readonly Happening[]) {
       state = resumed(plan, state, turn)
       if (what === 'cancel') state = cancelled(plan, state, { kind: 'cancelled', reason: 'x' })
     } else if (move.kind === 'run') {
-      if (what === 'done' || what === 'unknown') applied.add(move.index)
+      // Whatever its error says, the step may have failed halfway.
+      if (what !== 'refused') applied.add(move.index)
       state = runEnded(plan, state, move.index, endingOf(what), turn)
     } else {
       if (what === 'done') undone.push(move.index)

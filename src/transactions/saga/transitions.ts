@@ -2,8 +2,8 @@
  * The state transitions of a saga as pure functions: what is known → what comes next, and what
  * happened → what is known now. No clock, no chance, no I/O, so every turn can be tried by hand.
  *
- * Two rules carry it. A step whose outcome is unknown counts as done when the saga turns back. And the
- * direction changes at most once, before the point of no return.
+ * Three rules carry it. Only a refusal proves that an attempt changed nothing, and only for that attempt. A step whose
+ * outcome is unknown counts as done when the saga rolls back. The direction changes at most once, before the pivot.
  */
 import type { PlannedStep, SagaPlan } from './definition.ts'
 import type { SagaState, StepError, StepState, StoredOutcome, TurnCause } from './state.ts'
@@ -18,18 +18,20 @@ export type Move =
 
 export type Ending =
   | { readonly kind: 'done'; readonly result: unknown }
-  | { readonly kind: 'refused'; readonly reason: string }
-  /** `applied`: it surely took effect, and yet there is no going on from it. */
-  | { readonly kind: 'failed'; readonly error: StepError; readonly applied?: true }
+  /** `isInDoubt`: the refusal itself has the outcome `unknown`. */
+  | { readonly kind: 'refused'; readonly reason: string; readonly isInDoubt?: boolean }
+  /** `isFinal`: another attempt would end the same way. */
+  | { readonly kind: 'failed'; readonly error: StepError; readonly isFinal?: boolean }
 
 export function begin(
   plan: SagaPlan,
-  given: Pick<SagaState, 'input' | 'inputLength' | 'traceparent' | 'tracestate'>,
+  given: Pick<SagaState, 'input' | 'inputLength' | 'checked' | 'traceparent' | 'tracestate'>,
   nowMs: number,
 ): SagaState {
   const steps = plan.steps.map(({ name }) => fresh(name))
-  const { name: saga, version } = plan
-  return { format: 1, saga, version, ...given, startedAtMs: nowMs, direction: 'forward', steps }
+  const { name: saga, version, shape } = plan
+  const direction = 'forward'
+  return { format: 1, saga, version, shape, ...given, startedAtMs: nowMs, direction, steps }
 }
 
 function fresh(name: string): StepState {
@@ -64,7 +66,10 @@ export function readyBranches(plan: SagaPlan, { steps, direction, parked }: Saga
 }
 
 function mustUndo(planned: PlannedStep | undefined, step: StepState): boolean {
-  if (planned?.compensate === undefined) return false
+  return planned?.compensate !== undefined && mayHaveEffect(step)
+}
+
+export function mayHaveEffect(step: StepState): boolean {
   const { status, doubt } = step
   return status === 'done' || status === 'undoing' || (doubt === true && isOpen(step))
 }
@@ -74,11 +79,15 @@ function isOpen({ status }: StepState): boolean {
 }
 
 /** Past this point the saga can only go forward: the pivot took effect, or may have. */
-export function isCommitted(plan: SagaPlan, state: SagaState): boolean {
-  return state.steps.some(
-    ({ status, doubt }, index) =>
-      plan.steps[index]?.kind !== 'compensatable' &&
-      (doubt === true || status === 'running' || status === 'done' || status === 'skipped'),
+export function isCommitted(plan: Pick<SagaPlan, 'shape'>, state: SagaState): boolean {
+  const pivot = plan.shape.indexOf('p')
+  return (
+    pivot !== -1 &&
+    state.steps
+      .slice(pivot)
+      .some(
+        ({ status, doubt }) => doubt === true || ['running', 'done', 'skipped'].includes(status),
+      )
   )
 }
 
@@ -108,9 +117,23 @@ function withoutFailures({ failures: _, crashes: __, ...step }: StepState): Step
   return step
 }
 
+/** 0.2 took a step that threw a `not-applied` or `invalid` error for one without an effect. */
+export function withDoubts(state: SagaState): SagaState {
+  const steps = state.steps.map((step): StepState => {
+    const { error } = step
+    const hasFailed = error !== undefined && error.code !== 'refused' && !error.isBeforeCall
+    return hasFailed && isOpen(step) ? { ...step, doubt: true } : step
+  })
+  return { ...state, steps }
+}
+
 /** After a change of executor: what was running may have taken effect. */
-export function resumed(plan: SagaPlan, before: SagaState, nowMs: number): SagaState {
-  let state = before
+export function resumed(
+  plan: SagaPlan,
+  { blocked: _, ...before }: SagaState,
+  nowMs: number,
+): SagaState {
+  let state = withDoubts({ ...before, shape: plan.shape })
   for (const [index, { status }] of before.steps.entries()) {
     if (status === 'running' || status === 'undoing') state = interrupted(plan, state, index, nowMs)
   }
@@ -163,9 +186,21 @@ export function runEnded(
     })
   }
   if (ending.kind === 'refused') {
-    const error: StepError = { code: 'refused', message: ending.reason, outcome: 'not-applied' }
-    const state = withStep(before, index, (step) => ({ ...step, ...at, status: 'failed', error }))
+    const outcome = ending.isInDoubt ? 'unknown' : 'not-applied'
+    const error: StepError = { code: 'refused', message: ending.reason, outcome }
+    const doubt = ending.isInDoubt ? ({ doubt: true } as const) : {}
+    const state = withStep(before, index, (step) => ({
+      ...step,
+      ...at,
+      ...doubt,
+      status: 'failed',
+      error,
+    }))
     if (kind === 'retriable') return park(state, name, `refused: ${ending.reason}`, nowMs)
+    if (kind === 'pivot' && state.steps[index]?.doubt && !planned.refusalIsFinal) {
+      const reason = `refused: ${ending.reason}; but an earlier attempt may have taken effect`
+      return park(state, name, reason, nowMs)
+    }
     return turnBack(state, { kind: 'refused', step: name, reason: ending.reason })
   }
   const { error } = ending
@@ -174,12 +209,12 @@ export function runEnded(
     ...at,
     status: 'waiting',
     failures: (step.failures ?? 0) + 1,
-    ...(error.outcome === 'unknown' || ending.applied === true ? { doubt: true } : {}),
+    ...(error.isBeforeCall ? {} : { doubt: true }),
     error,
   }))
   const { failures = 0, doubt = false } = state.steps[index] ?? {}
   const limit = mustGoForward(planned, doubt) ? retry.parkAfter : retry.attemptsMax
-  const hopeless = error.outcome === 'invalid' || failures >= limit
+  const hopeless = ending.isFinal === true || failures >= limit
   return hopeless ? givenUp(state, planned, index, error, nowMs) : state
 }
 
@@ -230,7 +265,8 @@ export function undoEnded(
     error,
   }))
   const failures = state.steps[index]?.failures ?? 0
-  const hopeless = error.outcome === 'invalid' || failures >= planned.retry.parkAfter
+  const isFinal = ending.kind === 'refused' || ending.isFinal === true
+  const hopeless = isFinal || failures >= planned.retry.parkAfter
   return hopeless ? park(state, planned.name, error.message, nowMs) : state
 }
 
@@ -270,6 +306,20 @@ export function skipped(state: SagaState, name: string): SagaState {
     step.name === name ? ({ ...step, status: 'skipped' } as const) : step,
   )
   return { ...rest, steps }
+}
+
+export function isParkedAtPivot({ parked, shape, steps }: SagaState): boolean {
+  return parked?.direction === 'forward' && steps[shape?.indexOf('p') ?? -1]?.name === parked.step
+}
+
+/** The operator says: the pivot has not taken effect, and never will. */
+export function rolledBack(state: SagaState, reason: string): SagaState {
+  if (!isParkedAtPivot(state)) return state
+  const { parked, ...rest } = state
+  const steps = state.steps.map((step) =>
+    step.name === parked?.step ? ({ ...step, status: 'failed' } as const) : step,
+  )
+  return turnBack({ ...rest, steps }, { kind: 'cancelled', reason })
 }
 
 function withStep(

@@ -4,7 +4,15 @@
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { Decision } from '../../primitives/decision/decision-contract.ts'
 import type { SagaOutcome, SagaView } from './contract.ts'
-import { results, type SagaEnd, type SagaState, type TurnCause } from './state.ts'
+import { resultReader } from './definitions.ts'
+import {
+  parkedOf,
+  type ResultReader,
+  results,
+  type SagaEnd,
+  type SagaState,
+  type TurnCause,
+} from './state.ts'
 
 /** Before the key of every saga. */
 export const sagaPrefix: string = 'saga/'
@@ -36,16 +44,20 @@ export function viewOf(
   },
 ): SagaView {
   const { key, epoch, state, owner, outcome: end } = saga
-  const known = state ? shown(state) : { name: nameOf(key), version: 0, steps: [] }
+  const parked = parkedOf(state, epoch)
+  const known = state ? shown(state, parked) : { name: nameOf(key), version: 0, steps: [] }
   const common = { cursor: key, id: idOf(key), epoch: String(epoch), ...known }
   if (end !== undefined) {
     return { ...common, status: end.outcome.status, endedAtMs: end.endedAtMs }
   }
-  const status = state?.parked ? 'parked' : (state?.direction ?? 'forward')
+  const status = parked ? 'parked' : (state?.direction ?? 'forward')
   return { ...common, status, ...(owner === undefined ? {} : { owner }) }
 }
 
-function shown({ saga: name, version, cause, parked, steps, startedAtMs }: SagaState) {
+function shown(
+  { saga: name, version, cause, steps, startedAtMs }: SagaState,
+  parked: SagaView['parked'],
+) {
   return {
     name,
     version,
@@ -59,13 +71,17 @@ function shown({ saga: name, version, cause, parked, steps, startedAtMs }: SagaS
 export function outcomeOfEnd<Results>(
   { outcome }: SagaEnd,
   state: SagaState | null,
+  read: ResultReader,
 ): SagaOutcome<Results> {
   if (outcome.status !== 'completed') return outcome
-  return { status: 'completed', results: (state ? results(state) : {}) as Results }
+  return { status: 'completed', results: (state ? results(state, read) : {}) as Results }
 }
 
-export function durableViewOf<Results>(saga: StoredSaga): DurableView<End<Results>> {
-  const { name, id, status, steps } = viewOf(saga)
+export function durableViewOf<Results>(
+  saga: StoredSaga,
+  read: ResultReader = resultReader(undefined),
+): DurableView<End<Results>> {
+  const { name, id, status, steps, parked } = viewOf(saga)
   const shown = steps.map(({ name: step, status: now, attempts, startedAtMs, ...more }) => {
     const endedAtMs = more.undoEndedAtMs ?? more.endedAtMs
     return {
@@ -75,12 +91,15 @@ export function durableViewOf<Results>(saga: StoredSaga): DurableView<End<Result
       ...(startedAtMs === undefined ? {} : { startedAtMs }),
       ...(endedAtMs === undefined ? {} : { endedAtMs }),
       ...(more.error === undefined ? {} : { error: more.error.message }),
+      ...(more.error?.stack === undefined ? {} : { errorStack: more.error.stack }),
     }
   })
   if (saga.outcome === undefined) {
-    return { name, id, status: status === 'parked' ? 'parked' : 'running', steps: shown }
+    if (status !== 'parked' || parked === undefined)
+      return { name, id, status: 'running', steps: shown }
+    return { name, id, status, steps: shown, reason: parked.reason }
   }
-  const end = endOf(outcomeOfEnd<Results>(saga.outcome, saga.state))
+  const end = endOf(outcomeOfEnd<Results>(saga.outcome, saga.state, read))
   return { name, id, status: 'ended', steps: shown, end }
 }
 

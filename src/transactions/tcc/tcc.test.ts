@@ -46,7 +46,7 @@ it.each([
   ['refuses', () => refuse('sold out'), /^sold out$/, []],
   ['throws', () => Promise.reject(new Error('halfway')), /"b" failed: halfway/, ['cancel b']],
   ['is silent', never, /no answer within 30000 ms/, ['cancel b']],
-  ['returns no JSON', () => 1n, /"b" failed.*no JSON/, ['cancel b']],
+  ['returns no JSON', () => 1n, /"b" failed.*not JSON/, ['cancel b']],
   ['returns too much', () => 'x'.repeat(20_000), /at most 16384/, ['cancel b']],
 ])('TC-3, TC-5: a try that %s rolls back', (_, reserve, reason, more) =>
   withNode(async ({ node }) => {

@@ -9,20 +9,31 @@ import { isRefusal } from '../../errors.ts'
 import { requireBoolean, requireFunction, requireInteger } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
+import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
+import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
 import { requireRetention } from '../../primitives/decision/decision.ts'
 import { coordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
 import { type CommitProtocol, callMsDefault, type Participants } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
-import type { RetainedOptions } from '../saga/definition.ts'
-import type { Answer, StepContext, With } from '../saga/saga.ts'
+import type { Answer, StepContext, StoredResult, With } from '../steps/step.ts'
+import { type RetainedOptions, retainedOptionNames } from '../steps/transaction-options.ts'
 
-export interface Tcc<Input, Results> extends Durable<Input, End<Results>>, OperatorActions {
+/** `Input` is what `run` takes, `Seen` is what the steps get, and `Chosen` is the type of the option `codec`. */
+export interface Tcc<Input, Results, Seen = Input, Chosen = undefined>
+  extends Durable<Input, End<Results>>,
+    OperatorActions {
   /** Adds a step at the end; at most 12. */
   step<Name extends string, Result, Parallel extends boolean = false>(
     name: Name,
-    step: TccStep<Input, Results, Result, Parallel>,
-  ): Tcc<Input, With<Results, Name, Result>>
+    step: TccStep<Seen, Results, Result, Parallel> & IfConcrete<Result>,
+  ): Tcc<Input, With<Results, Name, StoredResult<Result, Chosen>>, Seen, Chosen>
+  /** In generic code, where the stored form of `Result` is not known. */
+  step<Name extends string, Result, Parallel extends boolean = false>(
+    name: Name,
+    step: TccStep<Seen, Results, Result, Parallel>,
+  ): Tcc<Input, With<Results, Name, Result>, Seen, Chosen>
 }
 
 /** All three calls get the same `id`: give it to `participant` on the other side. */
@@ -44,16 +55,44 @@ export interface TccStep<Input, Results, Result, Parallel extends boolean = bool
 
 type Step = TccStep<unknown, never, unknown>
 
+const names = {
+  options: retainedOptionNames,
+  step: optionNames<Step>(
+    { try: true, confirm: true, cancel: true, parallel: true, timeoutMs: true },
+    { run: 'try', compensate: 'cancel' },
+  ),
+}
+
 /** Defines a TCC transaction. It is complete at `node.start()` or its first run; versions stand side by side. */
+export function tcc<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
+  node: HoldfastNode,
+  name: string,
+  options: Omit<RetainedOptions<unknown>, 'input' | 'codec'> & {
+    readonly input: Given & IfConcrete<SchemaOutput<Given>>
+    readonly codec?: Chosen
+  },
+): Tcc<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>, Chosen>
+export function tcc<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options: RetainedOptions<Input> & { readonly codec: Codec },
+): Tcc<Input, Record<never, never>, Input, Codec>
+/** Without a schema or a codec, the steps get the input as JSON. */
+export function tcc<Input = unknown>(
+  node: HoldfastNode,
+  name: string & IfConcrete<Input>,
+  options: RetainedOptions<Input> & { readonly input?: never },
+): Tcc<Input, Record<never, never>, AsJson<Input>>
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string,
   options: RetainedOptions<Input>,
-): Tcc<Input, Record<never, never>> {
+): Tcc<Input, Record<never, never>>
+export function tcc(node: HoldfastNode, name: string, options: RetainedOptions<unknown>): unknown {
   requireRetention('of a TCC', options?.retainMs)
-  return coordinated(node, { way: 'TCC', name, options }, () =>
+  return coordinated(node, { way: 'TCC', name, options, names }, () =>
     tccProtocol(options.retainMs),
-  ) as unknown as Tcc<Input, Record<never, never>>
+  )
 }
 
 function tccProtocol(retainMs: number | undefined): CommitProtocol<Step> {

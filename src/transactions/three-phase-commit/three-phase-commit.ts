@@ -5,15 +5,20 @@
  * It takes a database that does not answer for dead. **If the network splits, one side can commit while the other rolls
  * back**, and the end is `mixed`. After D. Skeen, *Nonblocking Commit Protocols* (1981).
  */
+
+import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import { requireOneOf } from '../../ports/arguments.ts'
 import type { BranchOutcome } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
+import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
+import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
 import { coordinated } from '../coordinator/definition.ts'
-import type { TransactionOptions } from '../saga/definition.ts'
+import { type TransactionOptions, transactionOptions } from '../steps/transaction-options.ts'
 import { branchParticipants } from '../two-phase-commit/branches.ts'
 import { recoveryScan } from '../two-phase-commit/recovery.ts'
-import { Resources, type Step } from '../two-phase-commit/resources.ts'
+import { Resources, type Step, stepNames } from '../two-phase-commit/resources.ts'
 import type { Atomic } from '../two-phase-commit/two-phase-commit.ts'
 
 export interface ThreePhaseOptions<Input> extends TransactionOptions<Input> {
@@ -21,13 +26,39 @@ export interface ThreePhaseOptions<Input> extends TransactionOptions<Input> {
   readonly network: 'never-splits'
 }
 
+const names = {
+  options: optionNames<ThreePhaseOptions<unknown>>(
+    { ...transactionOptions, network: true },
+    { schema: 'input' },
+  ),
+  step: stepNames,
+}
+
 /** Defines a three-phase commit, with the steps of `twoPhaseCommit`. Every database must be able to prepare. */
+export function threePhaseCommit<Given extends Schema<unknown>>(
+  node: HoldfastNode,
+  name: string,
+  options: Omit<ThreePhaseOptions<unknown>, 'input'> & {
+    readonly input: Given & IfConcrete<SchemaOutput<Given>>
+  },
+): Atomic<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>>
+/** Without a schema, the steps get the input as JSON. */
+export function threePhaseCommit<Input = unknown>(
+  node: HoldfastNode,
+  name: string & IfConcrete<Input>,
+  options: ThreePhaseOptions<Input> & { readonly input?: never },
+): Atomic<Input, Record<never, never>, AsJson<Input>>
 export function threePhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string,
   options: ThreePhaseOptions<Input>,
-): Atomic<Input, Record<never, never>> {
-  const made = coordinated<Step>(node, { way: 'three-phase commit', name, options }, () => {
+): Atomic<Input, Record<never, never>>
+export function threePhaseCommit(
+  node: HoldfastNode,
+  name: string,
+  options: ThreePhaseOptions<unknown>,
+): unknown {
+  return coordinated<Step>(node, { way: 'three-phase commit', name, options, names }, () => {
     requireOneOf(`network of the three-phase commit "${name}"`, options.network, ['never-splits'])
     const resources = new Resources(node, name, options)
     return {
@@ -43,7 +74,6 @@ export function threePhaseCommit<Input = unknown>(
       recover: recoveryScan(resources, ({ xid }) => agree(resources, xid, 'rolled-back')),
     }
   })
-  return made as unknown as Atomic<Input, Record<never, never>>
 }
 
 /**
@@ -66,7 +96,9 @@ async function agree(
     }
   }
   if (failures.length === resources.preparing.length) {
-    throw new OutcomeUnknownError(`no database answers: ${failures[0]}`, { cause: failures[0] })
+    throw new OutcomeUnknownError(`no database answers: ${errorText(failures[0])}`, {
+      cause: failures[0],
+    })
   }
   return state === 'pre-committed' ? 'committed' : 'rolled-back'
 }

@@ -7,7 +7,9 @@
  * serializable snapshot isolation refuses the commit that would complete such a pair. After M. Cahill, U. Röhm and
  * A. Fekete, "Serializable isolation for snapshot databases" (2008).
  */
+
 import { requireOneOf, requireOptions } from '../../ports/arguments.ts'
+import { optionNames, unknownOptions } from '../../ports/options/option-names.ts'
 import {
   type ConcurrencyControl,
   Conflict,
@@ -23,12 +25,19 @@ export interface MvccOptions {
   readonly isolation?: 'serializable' | 'snapshot'
 }
 
+const names = optionNames<MvccOptions>({ isolation: true }, { isolationLevel: 'isolation' })
+
 /** Readers and writers never wait for each other. */
 export function mvcc(options: MvccOptions = {}): ConcurrencyControl {
   requireOptions('options of mvcc()', options)
   const { isolation = 'serializable' } = options
   requireOneOf('isolation', isolation, Object.keys(schedulers))
-  return { control: `mvcc, ${isolation}`, scheduler: schedulers[isolation] }
+  const misuses = unknownOptions('mvcc()', options, names)
+  return {
+    control: `mvcc, ${isolation}`,
+    scheduler: schedulers[isolation],
+    ...(misuses.length > 0 && { misuses }),
+  }
 }
 
 const schedulers = {

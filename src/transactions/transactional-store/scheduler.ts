@@ -4,9 +4,13 @@
  *
  * After P. Bernstein, V. Hadzilacos and N. Goodman, *Concurrency Control and Recovery in Database Systems* (1987).
  */
+
 import { StoreBusyError } from '../../errors.ts'
+import type { Misuse } from '../../ports/options/misuse.ts'
 
 export interface ConcurrencyControl {
+  /** Its unknown options, for the node to report. */
+  readonly misuses?: readonly Misuse[]
   readonly control: string
   /** For the store. The scheduler owns `table` from now on. */
   readonly scheduler: (table: Table) => Scheduler
@@ -52,4 +56,12 @@ type Keys = Pick<ReadonlySet<string>, 'has' | 'keys'>
 export function overlap(some: Keys, others: Keys): boolean {
   for (const key of some.keys()) if (others.has(key)) return true
   return false
+}
+
+export function isConflict(error: unknown): boolean {
+  try {
+    return error instanceof Conflict
+  } catch {
+    return false // a revoked proxy
+  }
 }

@@ -1,14 +1,18 @@
 /**
  * One attempt of a transaction on the store: the user's work against the scheduler, then the commit into the log.
  */
+
 import { ClosedError, InvalidArgumentError, isRefusal, LimitExceededError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
+import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { type RedoLog, storedLength, writesLengthMax } from './redo-log.ts'
 import { Conflict, type Scheduled, type Scheduler, type Table } from './scheduler.ts'
 
 /** Keys have 1 to 200 characters. Values go through JSON, at most 65_536 characters each. */
 export interface StoreTransaction<Value> {
+  get(key: string & IfConcrete<Value>): Promise<AsJson<Value> | undefined>
+  /** In generic code, where the stored form of `Value` is not known. */
   get(key: string): Promise<Value | undefined>
   set(key: string, value: Value): Promise<void>
   delete(key: string): Promise<void>
@@ -24,15 +28,21 @@ export interface OpenStore {
 const keysMax = 100_000
 const valueLengthMax = 65_536
 
-/** @param interrupted rejects when the work must end. A commit that has begun is not interrupted. */
+interface AttemptTerms {
+  /** Rejects when the work must end. A commit that has begun is not interrupted. */
+  readonly interrupted: Promise<never>
+  /** Reports what JSON loses of a value. */
+  check(value: unknown, text: string): void
+}
+
 export async function storeAttempt<Value, Result>(
   { table, scheduler, log }: OpenStore,
   birth: number,
   work: (tx: StoreTransaction<Value>) => Result | Promise<Result>,
-  interrupted: Promise<never>,
+  { interrupted, check }: AttemptTerms,
 ): Promise<Result> {
   const scheduled = scheduler.begin(birth)
-  const { tx, writes, finished, end } = workspace<Value>(scheduled, table)
+  const { tx, writes, finished, end } = workspace<Value>(scheduled, table, check)
   const worked = (async () => work(tx))()
   let durable: Promise<void>
   try {
@@ -56,7 +66,7 @@ export async function storeAttempt<Value, Result>(
   return result
 }
 
-function workspace<Value>(scheduled: Scheduled, table: Table) {
+function workspace<Value>(scheduled: Scheduled, table: Table, check: AttemptTerms['check']) {
   const writes = new Map<string, string | undefined>()
   let last: Promise<unknown> = Promise.resolve()
   /** The first call that failed fails the attempt, even if the work catches its error. */
@@ -88,13 +98,22 @@ function workspace<Value>(scheduled: Scheduled, table: Table) {
   }
 
   const tx: StoreTransaction<Value> = {
-    get: (key) =>
+    get: (key: string) =>
       inTurn(key, async () => {
         const text = writes.has(key) ? writes.get(key) : await scheduled.read(key)
         return text === undefined ? undefined : JSON.parse(text)
       }),
-    set: (key, value) =>
-      inTurn(key, () => write(key, canonicalJson(`value of "${key}"`, value, valueLengthMax))),
+    set(key, value) {
+      // Now, since the work may change the value before its turn comes.
+      let text: string
+      try {
+        text = canonicalJson(`value of "${key}"`, value, valueLengthMax)
+        check(value, text)
+      } catch (error) {
+        return inTurn(key, () => Promise.reject(error))
+      }
+      return inTurn(key, () => write(key, text))
+    },
     delete: (key) => inTurn(key, () => write(key, undefined)),
   }
   return {

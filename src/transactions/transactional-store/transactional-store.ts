@@ -6,6 +6,7 @@
  * Not promised: that the work runs once, nor speed with several processes. Each has all data in memory, and reads it
  * anew after another one has written. (docs/decisions/0033)
  */
+
 import {
   CancelledError,
   ClosedError,
@@ -14,7 +15,6 @@ import {
   type Refusal,
 } from '../../errors.ts'
 import {
-  drainMsOf,
   requireFunction,
   requireGiven,
   requireInteger,
@@ -22,11 +22,16 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, StopOptions, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { reportMisuse } from '../../ports/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkJson } from '../../ports/values/stored-values.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
+import { runOptionNames } from '../steps/transaction-options.ts'
 import { notCommitted, recover } from './redo-log.ts'
-import { type ConcurrencyControl, Conflict } from './scheduler.ts'
+import { type ConcurrencyControl, isConflict } from './scheduler.ts'
 import { type OpenStore, type StoreTransaction, storeAttempt } from './store-attempt.ts'
 
 export interface TransactionalStoreOptions {
@@ -50,6 +55,10 @@ export interface TransactionalStore<Value> {
   ): Promise<Result>
 }
 
+const names = optionNames<TransactionalStoreOptions>(
+  { control: true, attemptsMax: true, timeoutMs: true },
+  { isolation: 'control', retries: 'attemptsMax' },
+)
 const runningMax = 1_000
 /** Against starvation: from this attempt on, no other attempt begins until the transaction has ended. */
 const aloneFrom = 4
@@ -65,6 +74,8 @@ export function transactionalStore<Value = unknown>(
   requireGiven(`options ${of}`, options)
   const { control, attemptsMax = 20, timeoutMs = 30_000 } = options
   requireFunction(`control.scheduler ${of}`, control?.scheduler)
+  checkOptionNames(node, `store "${name}"`, options, names)
+  for (const misuse of control.misuses ?? []) reportMisuse(node, misuse)
   requireInteger(`attemptsMax ${of}`, attemptsMax, 1, 1_000)
   requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
   const settings = { control, attemptsMax, timeoutMs }
@@ -78,13 +89,20 @@ function storePart<Value>(
   name: string,
   { control, attemptsMax, timeoutMs }: Required<TransactionalStoreOptions>,
 ): TransactionalStore<Value> & Part {
-  const over = new AbortController()
+  const life = lifecycle(`the store "${name}"`, {
+    async drain(drainMs) {
+      await settledWithin(node.runtime.timers, drainMs, Promise.allSettled(running.keys()))
+      for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))
+    },
+  })
+  const ofRun = `run() of store "${name}"`
+  const ofValue = `a value of store "${name}"`
+  const check = (value: unknown, text: string): void => checkJson(node, ofValue, value, text)
   const opened = opener(node, name, control)
   const running = new Map<Promise<unknown>, (reason: Error) => void>()
   /** Settles when all transactions that must run alone have ended. */
   let starving: Promise<unknown> = Promise.resolve()
   let births = 0
-  let isStopping = false
 
   async function run<Result>(
     work: (tx: StoreTransaction<Value>) => unknown,
@@ -92,7 +110,8 @@ function storePart<Value>(
   ): Promise<Result> {
     requireFunction('work', work)
     requireOptions('options', options)
-    if (isStopping) throw new ClosedError(`the store "${name}" was stopped`)
+    checkOptionNames(node, ofRun, options, runOptionNames)
+    if (life.stopping.aborted) throw new ClosedError(`the store "${name}" was stopped`)
     if (running.size >= runningMax)
       throw new LimitExceededError(`${runningMax} transactions run on the store "${name}"`)
     births += 1
@@ -103,13 +122,13 @@ function storePart<Value>(
       name,
       attemptsMax,
       signal,
-      isConflict: (error: unknown) => error instanceof Conflict,
+      isConflict,
     }
     const ended: Promise<unknown> = retryConflicts(node, retry, async (attempt) => {
       const turn = attempt > aloneFrom ? Promise.resolve() : starving
       if (attempt === aloneFrom) starving = Promise.allSettled([turn, ended]).then(() => {})
       const store = await Promise.race([interrupted, turn.then(opened)])
-      return storeAttempt(store, birth, work, interrupted)
+      return storeAttempt(store, birth, work, { interrupted, check })
     })
     running.set(ended, interrupt)
     try {
@@ -120,15 +139,7 @@ function storePart<Value>(
     }
   }
 
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    isStopping = true
-    await settledWithin(node.runtime.timers, drainMs, Promise.allSettled(running.keys()))
-    for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))
-    over.abort()
-  }
-
-  return { run, signal: over.signal, stop, [Symbol.asyncDispose]: stop }
+  return { ...life.running, run }
 }
 
 /** Recovers at the first use, and whenever memory is out of date. */

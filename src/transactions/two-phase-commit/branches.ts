@@ -44,6 +44,7 @@ export function branchParticipants(resources: Resources, round: Round): Particip
   async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
     const { store } = resources.preparing[index] as Resource<BranchStore<unknown>>
     const { branch, isIdle = false, mayBePrepared = true } = open[index] ?? {}
+    // If this fails, `store.finish` below tries on another connection, and its failure is reported.
     if (
       isIdle &&
       (await branch?.finish(outcome).then(

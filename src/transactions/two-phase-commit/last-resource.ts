@@ -2,11 +2,13 @@
  * The last resource optimisation, with logging: when all others are prepared, one database that cannot prepare commits
  * its work together with a note. That note is the decision; a recovery that finds none writes the contrary.
  */
+
 import { ConfigurationError, InvalidArgumentError, isRefusal } from '../../errors.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { Arbiter } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
-import type { StepContext } from '../saga/saga.ts'
+import type { StepContext } from '../steps/step.ts'
 import type { Resources } from './resources.ts'
 
 const resultLengthMax = 16_384
@@ -25,11 +27,15 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
     await store.commit(key(), (tx) => {
       const result = run(input, { ...context, tx })
       if (isRefusal(result)) throw result
-      if (result instanceof Promise) {
-        result.catch(() => {}) // the error below stands for it
+      // The error below stands for a rejection.
+      if (catchRejection(result, () => {})) {
         throw new InvalidArgumentError('it returned a promise; expected synchronous work on SQLite')
       }
-      const text = canonicalJson('its result', result, resultLengthMax)
+      const text = canonicalJson(
+        'its result',
+        round.plan.steps[index]?.values.encode(result),
+        resultLengthMax,
+      )
       return encryption.encrypt(text, ['branch', key()])
     })
   }

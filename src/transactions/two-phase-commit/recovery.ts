@@ -5,7 +5,7 @@
 import type { BranchOutcome, BranchStore } from '../../ports/database-store.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import { type CommitState, commitKey, type Verdict } from '../coordinator/state.ts'
-import type { Resources } from './resources.ts'
+import { Resources } from './resources.ts'
 
 export interface InDoubt {
   readonly name: string
@@ -17,7 +17,7 @@ export interface InDoubt {
 /** `undefined`: not decided yet. */
 export type OutcomeSource = (branch: InDoubt, log: Decisions) => Promise<BranchOutcome | undefined>
 
-/** Longer than a process is paused, and than a transaction stays parked. */
+/** Longer than a process is paused. It counts from the beginning of the oldest transaction that is still prepared. */
 const notesRetainMs = 30 * 86_400_000
 const pageLength = 500
 /** A longer search leaves the branch to its owner, or to an operator. */
@@ -32,8 +32,10 @@ export function recoveryScan(
   /** By step: the xids of the last scan. */
   const seen: ReadonlySet<string>[] = []
 
-  async function scan(store: BranchStore<unknown>, index: number, log: Decisions): Promise<void> {
-    const own = (await store.prepared()).flatMap((id) => {
+  /** @returns when the oldest transaction that is prepared there began. */
+  async function scan(store: BranchStore<unknown>, index: number, log: Decisions): Promise<number> {
+    const prepared = await store.prepared()
+    const own = prepared.flatMap((id) => {
       const xid = resources.xidOf(id, index)
       return xid === undefined
         ? []
@@ -48,13 +50,18 @@ export function recoveryScan(
       const status = await store.finish(id, decided)
       node.observer.event('branchRecovered', { name, branch: `${id.key}:${id.label}`, status })
     })
+    return Math.min(...prepared.flatMap((id) => Resources.startOf(id) ?? []))
   }
 
-  return (log) =>
-    allOf(resources.stores(), async (store, index) => {
-      if (store.prepares) await scan(store, index, log)
-      await store.forget(clock.wallMs() - notesRetainMs)
+  // A note may be the only record of a decision, so none is deleted while a database cannot be scanned.
+  return async (log) => {
+    let oldestMs = clock.wallMs()
+    await allOf(resources.stores(), async (store, index) => {
+      const startMs = store.prepares ? await scan(store, index, log) : oldestMs
+      oldestMs = Math.min(oldestMs, startMs)
     })
+    await allOf(resources.stores(), (store) => store.forget(oldestMs - notesRetainMs))
+  }
 }
 
 /** Presumed abort: the log has every xid before its first branch begins, so an unknown one has no coordinator. */

@@ -2,6 +2,7 @@
  * The resource managers of one definition: its databases, and the ids of their branches. An id is
  * `hf-<definition>-<time>-<chance>-<epoch>-<step>`, labelled with the beginning of the transaction's own id.
  */
+
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -13,9 +14,10 @@ import type {
   LastResource,
 } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { callMsDefault } from '../coordinator/protocol.ts'
-import type { TransactionOptions } from '../saga/definition.ts'
-import type { Answer, StepContext } from '../saga/saga.ts'
+import type { Answer, StepContext } from '../steps/step.ts'
+import type { TransactionOptions } from '../steps/transaction-options.ts'
 
 export interface AtomicStep<Input, Results, Result, Tx> {
   /** `postgres(pool)` of pg, or `mariadb(pool)`. The last step of a two-phase commit may have `sqlite(connection)`. */
@@ -31,6 +33,8 @@ export interface AtomicStep<Input, Results, Result, Tx> {
 }
 
 export type Step = AtomicStep<unknown, unknown, unknown, unknown>
+
+export const stepNames: OptionNames = optionNames<Step>({ database: true, run: true })
 
 export interface Resource<Store> extends Step {
   readonly store: Store
@@ -103,6 +107,12 @@ export class Resources {
 
   branchOf(xid: string | undefined, index: number, id: string): BranchId {
     return { key: `${this.keyOf(xid)}-${index}`, label: /^[\w.-]{0,64}/.exec(id)?.[0] ?? '' }
+  }
+
+  /** When the transaction of a branch began, whichever definition it has. `undefined`: it is not Holdfast's. */
+  static startOf({ key }: BranchId): number | undefined {
+    const time = /^hf-[0-9a-f]{16}-([0-9a-z]+)-/.exec(key)?.[1]
+    return time === undefined ? undefined : Number.parseInt(time, 36)
   }
 
   /** `undefined`: the branch belongs to another step, or to somebody else. */

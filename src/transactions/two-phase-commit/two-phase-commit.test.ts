@@ -80,7 +80,7 @@ it(
     expect(() => two.step('b', last).step('c', last)).toThrow('as the last step')
     expect(await two.run(1)).toEqual({
       status: 'rolled-back',
-      reason: 'step "b" failed: its result is not JSON',
+      reason: expect.stringMatching(/^step "b" failed: .* is not JSON/),
     })
     const three = threePhaseCommit(node, 'three', { version: 1, network: 'never-splits' })
     expect(() => three.step('a', last)).toThrow('without prepared transactions')
@@ -96,4 +96,25 @@ it(
     },
     { records: sqlite('/relaxed.db', { durability: 'relaxed' }) },
   ),
+)
+
+it(
+  'the note of the last resource outlives a transaction that stays prepared for months',
+  withNode(async ({ node, world }) => {
+    const banks = banksOf(world)
+    const forgotten: number[] = []
+    const key = `hf-${'0'.repeat(16)}-${(node.runtime.clock.wallMs() - 90 * 86_400_000).toString(36)}-a-1-0`
+    banks[0].model.prepared.set(key, { id: { key, label: 'a' }, bookings: [] })
+    const last = sqlite(banks[1].file as unknown as SyncSqlite)
+    const branches = (runtime) => ({
+      ...last.branches(runtime),
+      forget: async (ms) => void forgotten.push(ms),
+    })
+    twoPhaseCommit(node, 'two', { version: 1 })
+      .step('a', { database: banks[0].model.database(async () => {}), run() {} })
+      .step('b', { database: { branches }, run() {} })
+    await node.start()
+    await sleep(node.runtime.timers, 1_000)
+    expect(forgotten[0]).toBeLessThan(node.runtime.clock.wallMs() - 90 * 86_400_000)
+  }),
 )

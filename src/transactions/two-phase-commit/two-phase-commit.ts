@@ -4,32 +4,63 @@
  * Not promised: that the parts become visible in the same instant. And a prepared part keeps its locks until a
  * process with this definition reaches both the records and its database.
  */
+
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
+import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
 import { coordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
-import type { TransactionOptions } from '../saga/definition.ts'
-import type { With } from '../saga/saga.ts'
+import type { StoredResult, With } from '../steps/step.ts'
+import { type TransactionOptions, transactionOptionNames } from '../steps/transaction-options.ts'
 import { branchParticipants } from './branches.ts'
 import { lastResourceArbiter } from './last-resource.ts'
 import { loggedOutcome, recoveryScan } from './recovery.ts'
-import { type AtomicStep, Resources, type Step } from './resources.ts'
+import { type AtomicStep, Resources, type Step, stepNames } from './resources.ts'
 
-export interface Atomic<Input, Results> extends Durable<Input, End<Results>>, OperatorActions {
+/** `Input` is what `run` takes, and `Seen` is what the steps get. */
+export interface Atomic<Input, Results, Seen = Input>
+  extends Durable<Input, End<Results>>,
+    OperatorActions {
   /** Adds a step at the end: one for each database, at most 12. Without `timeoutMs` each has 30 seconds. */
   step<Name extends string, Result, Tx>(
     name: Name,
-    step: AtomicStep<Input, Results, Result, Tx>,
-  ): Atomic<Input, With<Results, Name, Result>>
+    step: AtomicStep<Seen, Results, Result, Tx> & IfConcrete<Result>,
+  ): Atomic<Input, With<Results, Name, StoredResult<Result>>, Seen>
+  /** In generic code, where the stored form of `Result` is not known. */
+  step<Name extends string, Result, Tx>(
+    name: Name,
+    step: AtomicStep<Seen, Results, Result, Tx>,
+  ): Atomic<Input, With<Results, Name, Result>, Seen>
 }
 
+const names = { options: transactionOptionNames, step: stepNames }
+
 /** Defines a two-phase commit. It is complete at `node.start()` or its first run; versions stand side by side. */
+export function twoPhaseCommit<Given extends Schema<unknown>>(
+  node: HoldfastNode,
+  name: string,
+  options: Omit<TransactionOptions<unknown>, 'input'> & {
+    readonly input: Given & IfConcrete<SchemaOutput<Given>>
+  },
+): Atomic<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>>
+/** Without a schema, the steps get the input as JSON. */
+export function twoPhaseCommit<Input = unknown>(
+  node: HoldfastNode,
+  name: string & IfConcrete<Input>,
+  options: TransactionOptions<Input> & { readonly input?: never },
+): Atomic<Input, Record<never, never>, AsJson<Input>>
 export function twoPhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string,
   options: TransactionOptions<Input>,
-): Atomic<Input, Record<never, never>> {
-  const made = coordinated<Step>(node, { way: 'two-phase commit', name, options }, () => {
+): Atomic<Input, Record<never, never>>
+export function twoPhaseCommit(
+  node: HoldfastNode,
+  name: string,
+  options: TransactionOptions<unknown>,
+): unknown {
+  return coordinated<Step>(node, { way: 'two-phase commit', name, options, names }, () => {
     const resources = new Resources(node, name, options)
     return {
       add: (subject, step) => resources.add(subject, step, { allowsLast: true }),
@@ -41,5 +72,4 @@ export function twoPhaseCommit<Input = unknown>(
       recover: recoveryScan(resources, loggedOutcome),
     }
   })
-  return made as unknown as Atomic<Input, Record<never, never>>
 }

@@ -5,7 +5,7 @@
 import type { World } from '../../simulator/world.ts'
 
 interface Executor {
-  readonly id: string
+  readonly sagaId: string
   readonly epoch: number
 }
 
@@ -28,10 +28,10 @@ export function outcomeChecker(world: World): OutcomeChecker {
   return {
     begun: (id) => begun.add(id),
     cancelled: (id) => cancelled.add(id),
-    charged({ id, epoch }) {
+    charged({ sagaId: id, epoch }) {
       if (cancelled.has(id)) mustTurnBack.add(`${id}/${epoch}`)
     },
-    ships({ id, epoch }) {
+    ships({ sagaId: id, epoch }) {
       if (!mustTurnBack.has(`${id}/${epoch}`)) return
       world.fail('ignored-cancel', `${id} is shipped, but was cancelled before it was charged`)
     },

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import { OutcomeUnknownError, refuse } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { effectNotes } from '../../../transactions/idempotency/idempotent-effect.ts'
 import { expectClean, simulate } from '../../index.ts'
@@ -18,8 +18,9 @@ describe('sagas under faults', () => {
       const report = await simulate({ ...options, seeds }, sagaTrial())
       expectClean(report)
       expect(report.seedsThatCount).toBeGreaterThan(seeds * 0.8)
-      expect(report.reached.completed ?? 0).toBeGreaterThan(seeds / 2)
-      expect(report.reached.compensated ?? 0).toBeGreaterThan(seeds / 2)
+      expect(report.reached.committed ?? 0).toBeGreaterThan(seeds / 2)
+      expect(report.reached['rolled-back'] ?? 0).toBeGreaterThan(seeds / 2)
+      expect(report.reached['a step failed halfway'] ?? 0).toBeGreaterThan(seeds / 2)
       // One seed in a hundred gets there; the planted bug below shows that it is judged.
       if (seeds < 300) return
       expect(report.reached['a tombstone refused an original'] ?? 0).toBeGreaterThan(0)
@@ -33,7 +34,7 @@ describe('sagas under faults', () => {
       const some = seedBudget({ short: 25, long: 100 })
       const report = await simulate({ ...options, seeds: some }, sagaTrial({ branches: true }))
       expectClean(report)
-      for (const end of ['completed', 'compensated', 'timeout', 'forced']) {
+      for (const end of ['committed', 'rolled-back', 'timeout', 'mixed']) {
         expect(report.reached[end] ?? 0, end).toBeGreaterThan(0)
       }
     },
@@ -71,7 +72,7 @@ describe('planted bugs are found', () => {
       try {
         return await work()
       } catch (error) {
-        if (error instanceof OutcomeUnknownError) throw new UnavailableError('surely it failed')
+        if (error instanceof OutcomeUnknownError) throw refuse('surely it failed')
         throw error
       }
     }

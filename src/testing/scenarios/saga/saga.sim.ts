@@ -1,7 +1,8 @@
 /**
  * Sagas on trial. Two orchestrators of one machine run orders through a store room and a bank on two other
  * machines, over streams that break, while processes are killed and stopped, machines lose power and the
- * network parts. Originals are sent again long after they were given up. At the end, on quiet ground:
+ * network parts. Originals are sent again long after they were given up, steps fail after their first call has
+ * taken effect, and pivots and compensations refuse. All goes through the public `saga()`. At the end, on quiet ground:
  *   lost-saga       Every saga whose `begin` returned has ended.
  *   two-outcomes    Everyone who is told the outcome of a saga is told the same one.
  *   ignored-cancel  What was cancelled before it was charged is not shipped.
@@ -13,23 +14,21 @@
 
 import {
   HoldfastError,
+  InvalidArgumentError,
   OutcomeUnknownError,
   outcomeOf,
   refuse,
   UnavailableError,
 } from '../../../errors.ts'
+import type { End } from '../../../ports/durable.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { type Runtime, type SqlRow, sleep } from '../../../runtime/index.ts'
-import type { SagaEngine, SagaHandle } from '../../../transactions/saga/contract.ts'
-import {
-  type SagaDefinition,
-  type StepContext,
-  type StepOptions,
-  sagaDefinition,
-} from '../../../transactions/saga/definition.ts'
-import { sagaEngine } from '../../../transactions/saga/engine.ts'
+import { type Saga, type SagaStep, type StepContext, saga } from '../../../transactions/index.ts'
+import { callOf } from '../../../transactions/steps/step-context.ts'
 import type { Process, World } from '../../simulator/world.ts'
 import { trialRecords } from '../decision/unreliable-store.sim.ts'
+import { nodeOnRecords } from './node-on-records.sim.ts'
 import { type OutcomeChecker, outcomeChecker } from './outcome-checker.sim.ts'
 import {
   ask,
@@ -67,7 +66,7 @@ const lateMs = 6_000
 const cancelWithinMs = 2_500
 
 /**
- * The store room and the bank close in turn, for longer than a step is tried: sagas turn back with nothing in
+ * The store room and the bank close in turn, for longer than a step is tried, and some steps then refuse: sagas turn back with nothing in
  * doubt. They are open again when a dead executor's saga is taken up, so one that forgot its turn goes on.
  */
 function isClosed(place: Place, nowMs: number): boolean {
@@ -98,12 +97,18 @@ export function sagaTrial(plant: SagaPlant = {}): (world: World) => void {
 async function open(world: World, runtime: Runtime, plant: SagaPlant, checker: OutcomeChecker) {
   const { durability = 'full' } = plant
   const records = await persistently(runtime, () => trialRecords(runtime, { durability }))
-  const options = { holdMs: 1_500, pollMs: 500, concurrency: 8 }
-  const engine = sagaEngine(runtime, plant.store?.(records) ?? records, options)
-  return { engine, handle: engine.register(definition(world, runtime, plant, checker)) }
+  const node = nodeOnRecords(runtime, plant.store?.(records) ?? records)
+  return { node, orders: definition(world, node, plant, checker) }
 }
 
-function definition(world: World, runtime: Runtime, plant: SagaPlant, checker: OutcomeChecker) {
+function definition(
+  world: World,
+  node: HoldfastNode,
+  plant: SagaPlant,
+  checker: OutcomeChecker,
+): Orders {
+  const { runtime } = node
+  const happens = (share: number): boolean => runtime.random.fraction('halfway') < share
   const retry = { attemptsMax: 2, parkAfter: 100_000, baseMs: 50, capMs: 500 }
   const { call = (work) => work() } = plant
 
@@ -133,12 +138,25 @@ function definition(world: World, runtime: Runtime, plant: SagaPlant, checker: O
 
   const step =
     (place: Place, verb: Request['verb']) =>
-    async ({ amount }: Order, context: StepContext<unknown> & { originalKey?: string }) => {
-      const key = context.originalKey ?? context.key
-      const request = { verb, key, saga: context.id, amount }
-      if (verb === 'ship') checker.ships(context)
+    async ({ amount }: Order, context: StepContext<unknown>) => {
+      const { id: key, attempt, signal } = context
+      const caller = callOf(context)
+      const request = { verb, key, saga: caller.sagaId, amount }
+      const isUndoable = verb === 'reserve' || verb === 'charge'
+      if (isUndoable && isClosed(place, world.nowMs()) && happens(0.5)) return refuse('closed')
+      // These park the saga. That one order is ended by force, and must be shipped by then.
+      const parks = verb === 'ship' ? attempt === 2 : verb.startsWith('undo') && attempt === 1
+      if (parks && caller.sagaId !== parkedId && happens(0.2)) return refuse('not today')
+      if (verb === 'ship') checker.ships(caller)
       const answer = (await call(() => send(place, request))) as { status: string }
-      if (verb === 'charge' && !context.signal.aborted) checker.charged(context)
+      if (verb === 'charge' && !signal.aborted) checker.charged(caller)
+      // A second call of the step fails, and says truly that it has done nothing itself.
+      if (answer.status === 'applied' && happens(0.15)) {
+        world.reached('a step failed halfway')
+        if (isUndoable && happens(0.3))
+          throw new InvalidArgumentError('the journal refuses the line')
+        throw new UnavailableError('the journal is closed')
+      }
       if (answer.status === 'refused') return refuse(`${verb} was refused`)
       if (answer.status === 'undone' && !verb.startsWith('undo')) {
         world.reached('a tombstone refused an original')
@@ -160,14 +178,17 @@ function definition(world: World, runtime: Runtime, plant: SagaPlant, checker: O
     ship: { run: step('stock', 'ship'), pivot: true, retry },
     thank: { run: step('bank', 'thank'), retry },
   }
-  return plant.branches ? inBranches(world, runtime, steps) : inSequence(steps)
+  return plant.branches ? inBranches(world, node, steps) : inSequence(node, steps)
 }
 
-type Step = StepOptions<Order, unknown, unknown>
+const settings = { version: 1, ttlMs: 1_500, concurrency: 8 }
+
+type Orders = Omit<Saga<Order, unknown>, 'step' | 'parallel'>
+type Step = SagaStep<Order, unknown, unknown>
 type Steps = Readonly<Record<'reserve' | 'charge' | 'ship' | 'thank', Step>>
 
-function inSequence({ reserve, charge, ship, thank }: Steps): SagaDefinition<Order, unknown> {
-  return sagaDefinition<Order>('order', { version: 1, timeoutMs: 3_600_000 })
+function inSequence(node: HoldfastNode, { reserve, charge, ship, thank }: Steps): Orders {
+  return saga<Order>(node, 'order', { ...settings, timeoutMs: 3_600_000 })
     .step('reserve', reserve)
     .step('charge', charge)
     .step('ship', ship)
@@ -177,10 +198,11 @@ function inSequence({ reserve, charge, ship, thank }: Steps): SagaDefinition<Ord
 /** With a nested saga, a timeout that strikes, and one order that is parked after its pivot. */
 function inBranches(
   world: World,
-  { timers, random }: Runtime,
+  node: HoldfastNode,
   { reserve, charge, ship, thank }: Steps,
-): SagaDefinition<Order, unknown> {
-  const payment = sagaDefinition<Order>('payment', { version: 1 })
+): Orders {
+  const { timers, random } = node.runtime
+  const payment = saga<Order>(node, 'payment', { version: 1 })
     .step('score', { run: () => sleep(timers, random.fraction('think') * 100).then(() => 'good') })
     .step('charge', {
       ...charge,
@@ -191,26 +213,25 @@ function inBranches(
       },
     })
   const survey: Step = {
-    run: (_, { id, attempt }) => (id === parkedId && attempt < 3 ? refuse('not now') : 'sent'),
+    run: (_, { id, attempt }) =>
+      id.includes(`/${parkedId}/`) && attempt < 3 ? refuse('not now') : 'sent',
   }
-  return sagaDefinition<Order>('order', { version: 1, timeoutMs: 4_000 })
+  return saga<Order>(node, 'order', { ...settings, timeoutMs: 4_000 })
     .parallel({ reserve, payment: { saga: payment } })
     .step('ship', ship)
     .parallel({ thank, survey })
 }
 
 /** Two operators who disagree: one lets the saga try again while the other ends it. */
-async function operate(
-  runtime: Runtime,
-  engine: SagaEngine,
-  checker: OutcomeChecker,
-): Promise<void> {
+async function operate(runtime: Runtime, orders: Orders, checker: OutcomeChecker): Promise<void> {
   for (let isOpen = true; isOpen; ) {
     await sleep(runtime.timers, 1_000)
-    isOpen = (await persistently(runtime, () => engine.retry('order', parkedId))) !== 'ended'
+    isOpen = (await persistently(runtime, () => orders.find(parkedId)))?.status !== 'ended'
+    const retried = persistently(runtime, () => orders.retry(parkedId))
     await sleep(runtime.timers, runtime.random.fraction('minds') ** 6 * 50)
-    const forced = await persistently(runtime, () => engine.force('order', parkedId, 'enough'))
-    if (forced === 'done') checker.ended(parkedId, 'forced')
+    const isForced = await persistently(runtime, () => orders.force(parkedId, 'enough'))
+    if (isForced) checker.ended(parkedId, 'mixed')
+    await retried
   }
 }
 
@@ -221,8 +242,8 @@ async function orchestrate(
   checker: OutcomeChecker,
   taken: { orders: number },
 ): Promise<void> {
-  const { engine, handle } = await open(world, runtime, plant, checker)
-  engine.start()
+  const { node, orders } = await open(world, runtime, plant, checker)
+  await node.start()
   const roll = (sides: number): number => Math.floor(runtime.random.fraction('orders') * sides)
   while (taken.orders < 2 * ordersEach) {
     await sleep(runtime.timers, roll(1_200))
@@ -231,13 +252,13 @@ async function orchestrate(
     const input = { amount: 20 + 10 * (taken.orders % 9) }
     runtime.tasks.spawn('order', async () => {
       try {
-        await handle.begin(input, { id })
+        await orders.begin(input, { id })
         checker.begun(id)
         if (roll(6) === 0) {
           await sleep(runtime.timers, roll(300))
-          if ((await handle.cancel(id, 'changed my mind')) === 'asked') checker.cancelled(id)
+          if (await orders.cancel(id, 'changed my mind')) checker.cancelled(id)
         }
-        checker.ended(id, (await handle.wait(id)).status)
+        checker.ended(id, (await orders.wait(id)).status)
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.outcome === 'invalid') throw error
       }
@@ -253,8 +274,8 @@ async function changeMinds(
   plant: SagaPlant,
   checker: OutcomeChecker,
 ): Promise<void> {
-  const { engine, handle } = await open(world, runtime, plant, checker)
-  if (plant.branches) runtime.tasks.spawn('operators', () => operate(runtime, engine, checker))
+  const { orders } = await open(world, runtime, plant, checker)
+  if (plant.branches) runtime.tasks.spawn('operators', () => operate(runtime, orders, checker))
   const seen = new Set<string>()
   const roll = (): number => runtime.random.fraction('minds')
   for (;;) {
@@ -264,8 +285,8 @@ async function changeMinds(
       if (roll() >= 0.3) continue
       runtime.tasks.spawn('cancel', async () => {
         await sleep(runtime.timers, roll() ** 3 * cancelWithinMs)
-        const answer = await persistently(runtime, () => handle.cancel(id, 'changed my mind'))
-        if (answer === 'asked') checker.cancelled(id)
+        const answer = await persistently(runtime, () => orders.cancel(id, 'changed my mind'))
+        if (answer) checker.cancelled(id)
       })
     }
   }
@@ -277,19 +298,20 @@ async function verify(
   plant: SagaPlant,
   checker: OutcomeChecker,
 ): Promise<void> {
-  const { engine, handle } = await open(world, runtime, plant, checker)
-  for (const id of checker.ids()) await mustEnd(world, runtime, engine, handle, checker, id)
+  const { orders } = await open(world, runtime, plant, checker)
+  for (const id of checker.ids()) await mustEnd(world, runtime, orders, checker, id)
   await sleep(runtime.timers, lateMs + 5_000) // every late original has come, and what was unbegun too
-  const views = await persistently(runtime, () => engine.list({ limit: 1_000 }))
-  for (const { id } of views) await mustEnd(world, runtime, engine, handle, checker, id)
-  const ends = new Map(
-    (await persistently(runtime, () => engine.list({ limit: 1_000 }))).map((view) => [
-      view.id,
-      view,
-    ]),
-  )
-  for (const view of views) if ((view.steps[0]?.attempts ?? 0) > 2) world.reached('many attempts')
-  for (const { cause } of ends.values()) if (cause?.kind === 'timeout') world.reached('timeout')
+  const ends = new Map<string, End<unknown>>()
+  for (let number = 1; number <= 2 * ordersEach; number += 1) {
+    const id = `order-${number}`
+    const view = await persistently(runtime, () => orders.find(id))
+    if (view === undefined) continue
+    const end = await mustEnd(world, runtime, orders, checker, id)
+    if (end !== undefined) ends.set(id, end)
+    if ((view.steps[0]?.attempts ?? 0) > 2) world.reached('many attempts')
+    if (end?.status === 'rolled-back' && end.reason.startsWith('not decided'))
+      world.reached('timeout')
+  }
   const look = (place: Place, tables: string) =>
     persistently(runtime, () =>
       ask(runtime, place, { verb: 'dump', key: tables, saga: '', amount: 0 }),
@@ -301,12 +323,12 @@ async function verify(
   for (const rows of [reservation, shipment, charge, thanks]) {
     for (const { saga: id } of rows) {
       const status = ends.get(String(id))?.status
-      if (status === 'forced' && shipment.some((row) => row.saga === id)) continue
-      if (status !== 'completed') world.fail('orphan', `${id} is ${status}, but has an effect`)
+      if (status === 'mixed' && shipment.some((row) => row.saga === id)) continue
+      if (status !== 'committed') world.fail('orphan', `${id} is ${status}, but has an effect`)
     }
   }
   for (const [id, { status }] of ends) {
-    if (status !== 'completed') continue
+    if (status !== 'committed') continue
     const of = (rows: SqlRow[]): SqlRow[] => rows.filter((row) => row.saga === id)
     const counts = [reservation, charge, shipment, thanks].map((rows) => of(rows).length)
     if (counts.some((count) => count !== 1)) {
@@ -323,19 +345,21 @@ async function verify(
 async function mustEnd(
   world: World,
   runtime: Runtime,
-  engine: SagaEngine,
-  handle: SagaHandle<Order, unknown>,
+  orders: Orders,
   checker: OutcomeChecker,
   id: string,
-): Promise<void> {
+): Promise<End<unknown> | undefined> {
   // A clock that was an hour ahead before a power cut makes due times late by up to that hour.
   const untilMs = world.nowMs() + 2 * 3_600_000
   for (let pauseMs = 250; world.nowMs() < untilMs; pauseMs = Math.min(30_000, pauseMs * 1.2)) {
-    const view = await persistently(runtime, () => engine.inspect('order', id))
-    if (view === undefined) return world.fail('lost-saga', `${id} was begun and is not there`)
-    const outcome = await persistently(runtime, () => handle.result(id))
-    if (outcome) return checker.ended(id, outcome.status)
+    const view = await persistently(runtime, () => orders.find(id))
+    if (view === undefined) return void world.fail('lost-saga', `${id} was begun and is not there`)
+    if (view.end !== undefined) {
+      checker.ended(id, view.end.status)
+      return view.end
+    }
+    if (view.status === 'parked') await persistently(runtime, () => orders.retry(id))
     await sleep(runtime.timers, pauseMs)
   }
-  world.fail('lost-saga', `${id} does not end`)
+  return void world.fail('lost-saga', `${id} does not end`)
 }

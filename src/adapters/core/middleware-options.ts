@@ -1,0 +1,21 @@
+/**
+ * Unknown options of middleware. Where it has no node to report to, they become warnings of the process.
+ */
+import process from 'node:process'
+import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
+
+const ofProcess: MisuseContext = {
+  observer: {
+    event: (_, fields) => process.emitWarning(`${fields?.message}`, { type: 'HoldfastWarning' }),
+  },
+}
+
+export function checkMiddlewareOptions(
+  subject: string,
+  options: object | undefined,
+  names: OptionNames,
+  context: MisuseContext = ofProcess,
+): void {
+  checkOptionNames(context, subject, options, names)
+}

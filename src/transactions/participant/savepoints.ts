@@ -1,0 +1,78 @@
+/**
+ * Runs a participant's work in a savepoint of the user's transaction, so that a refusal leaves none of its writes.
+ */
+import { isRefusal } from '../../errors.ts'
+import type { Transaction } from '../../ports/transaction.ts'
+import { join } from '../../primitives/join/join.ts'
+import { processWide } from '../../runtime/modules/process-wide.ts'
+
+/** Yields what may be a promise and gets its value, so that one text serves synchronous and asynchronous clients. */
+export type Steps = Generator<unknown, unknown, unknown>
+
+/** MySQL replaces a savepoint of the same name, and clients cache each text: so names are unique while in use, and few. */
+const numbers = processWide('participant.savepoints', () => ({ free: [] as number[], count: 0 }))
+/** By transaction: the end of the queue that a new call joins. */
+const queues = processWide(
+  'participant.queues',
+  () => new WeakMap<object, { last: Promise<unknown> }>(),
+)
+
+export function* inSavepoint(tx: Transaction, work: () => unknown): Steps {
+  const number = numbers.free.pop() ?? numbers.count++
+  const run = (...verbs: readonly string[]): unknown =>
+    join(tx, function* () {
+      for (const verb of verbs) yield { text: `${verb} holdfast_effect_${number}`, values: [] }
+    })
+  const undo = (): unknown => run('ROLLBACK TO SAVEPOINT', 'RELEASE SAVEPOINT')
+  try {
+    yield run('SAVEPOINT')
+    let result: unknown
+    try {
+      result = yield work()
+    } catch (error) {
+      if (isRefusal(error)) yield undo()
+      throw error
+    }
+    yield isRefusal(result) ? undo() : run('RELEASE SAVEPOINT')
+    return result
+  } finally {
+    numbers.free.push(number)
+  }
+}
+
+/** Concurrent calls on one transaction take turns: a rollback to one savepoint would undo the writes of the other. */
+export function inTurn<Result>(tx: object, call: () => Promise<Result>): Promise<Result> {
+  const queue = queues.get(tx) ?? { last: Promise.resolve() }
+  const result = queue.last.then(call)
+  queue.last = result.catch(() => {}) // its caller gets the failure
+  queues.set(tx, queue)
+  return result
+}
+
+/** Calls that begin during the work are nested in it, and get a queue of their own. */
+export async function withNestedCalls(tx: object, work: () => unknown): Promise<unknown> {
+  const outer = queues.get(tx)
+  const inner = { last: Promise.resolve() as Promise<unknown> }
+  queues.set(tx, inner)
+  try {
+    return await work()
+  } finally {
+    await inner.last
+    if (outer !== undefined) queues.set(tx, outer)
+  }
+}
+
+export function runSync(steps: Steps): unknown {
+  for (let step = steps.next(); ; step = steps.next(step.value)) if (step.done) return step.value
+}
+
+export async function runAsync(steps: Steps): Promise<unknown> {
+  let step = steps.next()
+  while (!step.done) {
+    step = await Promise.resolve(step.value).then(
+      (value) => steps.next(value),
+      (error: unknown) => steps.throw(error),
+    )
+  }
+  return step.value
+}
