@@ -302,7 +302,8 @@ async function verify(
   for (const id of checker.ids()) await mustEnd(world, runtime, orders, checker, id)
   await sleep(runtime.timers, lateMs + 5_000) // every late original has come, and what was unbegun too
   const ends = new Map<string, End<unknown>>()
-  for (let number = 1; number <= 2 * ordersEach; number += 1) {
+  // Both orchestrators may have taken the last turn.
+  for (let number = 1; number <= 2 * ordersEach + 1; number += 1) {
     const id = `order-${number}`
     const view = await persistently(runtime, () => orders.find(id))
     if (view === undefined) continue
