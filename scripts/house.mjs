@@ -91,6 +91,8 @@ export const areas = {
           ...features.slice(0, index),
           // docs/decisions/0074-sessions-and-caches-write-through-a-leader.md
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
+          // The output of an input schema is stored in the lossless encoding.
+          ...(name === 'transactions' ? ['codecs'] : []),
         ],
       },
     ]),
