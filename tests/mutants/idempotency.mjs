@@ -7,7 +7,7 @@ export const once = [
   mutant(
     'taken-over-attempt-answers',
     'idempotency',
-    `${keys}/idempotent-keys.ts`,
+    `${keys}/conclusion.ts`,
     'if (!(await attempt.answer(answer))) return superseded',
     'await attempt.answer(answer)',
     'an attempt that was taken over tells an answer that was never stored',
@@ -15,7 +15,7 @@ export const once = [
   mutant(
     'answer-told-early',
     'idempotency',
-    `${keys}/idempotent-keys.ts`,
+    `${keys}/conclusion.ts`,
     'if (!(await attempt.answer(answer))) return superseded',
     'attempt.answer(answer).catch(() => {})',
     'an answer is told while it is being stored',

@@ -60,9 +60,9 @@ export function act(request: Place & OperatorRequest): Promise<number> {
   })
 }
 
-function headline({ name, id, status, end }: TransactionView): string {
-  const reason = end === undefined || end.status === 'committed' ? '' : `: ${end.reason}`
-  return `${name}  ${id}  ${end?.status ?? status}${reason}`
+function headline({ name, id, status, end, reason: parked }: TransactionView): string {
+  const reason = end === undefined || end.status === 'committed' ? parked : end.reason
+  return `${name}  ${id}  ${end?.status ?? status}${reason === undefined ? '' : `: ${reason}`}`
 }
 
 function stepLine({

@@ -97,13 +97,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const { clock, timers, identity } = runtime
   const limits = deadlines(clock, timers)
   const stopping = new AbortController()
-  const { signal } = stopping
-  const task = 'takeover of sagas, transactions, webhooks and other due work'
-  const polls = outage({ runtime, observer }, { task, failedEvent: 'dueDecisionsNotFound', signal })
-  const heartbeats = outage(
-    { runtime, observer },
-    { task: 'heartbeat of running sagas, transactions and webhooks', signal },
-  )
+  const { polls, heartbeats } = outagesOf(options, stopping.signal)
   const known = new Map<string, Known>()
   /** Emptied when it is removed: what a Map has forgotten outlives the next collection of garbage. */
   const inFlight = new Map<string, { own: Owned<unknown, unknown> | undefined }>()
@@ -144,19 +138,9 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         entry.busy -= 1
         return false
       }
-      const { version } = written
-      const start = {
-        key,
-        ttlMs,
-        retainMs,
-        sentAtMs,
-        stamp,
-        heartbeats,
-        document: written.document,
-        version,
-      }
+      const start = { key, ttlMs, retainMs, sentAtMs, stamp, heartbeats }
+      const own = new DecisionOwnership<unknown, unknown>(site, { ...start, ...written })
       heartbeats.recovered()
-      const own = new DecisionOwnership<unknown, unknown>(site, start)
       inFlight.set(key, { own })
       limits.add(own)
       void work(entry, own, expected === 'absent')
@@ -229,15 +213,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       const next = { ...document, epoch: document.epoch + 1, owner, stamp: stamp() }
       return (await take(entry, key, next, version)) ? 'claimed' : 'gone'
     },
-    passedOver(records) {
-      const all = records.map(({ key, value }) => ({
-        key,
-        state: decodeDocument(key, value).state,
-      }))
-      for (const [prefix, listener] of foreignListeners) {
-        listener(all.filter(({ key }) => key.startsWith(prefix)))
-      }
-    },
+    passedOver: (due) => tellForeign(foreignListeners, due),
     watch: (wake) => records.watch(decisionSpace, wake),
   })
 
@@ -313,6 +289,24 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       limits.close()
     },
   }
+}
+
+function outagesOf(context: DecisionRunnerOptions, signal: AbortSignal) {
+  const takeover = 'takeover of sagas, transactions, webhooks and other due work'
+  const heartbeat = 'heartbeat of running sagas, transactions and webhooks'
+  return {
+    polls: outage(context, { task: takeover, failedEvent: 'dueDecisionsNotFound', signal }),
+    heartbeats: outage(context, { task: heartbeat, signal }),
+  }
+}
+
+function tellForeign(
+  listeners: ReadonlyMap<string, ForeignListener>,
+  due: readonly StoredRecord[],
+): void {
+  const all = due.map(({ key, value }) => ({ key, state: decodeDocument(key, value).state }))
+  for (const [prefix, listener] of listeners)
+    listener(all.filter(({ key }) => key.startsWith(prefix)))
 }
 
 /** @throws {CapabilityMissingError} names the feature, what the engine lacks, and what to do. */

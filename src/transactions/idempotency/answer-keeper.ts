@@ -14,7 +14,7 @@ import { spreadMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
-import type { KeptAnswers } from './idempotent-keys.ts'
+import type { KeptAnswers } from './conclusion.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import type { KeptAnswer } from './key-record.ts'
 import {

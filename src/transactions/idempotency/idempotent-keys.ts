@@ -6,15 +6,9 @@
  * Without trouble a key costs two writes, one to begin and one for the answer. Whoever meets a key at which somebody
  * is at work asks the store for those that gave no sign of life: dead attempts are found when their keys are wanted.
  */
+
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import {
-  CancelledError,
-  type HoldfastError,
-  isHoldfastError,
-  isRefusal,
-  OutcomeUnknownError,
-  type Refusal,
-} from '../../errors.ts'
+import { CancelledError, isHoldfastError, type Refusal } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
@@ -22,6 +16,7 @@ import { grownMs, spreadMs } from '../../runtime/backoff.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { type Conclusion, type KeptAnswers, perform, superseded } from './conclusion.ts'
 import {
   type KeyAttempt,
   type KeySettings,
@@ -33,10 +28,8 @@ import {
 import {
   decodeKey,
   encodeKey,
-  isAnswer,
   type KeptAnswer,
-  keptError,
-  keptResponse,
+  type keptResponse,
   openedAnswer,
   requireSameRequest,
 } from './key-record.ts'
@@ -80,20 +73,6 @@ export interface IdempotentKeysOptions {
   readonly refusalIsFinal?: boolean
 }
 
-/** Answers that attempts have committed together with their effects. They win over every later attempt. */
-export interface KeptAnswers {
-  find(key: string, attempt: KeyAttempt): Promise<KeptAnswer | undefined>
-  /**
-   * Makes sure that no other attempt has committed an answer, or still can.
-   * @returns the answer that wins instead. `unknown`: this attempt may have committed one, and it cannot be read.
-   */
-  settle(
-    key: string,
-    attempt: KeyAttempt,
-    answer: KeptAnswer,
-  ): Promise<KeptAnswer | 'unknown' | undefined>
-}
-
 export interface KeyRequest {
   /** Stands for what was asked: a hash. */
   readonly request: string
@@ -113,13 +92,6 @@ interface Done<Response> {
   readonly response: Response
 }
 
-interface Conclusion {
-  readonly status: Done<unknown>['status']
-  readonly answer: KeptAnswer
-  /** What the work threw here, with its stack, if that is the answer. */
-  readonly error?: HoldfastError
-}
-
 /** What a caller finds: the right to do the work, the answer, or (`undefined`) somebody at work. */
 type Found = { readonly attempt: KeyAttempt } | { readonly answer: KeptAnswer } | undefined
 
@@ -129,16 +101,13 @@ const poll = { baseMs: 25, capMs: 250 }
 /** Writes by others that one look may meet: each means that somebody else got on. */
 const conflictsMax = 20
 const deadMax = 100
-/** A newer attempt has the key: its answer is the answer. */
-const superseded = 'superseded'
-
 export function idempotentKeys(
   runtime: Runtime,
   records: RecordStore,
   options: IdempotentKeysOptions,
 ): IdempotentKeys {
   const { clock, timers, random } = runtime
-  const { name, observer = silentObserver, holdMs, retainMs, kept, refusalIsFinal } = options
+  const { name, observer = silentObserver, holdMs, retainMs } = options
   const { values = storedValues({ observer }, `a value of idempotency "${name}"`) } = options
   const heartbeats = outage({ runtime, observer }, { task: `heartbeat of idempotency "${name}"` })
   const settings: KeySettings = {
@@ -150,6 +119,7 @@ export function idempotentKeys(
     values,
     outage: heartbeats,
   }
+  const terms = { ...options, values }
   const working = new Set<KeyAttempt>()
   /** Of this process, by key: who waits beside the work need not poll. */
   const ended = topicSubscribers()
@@ -190,6 +160,7 @@ export function idempotentKeys(
       await records.put({ space, key, value: text, expected: version, dueInMs: 'never' })
     } catch (error) {
       if (!isHoldfastError(error)) throw error
+      // Its callers get `in-progress`, or the error of their next read.
     }
   }
 
@@ -231,54 +202,6 @@ export function idempotentKeys(
     return undefined
   }
 
-  /** @throws what leaves the key free. */
-  async function conclusion<Response>(
-    key: string,
-    attempt: KeyAttempt,
-    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-  ): Promise<Conclusion> {
-    const isRetry = attempt.record.attempts > 1
-    const earlier = isRetry ? await kept?.find(key, attempt) : undefined
-    if (earlier !== undefined) return { status: 'replayed', answer: earlier }
-    let own: Conclusion
-    try {
-      const response = await work(attempt)
-      if (isRefusal(response)) throw response
-      own = {
-        status: 'executed',
-        answer: (options.answerOf ?? keptResponse)(key, response, values),
-      }
-    } catch (thrown) {
-      if (attempt.committed !== undefined) return { status: 'replayed', answer: attempt.committed }
-      if (!isAnswer(thrown)) throw thrown
-      // A refusal speaks for its own attempt.
-      const isCertain = isRefusal(thrown) && (!isRetry || refusalIsFinal === true)
-      const error = (isCertain ? thrown : withUnknownOutcome(thrown)) as HoldfastError
-      own = { status: 'executed', answer: keptError(error), error }
-    }
-    const first = attempt.committed ?? (await kept?.settle(key, attempt, own.answer))
-    if (first === undefined) return own
-    if (first !== 'unknown') return { status: 'replayed', answer: first }
-    throw own.error ?? new OutcomeUnknownError(`the answer that "${key}" has kept cannot be read`)
-  }
-
-  async function perform<Response>(
-    key: string,
-    attempt: KeyAttempt,
-    work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-  ): Promise<Conclusion | typeof superseded> {
-    let concluded: Conclusion
-    try {
-      concluded = await conclusion(key, attempt, work)
-    } catch (error) {
-      if (await attempt.giveUp().catch(outOfReach)) throw error
-      return superseded
-    }
-    const { answer } = concluded
-    if (!(await attempt.answer(answer))) return superseded
-    return concluded
-  }
-
   /** Until something changed, or it is time to look anyway. @throws {CancelledError} */
   async function change(key: string, pauseMs: number, signal?: AbortSignal): Promise<void> {
     const changes = notifier(timers)
@@ -311,7 +234,7 @@ export function idempotentKeys(
         working.add(attempt)
         onWork()
         lookAfterAll()
-        const done = await perform(key, attempt, work).finally(() => {
+        const done = await perform(terms, key, attempt, work).finally(() => {
           working.delete(attempt)
           ended.notify(key)
         })
@@ -346,10 +269,4 @@ export function idempotentKeys(
       for (const attempt of working) attempt.abort(reason)
     },
   }
-}
-
-/** Then the hold runs out by itself. */
-function outOfReach(error: unknown): true {
-  if (!isHoldfastError(error)) throw error
-  return true
 }

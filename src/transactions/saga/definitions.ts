@@ -88,6 +88,11 @@ function tagOf(name: string, version: number): string {
   return `${name}@${version}`
 }
 
+/** One whose definition has changed is claimed once, to record that. */
+export function isClaimable(fit: Fit | undefined, state: SagaState, epoch: number): boolean {
+  return fit !== undefined && (fit.change === undefined || state.blocked?.epoch !== epoch)
+}
+
 /** By name: the plan may be of another version. */
 export function resultReader(plan: SagaPlan | undefined): ResultReader {
   return (stored, name) => {

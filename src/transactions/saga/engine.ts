@@ -4,7 +4,7 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
-import { ClosedError, InvalidArgumentError, KeyReusedError } from '../../errors.ts'
+import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import { causedBy, traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'
@@ -19,7 +19,6 @@ import {
 } from '../../primitives/decision/decision-runner.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { checkInput, type InputCheck } from '../steps/checked-input.ts'
 import type {
   RunOptions,
   SagaEngine,
@@ -28,14 +27,14 @@ import type {
   SagaOutcome,
   SagaView,
 } from './contract.ts'
-import type { SagaDefinition, SagaPlan } from './definition.ts'
-import { definitions } from './definitions.ts'
+import type { SagaDefinition } from './definition.ts'
+import { definitions, isClaimable } from './definitions.ts'
 import { block, type Execution, execute, type SagaOwnership } from './executor.ts'
-import { inputLengthMax, isSameInput, type SagaInputs, sagaInputs } from './inputs.ts'
+import { inputLengthMax, joined, sagaInputs, validated } from './inputs.ts'
 import { operator } from './operator.ts'
 import type { SagaEnd, SagaState } from './state.ts'
 import { begin, begun } from './transitions.ts'
-import { idOf, keyOf, outcomeOfEnd, prefixOf, type StoredSaga, sagaPrefix, viewOf } from './view.ts'
+import { idOf, keyOf, outcomeOfEnd, prefixOf, sagaPrefix, sagaSnapshots, viewOf } from './view.ts'
 
 type SagaKind = DecisionKind<SagaState, SagaEnd>
 
@@ -43,10 +42,6 @@ interface Ended {
   readonly outcome: SagaEnd
   readonly state: SagaState | null
 }
-
-const snapshotMax = 100
-/** Ended sagas kept in memory, for the console. */
-const recentMax = 50
 
 export function sagaEngine(
   runtime: Runtime,
@@ -62,9 +57,7 @@ export function sagaEngine(
   const inputs = sagaInputs(runtime, records, retainMs)
   const known = definitions(observer)
   const kinds = new Map<string, SagaKind>()
-  const recent: StoredSaga[] = []
   let closed = false
-  let isRereading = false
   /** Sagas that were begun here without an id. */
   let born = 0
 
@@ -80,6 +73,7 @@ export function sagaEngine(
   runner.hearOfForeign(sagaPrefix, (due) =>
     known.passedOver(due as readonly { readonly state: SagaState }[]),
   )
+  const snapshots = sagaSnapshots(observer, { runner, stored, known })
   const waits = completionWaiters({
     runtime,
     isHere: (key) => runner.owned(key) !== undefined,
@@ -111,18 +105,8 @@ export function sagaEngine(
     const pauseHereMs = (plan.ttlMs ?? ttlMs) / 2
     const { deadlines } = runner
     const isDraining = (): boolean => runner.isDraining
-    const site: Execution = {
-      runtime,
-      observer,
-      deadlines,
-      inputs,
-      plan,
-      id,
-      pauseHereMs,
-      isDraining,
-      parked,
-      nested: new Map(),
-    }
+    const shared = { runtime, observer, deadlines, inputs, isDraining, parked }
+    const site: Execution = { ...shared, plan, id, pauseHereMs, nested: new Map() }
     const attributes = { saga: plan.name, id, version: plan.version, epoch: String(own.epoch) }
     try {
       const { kind } = await observer.span(
@@ -130,8 +114,7 @@ export function sagaEngine(
         causedBy(own.state, 'consumer', attributes),
         () => (change === undefined ? execute(site, own, isNew) : block(site, own, change)),
       )
-      if (kind === 'ended' || kind === 'parked') recent.push(lastOf(own))
-      if (recent.length > recentMax) recent.shift()
+      if (kind === 'ended' || kind === 'parked') snapshots.left(own)
     } catch (cause) {
       // Lost to another executor, or the store is out of reach: the record says where to go on.
       observer.event('sagaInterrupted', { saga: plan.name, id, ...errorFields(cause) })
@@ -139,21 +122,9 @@ export function sagaEngine(
     }
   }
 
-  /** A repeat joins its saga even if a rule of the schema, such as "in the future", no longer holds. */
-  async function validated(
-    plan: SagaPlan,
-    key: string,
-    text: string,
-  ): Promise<InputCheck['checked']> {
-    if (plan.input === undefined) return undefined
-    try {
-      const arrived = plan.inputValues.parse(text)
-      return (await checkInput(plan.input, arrived, `input of saga "${plan.name}"`)).checked
-    } catch (error) {
-      const state = (await stored.find<SagaState | null, SagaEnd>(key))?.state
-      if (state && isSameInput(await inputs.of(key, state), JSON.parse(text))) return undefined
-      throw error
-    }
+  async function storedInput(key: string | undefined): Promise<unknown> {
+    const state = key && (await stored.find<SagaState | null, SagaEnd>(key))?.state
+    return state ? inputs.of(key, state) : undefined
   }
 
   async function open(name: string, input: unknown, { id: given }: RunOptions): Promise<string> {
@@ -166,7 +137,7 @@ export function sagaEngine(
     const text = plan.inputValues.stringify(input) ?? 'null'
     requireLength(`input of saga "${name}"`, text, inputLengthMax)
     const key = keyOf(name, id)
-    const checked = plan.input && (await validated(plan, key, text))
+    const checked = plan.input && (await validated(plan, text, () => storedInput(given && key)))
     const kept = await inputs.keep(key, text)
     const attributes = { saga: name, id, version: plan.version }
     const opened = await observer.span(
@@ -217,33 +188,12 @@ export function sagaEngine(
     return own
   }
 
-  /** An operator, or another process, may have ended what was parked here. The next snapshot shows it. */
-  async function rereadParked(): Promise<void> {
-    isRereading = true
-    for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
-      // The runner's poll reports an outage.
-      const found = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
-      if (found !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = found
-    }
-    isRereading = false
-  }
-
-  const withdraw = observer.snapshot('sagas', () => {
-    if (!isRereading) void rereadParked()
-    const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
-    return {
-      running: running.slice(0, snapshotMax).map((own) => viewOf(own as SagaOwnership)),
-      unclaimable: known.unclaimable(),
-      recent: recent.map(viewOf).reverse(),
-    }
-  })
-
   async function close({ drainMs = 0 }: StopOptions = {}): Promise<void> {
     closed = true
     const ending = runner.drain()
     if (drainMs > 0) await settledWithin(runtime.timers, drainMs, ending)
     waits.close()
-    withdraw()
+    snapshots.withdraw()
     await runner.close(new ClosedError('the saga engine was closed'))
   }
 
@@ -258,13 +208,7 @@ export function sagaEngine(
         concurrency: newest.concurrency ?? concurrency,
         ttlMs: newest.ttlMs ?? ttlMs,
         retainMs: newest.retainMs,
-        accepts(state, record) {
-          const fit = known.fitOf(state, record)
-          // One whose definition has changed is taken once, to record that.
-          return (
-            fit !== undefined && (fit.change === undefined || state.blocked?.epoch !== record.epoch)
-          )
-        },
+        accepts: (state, record) => isClaimable(known.fitOf(state, record), state, record.epoch),
         work,
         left: ({ key, state, outcome }) => waits.left(key, outcome && { outcome, state }),
       }
@@ -290,32 +234,4 @@ export function sagaEngine(
     close,
     [Symbol.asyncDispose]: close,
   }
-}
-
-/** @throws {KeyReusedError} it was begun with other input. */
-async function joined(
-  inputs: SagaInputs,
-  name: string,
-  id: string,
-  given: Pick<SagaState, 'input' | 'inputLength'>,
-  { key, state, status }: StoredSaga,
-): Promise<void> {
-  const isApart = given.inputLength !== undefined
-  const wasApart = state?.inputLength !== undefined
-  // Kept a moment ago, for a saga that does not need it.
-  if (isApart && (!wasApart || status === 'settled')) await inputs.forget(key)
-  if (state === null) return // cancelled before it was started, whatever the input
-  // Large ones were compared when this one was to be kept.
-  if (isApart && wasApart) return
-  if (!isApart && !wasApart && isSameInput(state.input, given.input)) return
-  throw new KeyReusedError(`saga "${name}" with id "${id}" was begun with other input`, {
-    details: { saga: name, id },
-  })
-}
-
-/** As it was left here, for the console. */
-function lastOf({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
-  const status = outcome === undefined ? 'open' : 'settled'
-  const last = { key, status, epoch, state, requests: [] } as const
-  return outcome === undefined ? last : { ...last, outcome }
 }

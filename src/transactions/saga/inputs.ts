@@ -2,12 +2,16 @@
  * Large inputs of sagas, each in a record of its own, so that it is not written again with every step. It is stored
  * before its saga begins, and forgotten with it.
  */
+
 import { CorruptDataError, KeyReusedError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { persist } from '../../primitives/decision/conditional-write.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { type CheckedInput, checkInput } from '../steps/checked-input.ts'
+import type { SagaPlan } from './definition.ts'
 import type { SagaState } from './state.ts'
+import type { StoredSaga } from './view.ts'
 
 /** Longer ones are kept apart. */
 const inlineLengthMax = 4_096
@@ -60,4 +64,45 @@ export function sagaInputs(runtime: Runtime, records: RecordStore, retainMs: num
 export function isSameInput(one: unknown, other: unknown): boolean {
   const text = (input: unknown): string => canonicalJson('input', input, inputLengthMax)
   return text(one) === text(other)
+}
+
+/**
+ * Validates the input as the steps will get it. A repeat joins its saga even if a rule of the schema, such as "in the
+ * future", no longer holds.
+ * @param earlier the input of the saga that has this id already, if any.
+ */
+export async function validated(
+  { name, input: schema, inputValues }: SagaPlan,
+  text: string,
+  earlier: () => Promise<unknown>,
+): Promise<CheckedInput | undefined> {
+  if (schema === undefined) return undefined
+  try {
+    return (await checkInput(schema, inputValues.parse(text), `input of saga "${name}"`)).checked
+  } catch (error) {
+    const known = await earlier()
+    if (known !== undefined && isSameInput(known, JSON.parse(text))) return undefined
+    throw error
+  }
+}
+
+/** @throws {KeyReusedError} it was begun with other input. */
+export async function joined(
+  inputs: SagaInputs,
+  name: string,
+  id: string,
+  given: Pick<SagaState, 'input' | 'inputLength'>,
+  { key, state, status }: StoredSaga,
+): Promise<void> {
+  const isApart = given.inputLength !== undefined
+  const wasApart = state?.inputLength !== undefined
+  // Kept a moment ago, for a saga that does not need it.
+  if (isApart && (!wasApart || status === 'settled')) await inputs.forget(key)
+  if (state === null) return // cancelled before it was started, whatever the input
+  // Large ones were compared when this one was to be kept.
+  if (isApart && wasApart) return
+  if (!isApart && !wasApart && isSameInput(state.input, given.input)) return
+  throw new KeyReusedError(`saga "${name}" with id "${id}" was begun with other input`, {
+    details: { saga: name, id },
+  })
 }

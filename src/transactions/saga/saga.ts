@@ -189,7 +189,7 @@ function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definiti
       requireBegin(runOptions)
       checkOptionNames(node, subject, runOptions, runOptionNames)
       const id = runOptions?.id
-      return (await defined.working()).begin(input, id === undefined ? {} : { id })
+      return defined.begin(input, id === undefined ? {} : { id })
     },
     async wait(id, waiting) {
       requireText('id', id, 200)

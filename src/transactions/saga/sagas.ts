@@ -10,7 +10,7 @@ import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
-import type { SagaEngine, SagaHandle } from './contract.ts'
+import type { RunOptions, SagaEngine, SagaHandle } from './contract.ts'
 import type { SagaDefinition } from './definition.ts'
 import { sagaEngine } from './engine.ts'
 
@@ -24,8 +24,8 @@ export interface Sagas extends Part {
 export interface DefinedSaga {
   /** Does the engine know it? Then it takes no more steps. */
   isComplete(): boolean
-  /** Completes the name in all its versions, and lets this process work on sagas. */
-  working(): Promise<SagaHandle<unknown, unknown>>
+  /** Completes the name in all its versions, lets this process work on sagas, and begins one. */
+  begin(input: unknown, options: RunOptions): Promise<{ readonly id: string }>
 }
 
 export type Definition = SagaDefinition<unknown, unknown>
@@ -72,6 +72,12 @@ function sagasPart(node: HoldfastNode): Sagas {
     opened.start()
   }
 
+  const newest = (name: string): Definition =>
+    [...known.values()]
+      .map((one) => one.current())
+      .filter((one) => one.name === name)
+      .reduce((one, other) => (one.version > other.version ? one : other))
+
   function add(current: () => Definition): Known {
     const { name, version } = current()
     const tag = `${name}@${version}`
@@ -99,10 +105,15 @@ function sagasPart(node: HoldfastNode): Sagas {
       if (started) node.runtime.tasks.spawn('saga-defined-late', () => work(name))
       return {
         isComplete: () => own.handle !== undefined,
-        async working() {
-          if (own.handle === undefined) await work(name)
-          if (own.handle === undefined) throw new Error('unreachable: the name was completed')
-          return own.handle
+        async begin(input, options) {
+          if (own.handle !== undefined) return own.handle.begin(input, options)
+          // Copied now, since the caller may change it while the engine opens.
+          const { inputValues } = newest(name)
+          const copy = inputValues.decode(inputValues.encode(input))
+          await work(name)
+          const { handle } = own as Known
+          if (handle === undefined) throw new Error('unreachable: the name was completed')
+          return handle.begin(copy, options)
         },
       }
     },

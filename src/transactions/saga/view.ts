@@ -1,10 +1,13 @@
 /**
  * Views of a stored saga, for people and programs, and the keys of its record.
  */
+import type { Observer } from '../../observability/observer.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
-import type { Decision } from '../../primitives/decision/decision-contract.ts'
+import type { Decision, Decisions } from '../../primitives/decision/decision-contract.ts'
+import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import type { SagaOutcome, SagaView } from './contract.ts'
-import { resultReader } from './definitions.ts'
+import { type Definitions, resultReader } from './definitions.ts'
+import type { SagaOwnership } from './executor.ts'
 import {
   parkedOf,
   type ResultReader,
@@ -126,4 +129,57 @@ function reasonOf(cause: TurnCause): string {
     default:
       return cause.reason
   }
+}
+
+const snapshotMax = 100
+/** Ended sagas kept in memory, for the console. */
+const recentMax = 50
+
+interface SnapshotSources {
+  readonly runner: DecisionRunner
+  readonly stored: Decisions
+  readonly known: Definitions
+}
+
+/** Publishes the snapshot `sagas`: what runs here, and what has ended or was parked here lately. */
+export function sagaSnapshots(
+  observer: Observer,
+  { runner, stored, known }: SnapshotSources,
+): { left(own: SagaOwnership): void; withdraw(): void } {
+  const recent: StoredSaga[] = []
+  let isRereading = false
+
+  /** An operator, or another process, may have ended what was parked here. The next snapshot shows it. */
+  async function rereadParked(): Promise<void> {
+    isRereading = true
+    for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
+      // The runner's poll reports an outage.
+      const found = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
+      if (found !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = found
+    }
+    isRereading = false
+  }
+
+  return {
+    left(own) {
+      recent.push(lastOf(own))
+      if (recent.length > recentMax) recent.shift()
+    },
+    withdraw: observer.snapshot('sagas', () => {
+      if (!isRereading) void rereadParked()
+      const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
+      return {
+        running: running.slice(0, snapshotMax).map((own) => viewOf(own as SagaOwnership)),
+        unclaimable: known.unclaimable(),
+        recent: recent.map(viewOf).reverse(),
+      }
+    }),
+  }
+}
+
+/** As it was left here, for the console. */
+function lastOf({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
+  const status = outcome === undefined ? 'open' : 'settled'
+  const last = { key, status, epoch, state, requests: [] } as const
+  return outcome === undefined ? last : { ...last, outcome }
 }
