@@ -30,7 +30,7 @@ export function builtRelease(commit) {
 
 /** A new, empty store. `address` is what `program/` takes. */
 export async function newStore(engine) {
-  const server = await kit[`${engine}Server`]?.()
+  const server = await Reflect.get(kit, `${engine}Server`)?.()
   const folder = fs.mkdtempSync(join(tmpdir(), 'holdfast-golden-'))
   const address = { url: server?.url, folder }
   async function stop() {
