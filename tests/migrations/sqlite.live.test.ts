@@ -86,6 +86,25 @@ test('the command creates a file for Holdfast, but not with --check', () => {
   expect(query(path, 'PRAGMA user_version')).toEqual([2])
 })
 
+test('a table that two features share does not hide the missing ones', async () => {
+  const connection = new DatabaseSync(':memory:')
+  const database = sqlite(connection)
+  await migrate(database, { tables: ['transactional-message'] })
+  await serve(newPath(), database)
+  expect(connection.prepare('SELECT * FROM holdfast_outbox').all()).toEqual([])
+})
+
+test('--check reports a file of release 0.1, and leaves it as it is', () => {
+  const path = newPath()
+  query(path, 'CREATE TABLE holdfast_lease (name TEXT)')
+  const { status, stdout } = holdfastCommand(['migrate', `sqlite:${path}`, '--check'])
+  expect({ status, stdout }).toEqual({
+    status: 1,
+    stdout: expect.stringContaining('from release 0.1'),
+  })
+  expect(query(path, 'SELECT name FROM sqlite_master')).toEqual(['holdfast_lease'])
+})
+
 test.each([
   [['postgres'], 'not a known URL'],
   [['user:hunter2@localhost/shop'], 'not a known URL'],

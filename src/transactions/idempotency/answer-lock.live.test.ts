@@ -1,0 +1,44 @@
+import mysql from 'mysql2/promise'
+import { describe, expect, test } from 'vitest'
+import { mariadb } from '../../drivers/mariadb/index.ts'
+import { holdfast } from '../../index.ts'
+import { migrate } from '../../migrations/index.ts'
+import { engineSuiteWith, mariadbServer } from '../../testing/engines/index.ts'
+import { idempotency } from '../index.ts'
+
+engineSuiteWith(describe, { controlled: true })('mariadb', 'keep(tx) on MariaDB', () => {
+  test('finds an earlier answer while a deletion waits for its row', async () => {
+    await using server = await mariadbServer()
+    const pool = mysql.createPool(server.url)
+    const driver = mariadb(pool)
+    await migrate(driver, { tables: ['idempotency'] })
+    const node = holdfast({ namespace: 'shop', otherwise: driver, observe: [] })
+    const refunds = idempotency(node, 'refund', { ttlMs: 30_000 })
+    const crashed = refunds.run('r-1', {}, async (attempt) => {
+      await driver.transaction((tx) => attempt.keep(tx, 'first'))
+      throw new Error('crashed after the commit')
+    })
+    await expect(crashed).rejects.toThrow('crashed')
+
+    let deleting: Promise<unknown> | undefined
+    const waiters = async () =>
+      (await pool.query("SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'"))[0][0].Value
+    const answer = await refunds.run('r-1', {}, (attempt) =>
+      driver.transaction((tx) => {
+        async function query(statement, values) {
+          if (/FROM holdfast_answer/.test(statement.sql ?? statement)) {
+            deleting = pool.query('DELETE FROM holdfast_answer WHERE length(answer) = 0')
+            await expect.poll(waiters).not.toBe('0')
+          }
+          return tx.query(statement, values)
+        }
+        const paused = new Proxy(tx, { get: (own, name) => (name === 'query' ? query : own[name]) })
+        return attempt.keep(paused, 'second')
+      }),
+    )
+    expect(answer.response).toBe('first')
+    expect((await deleting)[0].affectedRows).toBe(0)
+    await node.stop()
+    await pool.end()
+  })
+})
