@@ -5,6 +5,7 @@
  * Promised: it runs only what `allow` names, and its copies end with it, also after SIGKILL. Not promised: a sandbox. A copy
  * has the user, the folder and the environment of its agent.
  */
+
 import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
 import {
   drainMsOf,
@@ -17,6 +18,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { HeldLease } from '../../primitives/lease/lease-holder.ts'
 import type { ChildProcesses } from '../../runtime/processes/child-processes.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -55,6 +57,16 @@ interface Machine {
   readonly copies: LocalCopies
 }
 
+const agentNames = optionNames<AgentOptions>(
+  { allow: true, offers: true, environment: true, ttlMs: true },
+  { env: 'environment' },
+)
+
+const offersNames = optionNames<Resources>(
+  { cpu: true, memoryMb: true, labels: true },
+  { memory: 'memoryMb' },
+)
+
 /** Runs from `node.start()` on. @param name 1 to 100 characters. A second process with the same name stands by. */
 export function agent(node: HoldfastNode, name: string, options: AgentOptions): Running {
   requireNode(node)
@@ -62,6 +74,8 @@ export function agent(node: HoldfastNode, name: string, options: AgentOptions): 
   const of = `of the agent "${name}"`
   requireGiven(`options ${of}`, options)
   const { allow, offers = {}, environment = {}, ttlMs = defaultTtlMs } = options
+  checkOptionNames(node, `the agent "${name}"`, options, agentNames)
+  checkOptionNames(node, `offers ${of}`, offers, offersNames)
   requireList(`allow ${of}`, allow, 100)
   for (const [index, words] of allow.entries())
     requireCommand(`command ${index + 1} in allow ${of}`, words)
@@ -132,6 +146,7 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
     const { signal } = reporting
     const isStandby = () => held?.term === lostTerm && !signal.aborted
     while (isStandby() && copies.reports().length > 0) {
+      // The controller reports an outage of the store.
       const plan = await records.plan().catch(() => undefined)
       if (plan !== undefined && isStandby()) copies.follow(plan.value)
       await sleep(runtime.timers, ttlMs / reportsPerTtl, { signal, background: true }).catch(

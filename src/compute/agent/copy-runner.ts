@@ -2,6 +2,7 @@
  * The life cycle of one copy on its agent: it starts, exits, rests and starts again, until it is stopped. This needs no
  * store, so it goes on during an outage.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -82,7 +83,7 @@ export function copyRunner(
         continue
       }
       const startedMs = clock.monotonicMs()
-      lastExit = (await live().catch(String)).slice(0, 200)
+      lastExit = (await live().catch(errorText)).slice(0, 200)
       const onPurpose = life?.isEnding === true
       life = undefined
       changed()

@@ -2,6 +2,7 @@
  * The copies on one agent, reconciled with the plan. The plan comes from a store that others can write, so each
  * specification is checked here before anything runs.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { refuse } from '../../errors.ts'
 import type { Assignment, CopyReport, Plan } from '../workload/records.ts'
 import {
@@ -32,7 +33,7 @@ export function localCopies(context: RunnerContext, agent: string, allow: AllowL
       if (!isAllowed(allow, specification.command)) throw refuse('its command is not allowed')
       return copyRunner(context, assignment, specification)
     } catch (error) {
-      const reason = (error as Error).message
+      const reason = errorMessage(error)
       context.node.observer.event('copyRefused', { name: workload, copy: id, agent, reason })
       return refused(id, reason)
     }

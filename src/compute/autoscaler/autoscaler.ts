@@ -4,6 +4,8 @@
  * Promised: it stays within its bounds, says why it acts, and does not shrink while a load has no measurement. Not promised:
  * that the agents have room, or that a target is kept while new copies start.
  */
+
+import { type ErrorFields, errorFields } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
@@ -15,6 +17,8 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/controller.ts'
 import { copiesById, reportReader } from '../workload/records.ts'
@@ -43,6 +47,18 @@ interface Settings extends Bounds {
   readonly loads: readonly MeasuredLoad[]
 }
 
+const autoscalerNames = optionNames<AutoscalerOptions>(
+  {
+    workload: true,
+    copiesMin: true,
+    copiesMax: true,
+    target: true,
+    everyMs: true,
+    stabilizationMs: true,
+  },
+  { min: 'copiesMin', max: 'copiesMax', minReplicas: 'copiesMin', maxReplicas: 'copiesMax' },
+)
+
 /** Runs from `node.start()` on. @param name 1 to 100 characters. */
 export function autoscaler(node: HoldfastNode, name: string, options: AutoscalerOptions): Running {
   requireNode(node)
@@ -53,6 +69,8 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
   const shared = requireWorkload(`workload ${of}`, options.workload)
   const workload = options.workload.name
   const loads = loadsOf(`target ${of}`, options.target)
+  checkOptionNames(node, `the autoscaler "${name}"`, options, autoscalerNames)
+  reportKeptOptions(node, ...loads)
   const fewest = loads.every(({ isOfCopies }) => isOfCopies) ? 1 : 0
   requireInteger(`copiesMin ${of}`, copiesMin, fewest, limits.copiesMax)
   requireInteger(`copiesMax ${of}`, copiesMax, Math.max(1, copiesMin), limits.copiesMax)
@@ -144,15 +162,17 @@ function guarded(
   const meter = load.meter()
   let missed = 0
   return async (situation) => {
-    const result: { need?: Need | undefined; error?: string } = {}
+    const result: { need?: Need | undefined; failure?: ErrorFields } = {}
     const measuring = meter(situation).then(
       (need) => Object.assign(result, { need }),
-      (error: unknown) => Object.assign(result, { error: String(error) }),
+      (error: unknown) => Object.assign(result, { failure: errorFields(error) }),
     )
     await settledWithin(runtime.timers, everyMs, measuring)
+    if (missed >= 3 && result.need !== undefined)
+      observer.event('measurementResumed', { name, load: load.load })
     missed = result.need === undefined ? missed + 1 : 0
     if (missed === 3)
-      observer.event('measurementMissed', { name, load: load.load, error: result.error })
+      observer.event('measurementMissed', { name, load: load.load, ...result.failure })
     return result.need
   }
 }

@@ -2,7 +2,10 @@
  * Loads: each turns a measurement into the number of copies that it needs. The needs are absolute, so a measurement that
  * is stuck asks for the same number again and never for more and more.
  */
+
 import { requireFunction, requireGiven, requireNumber, requireText } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { quantity } from '../workload/kubernetes.ts'
 import type { CopyReport } from '../workload/records.ts'
 
@@ -37,6 +40,10 @@ export interface MeasuredLoad extends Load {
   meter(): Meter
 }
 
+const cpuNames = optionNames<{ share: number }>({ share: true })
+
+const customNames = optionNames<CustomLoadOptions>({ read: true, perCopy: true })
+
 /** @param options `share` of `needs.cpu` that a ready copy should use, 0.01 to 10. Measured on Linux only. */
 export function cpuLoad(options: { readonly share: number }): Load {
   requireGiven('options of cpuLoad', options)
@@ -57,7 +64,7 @@ export function cpuLoad(options: { readonly share: number }): Load {
   const target = { type: 'Utilization', averageUtilization: Math.round(share * 100) }
   const metric = { type: 'Resource', resource: { name: 'cpu', target } }
   const load: MeasuredLoad = { load: 'cpu', isOfCopies: true, metric, meter: () => meter }
-  return load
+  return keepUnknownOptions('cpuLoad()', options, cpuNames, load)
 }
 
 export interface CustomLoadOptions {
@@ -83,5 +90,5 @@ export function customLoad(name: string, options: CustomLoadOptions): Load {
   const target = { type: 'AverageValue', averageValue: quantity(perCopy) }
   const metric = { type: 'External', external: { metric: { name }, target } }
   const load: MeasuredLoad = { load: name, isOfCopies: false, metric, meter: () => meter }
-  return load
+  return keepUnknownOptions('customLoad()', options, customNames, load)
 }

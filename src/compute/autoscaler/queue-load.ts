@@ -2,8 +2,11 @@
  * The load of a queue. The age of its oldest message says when to grow, but not by how much, and it is zero both for enough
  * copies and for too many. So growing goes by the rate of arrivals, and shrinking by the handlers that are busy.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction, requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { quantity } from '../workload/kubernetes.ts'
 import type { Load, MeasuredLoad, Meter } from './loads.ts'
 
@@ -33,6 +36,8 @@ const probeShare = 0.85
 /** A backlog should be gone after so many rounds. */
 const catchUpRounds = 12
 
+const queueLoadNames = optionNames<{ oldestMs: number }>({ oldestMs: true })
+
 /** @param options `oldestMs`: how long may a message wait? 1 to 86_400_000. */
 export function queueLoad(source: QueueSource, options: { readonly oldestMs: number }): Load {
   requireGiven('source of queueLoad', source)
@@ -56,7 +61,7 @@ export function queueLoad(source: QueueSource, options: { readonly oldestMs: num
     metric: { type: 'External', external: { metric, target } },
     meter: () => queueMeter(source, oldestMs),
   }
-  return load
+  return keepUnknownOptions('queueLoad()', options, queueLoadNames, load)
 }
 
 function queueMeter(source: QueueSource, targetMs: number): Meter {

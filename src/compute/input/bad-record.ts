@@ -1,6 +1,7 @@
 /**
  * A bad record stands in a batch in place of a record that cannot be used, so that the others keep their line numbers.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { CorruptDataError, isHoldfastError } from '../../errors.ts'
 
 export class BadRecord {
@@ -21,11 +22,11 @@ export const isRecord = (entry: unknown): boolean =>
   entry !== undefined && !(entry instanceof BadRecord)
 
 export function reasonOf(error: unknown): string {
-  return (isHoldfastError(error) ? error.message : String(error)).slice(0, 500)
+  return (isHoldfastError(error) ? error.message : errorText(error)).slice(0, 500)
 }
 
 /** What a library throws about a whole file. It is never skipped, because nobody knows how many records are lost. */
 export function damagedFile(path: string, cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
-  return new CorruptDataError(`${path} cannot be read: ${cause}`, { cause })
+  return new CorruptDataError(`${path} cannot be read: ${errorText(cause)}`, { cause })
 }

@@ -1,6 +1,7 @@
 /**
  * Inputs of jobs: a glob pattern and a format. An input is plain data, because other processes read it.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
@@ -10,6 +11,8 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 
 export interface InputOptions {
   /** So many bad records are skipped and counted; one more fails the job. 0 or more. Default 0. */
@@ -42,9 +45,18 @@ export interface Input extends CsvOptions, ParquetOptions {
   readonly splitBytes: number
 }
 
+const csvNames = optionNames<CsvOptions>(
+  { skipMax: true, splitBytes: true, delimiter: true, multiline: true },
+  { separator: 'delimiter' },
+)
+
+const parquetNames = optionNames<ParquetOptions>({ skipMax: true, splitBytes: true, columns: true })
+
+const lineNames = optionNames<InputOptions>({ skipMax: true, splitBytes: true })
+
 /** One JSON value a line, in UTF-8. A file whose name ends in `.gz` is unpacked, by one task. */
 export function jsonLines(files: string, options: InputOptions = {}): Input {
-  return inputOf('jsonLines', files, options)
+  return keepUnknownOptions('jsonLines()', options, lineNames, inputOf('jsonLines', files, options))
 }
 
 /** Objects of strings, named by the first line of each file. Also `.gz`. Needs `npm install csv-parse`. */
@@ -53,17 +65,17 @@ export function csv(files: string, options: CsvOptions = {}): Input {
   const { delimiter = ',', multiline = false } = options
   if (delimiter !== '\t') requireText('delimiter of csv()', delimiter, 10)
   requireBoolean('multiline of csv()', multiline)
-  return { ...input, delimiter, multiline }
+  return keepUnknownOptions('csv()', options, csvNames, { ...input, delimiter, multiline })
 }
 
 /** One object a row; 64-bit integers are `bigint`. Plain or Snappy. Needs `npm install hyparquet`. */
 export function parquet(files: string, options: ParquetOptions = {}): Input {
   const input = inputOf('parquet', files, options)
   const { columns } = options
-  if (columns === undefined) return input
+  if (columns === undefined) return keepUnknownOptions('parquet()', options, parquetNames, input)
   requireList('columns of parquet()', columns, 1_000)
   for (const column of columns) requireText('a column of parquet()', column, 200)
-  return { ...input, columns }
+  return keepUnknownOptions('parquet()', options, parquetNames, { ...input, columns })
 }
 
 function inputOf(format: Input['format'], files: string, options: InputOptions): Input {

@@ -1,20 +1,20 @@
 /**
  * Jobs as a part of the node: the five verbs of what runs long, over a coordinator and a worker in each started process.
  */
-import {
-  CancelledError,
-  ClosedError,
-  KeyReusedError,
-  OutcomeUnknownError,
-  outcomeOf,
-} from '../../errors.ts'
-import { drainMsOf, requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
+
+import { errorFields } from '../../errors/describe-error.ts'
+import { CancelledError, KeyReusedError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions } from '../../ports/durable.ts'
-import type { Part, StopOptions } from '../../ports/node.ts'
+import type { Part } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
 import { checkedInput, type Input } from '../input/input.ts'
@@ -27,6 +27,11 @@ import { showProgress, stepOf } from './progress.ts'
 import { type Ending, failed, outputOf, taskTable } from './task-table.ts'
 import { taskHandler } from './worker.ts'
 
+const callNames = optionNames<BeginOptions & JobWaiting>(
+  { id: true, signal: true, progress: true },
+  { jobId: 'id' },
+)
+
 export function jobsPart<Work, Stored extends InputCounts, End>(
   definition: JobDefinition,
   program: JobProgram<Work, Stored, End>,
@@ -34,7 +39,14 @@ export function jobsPart<Work, Stored extends InputCounts, End>(
   const { node, name, version, concurrency, ttlMs, timeoutMs } = definition
   const { runtime, observer } = node
   const subject = `${definition.kind} "${name}"`
-  const over = new AbortController()
+  const life = lifecycle(`the ${subject}`, {
+    async close(reason, drainMs) {
+      withdraw()
+      kind.handOver(reason)
+      if (runner !== undefined) await settledWithin(runtime.timers, drainMs, runner.drain())
+      waiters.close()
+    },
+  })
   const shared = decisionRunnerOf(node)
   const tasks = taskTable(definition)
   const kind: Coordinator<Stored> = {
@@ -61,7 +73,7 @@ export function jobsPart<Work, Stored extends InputCounts, End>(
 
   function keyOf(id: string): string {
     requireText(`id for the ${subject}`, id, 200)
-    over.signal.throwIfAborted()
+    life.signal.throwIfAborted()
     return kind.prefix + id
   }
 
@@ -96,6 +108,8 @@ export function jobsPart<Work, Stored extends InputCounts, End>(
   async function begin(given: Input, options: BeginOptions = {}): Promise<{ id: string }> {
     const input = checkedInput(given)
     requireOptions(`options for the ${subject}`, options)
+    checkOptionNames(node, `a job of the ${subject}`, options, callNames)
+    reportKeptOptions(node, given)
     const { id = runtime.random.id('job-id') } = options
     const earlier = (await read(keyOf(id))) ?? (await create(id, input))
     if (JSON.stringify(earlier?.state?.plan?.input ?? input) === JSON.stringify(input))
@@ -106,19 +120,12 @@ export function jobsPart<Work, Stored extends InputCounts, End>(
   async function endingOf(id: string, { signal, progress }: JobWaiting): Promise<Ending<Stored>> {
     const key = keyOf(id)
     const look = async () => (await read(key))?.state?.progress
-    const hide =
-      progress && showProgress(runtime, look, (text) => progress.write(`${name} ${id}: ${text}\n`))
+    const notShown = (error: unknown): void =>
+      observer.event('jobProgressFailed', { name, id, ...errorFields(error) })
+    const show = (text: string): void =>
+      guardedCall(() => progress?.write(`${name} ${id}: ${text}\n`), notShown)
+    const hide = progress && showProgress(runtime, look, show)
     return waiters.wait(key, signal).finally(hide)
-  }
-
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    const reason = new ClosedError(`the node stops, and with it the ${subject}`)
-    over.abort(reason)
-    withdraw()
-    kind.handOver(reason)
-    if (runner !== undefined) await settledWithin(runtime.timers, drainMs, runner.drain())
-    waiters.close()
   }
 
   return {
@@ -136,6 +143,7 @@ export function jobsPart<Work, Stored extends InputCounts, End>(
     },
     async wait(id, options = {}) {
       requireWaiting(subject, options)
+      checkOptionNames(node, `a job of the ${subject}`, options, callNames)
       return program.endOf(outputOf(await endingOf(id, options)))
     },
     async find(id) {
@@ -163,10 +171,8 @@ export function jobsPart<Work, Stored extends InputCounts, End>(
       )
     },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     start: async () => (await open()).start(),
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }
 

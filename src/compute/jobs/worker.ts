@@ -30,6 +30,7 @@ export function taskHandler<Work>(
     for (;;) {
       await sleep(timers, lookEveryMs, { signal, background: true }).catch(() => {})
       if (signal.aborted) return
+      // The queue's consumer reports an outage of the engine.
       const now = await tasks.get(key).catch(() => task)
       if (now?.id !== task.id || now.end !== undefined) return
     }

@@ -2,8 +2,11 @@
  * k-means clustering by Lloyd's algorithm. The first round draws a sample, from which k-means++ chooses the first centroids.
  * Its chance comes from hashes, so the same rows give the same clusters. They are a local optimum, as with any k-means.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { at, indexOfLeast, type Learner, type Step, type Vector } from './learner.ts'
 import { featuresMax, fractionOf, groupsMax, type Statistics, termsMax } from './statistics.ts'
 
@@ -20,6 +23,8 @@ const seedings = 10
 /** It has converged when no centroid moves by more than this share of the typical distance from a row to its centroid. */
 const tolerance = 1e-3
 
+const kMeansNames = optionNames<{ clusters: number }>({ clusters: true }, { k: 'clusters' })
+
 /** Distances are Euclidean, so give the features comparable scales. @param options `clusters` is 1 to 100, and times the features at most 12_000. */
 export function kMeans(options: { readonly clusters: number }): Learner<number, Clusters> {
   requireGiven('options of kMeans()', options)
@@ -29,7 +34,7 @@ export function kMeans(options: { readonly clusters: number }): Learner<number, 
     ...{ learner: 'kMeans', clusters, add, step, predict },
     featuresMax: Math.min(featuresMax, Math.floor(termsMax / clusters)),
   }
-  return learner
+  return keepUnknownOptions('kMeans()', options, kMeansNames, learner)
 }
 
 function add(into: Statistics, centroids: Centroids | undefined, features: Vector): void {

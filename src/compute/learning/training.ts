@@ -6,9 +6,12 @@
  * of the last digits, however the rows are split or ordered.
  * Not promised: that the model is good. Test it on rows that it has not seen.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import type { JobOptions, Jobs } from '../jobs/contract.ts'
@@ -50,6 +53,23 @@ export interface Training<Item, Prediction, Parameters = unknown>
   restore(data: ModelData<Parameters>): Model<Item, Prediction, Parameters>
 }
 
+const trainingNames = optionNames<TrainingOptions<unknown, unknown>>(
+  {
+    schema: true,
+    version: true,
+    from: true,
+    concurrency: true,
+    ttlMs: true,
+    timeoutMs: true,
+    retainMs: true,
+    learner: true,
+    features: true,
+    label: true,
+    roundsMax: true,
+  },
+  { epochs: 'roundsMax', maxIterations: 'roundsMax' },
+)
+
 /** Defines a kind of jobs. Opens nothing. @param name 1 to 80 characters. */
 export function training<Item, Prediction, Parameters>(
   node: HoldfastNode,
@@ -59,6 +79,8 @@ export function training<Item, Prediction, Parameters>(
   const definition = jobDefinition(node, 'training', name, options)
   const { learner, features, label, roundsMax = 50 } = options
   const of = `of the training "${name}"`
+  checkOptionNames(node, `the training "${name}"`, options, trainingNames)
+  reportKeptOptions(node, learner)
   if (typeof learner?.step !== 'function') {
     throw new InvalidArgumentError(
       `learner ${of} is ${shownValue(learner)}; expected kMeans(…), logisticRegression(), linearRegression() or naiveBayes()`,

@@ -5,10 +5,12 @@
  * a key in that order, and results come in order of their keys.
  * Not promised: that a function is called once. All three must be synchronous, deterministic and without effects.
  */
+
 import { CapabilityMissingError, CorruptDataError, InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type InputCounts, inputCounter } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
@@ -55,6 +57,23 @@ const splitsPerPartition = 8
 const partitionsMax = 32
 const lossesMax = 5
 
+const mapReduceNames = optionNames<MapReduceOptions<unknown, unknown, unknown>>(
+  {
+    schema: true,
+    version: true,
+    from: true,
+    concurrency: true,
+    ttlMs: true,
+    timeoutMs: true,
+    retainMs: true,
+    map: true,
+    combine: true,
+    reduce: true,
+    shuffle: true,
+  },
+  { combiner: 'combine', mapper: 'map', reducer: 'reduce' },
+)
+
 /** Defines a kind of jobs. Opens nothing. @param name 1 to 80 characters. */
 export function mapReduce<Item, Value, Result>(
   node: HoldfastNode,
@@ -64,6 +83,7 @@ export function mapReduce<Item, Value, Result>(
   const definition = jobDefinition(node, 'map-reduce', name, options)
   const { map, combine, reduce, shuffle } = options
   const of = `of the map-reduce "${name}"`
+  checkOptionNames(node, `the map-reduce "${name}"`, options, mapReduceNames)
   if (!(map instanceof URL)) requireSynchronous(`map ${of}`, map)
   else if (!node.runtime.startThread) {
     throw new CapabilityMissingError(

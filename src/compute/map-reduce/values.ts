@@ -1,8 +1,10 @@
 /**
  * Checks of what the user's functions return. Values travel as JSON, and what JSON would change is refused.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { reasonOf } from '../input/bad-record.ts'
 
 export type Pair = readonly [key: string, value: unknown]
@@ -40,19 +42,31 @@ const notJson = (shown: string) =>
 /** Checks all pairs of a record before any is kept, so a skipped record leaves nothing. */
 export function pairsOf(mapped: unknown): readonly Pair[] {
   if (!Array.isArray(mapped) && !(Symbol.iterator in Object(mapped))) {
+    catchRejection(mapped, () => {}) // the record fails with the error below
     throw new InvalidArgumentError(
       `map returned ${shownValue(mapped)}; expected a list of [key, value], and no promise`,
     )
   }
-  const pairs: readonly Pair[] = Array.isArray(mapped) ? mapped : [...(mapped as Iterable<Pair>)]
-  for (const pair of pairs) {
+  const pairs: Pair[] = []
+  for (const pair of mapped as Iterable<Pair>) {
     if (!Array.isArray(pair))
       throw new InvalidArgumentError(`map gave ${shownValue(pair)}; expected [key, value]`)
-    if (typeof pair[0] !== 'string')
-      throw new InvalidArgumentError(`map gave the key ${shownValue(pair[0])}; expected a string`)
-    sizeOf(pair[1])
+    const [key, value] = pair as Pair
+    if (typeof key !== 'string')
+      throw new InvalidArgumentError(`map gave the key ${shownValue(key)}; expected a string`)
+    sizeOf(value)
+    pairs.push([key, copyOf(value)])
   }
   return pairs
+}
+
+/** `map` may emit one object under several keys or reuse it, and `combine` may change what it gets. */
+function copyOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(copyOf)
+  const copy: Record<string, unknown> = { ...value }
+  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyOf(copy[name])
+  return copy
 }
 
 /** @throws {InvalidArgumentError} names the function and the key. */
@@ -64,6 +78,7 @@ export function folded(
 ): unknown {
   try {
     const result = functions[name]?.(key, values)
+    catchRejection(result, () => {}) // a promise fails the check below
     sizeOf(result)
     return result
   } catch (cause) {

@@ -5,6 +5,7 @@
  * Promised: it gives no order while too many copies are sick, and it restarts no copy for answering that it is not ready. Not
  * promised: that nothing happens meanwhile. Agents still restart what exits, and the copies of dead agents are still replaced.
  */
+
 import {
   requireGiven,
   requireInteger,
@@ -14,6 +15,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/controller.ts'
 import {
   type AgedReport,
@@ -40,12 +42,20 @@ export interface SupervisorOptions {
 /** The alert is cleared after so many rounds in a row with few enough sick. */
 const calmRounds = 10
 
+const supervisorNames = optionNames<SupervisorOptions>({
+  workloads: true,
+  restartsMax: true,
+  everyMs: true,
+  sickShareMax: true,
+})
+
 /** Runs from `node.start()` on. @param name 1 to 100 characters. */
 export function supervisor(node: HoldfastNode, name: string, options: SupervisorOptions): Running {
   requireNode(node)
   requireText('name of the supervisor', name, 100)
   const of = `of the supervisor "${name}"`
   requireGiven(`options ${of}`, options)
+  checkOptionNames(node, `the supervisor "${name}"`, options, supervisorNames)
   const { workloads, restartsMax, everyMs, sickShareMax = 0.5 } = options
   requireList(`workloads ${of}`, workloads, limits.workloadsMax)
   for (const [index, one] of workloads.entries())

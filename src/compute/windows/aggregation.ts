@@ -5,26 +5,31 @@
  * dies. Events that come at most `lateMaxMs` out of order give the results that they would give in order.
  * Not promised: more speed from more processes. One of them works, and the others stand by.
  */
-import { ClosedError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
+
+import { crashGuard } from '../../data/event-sourcing/crash-guard.ts'
+import { type ClosedError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { Group } from '../../messaging/topic/group.ts'
 import { internalsOf, type Topic, topic } from '../../messaging/topic/topic.ts'
 import {
-  drainMsOf,
   requireGiven,
   requireInteger,
   requireNode,
   requireNumber,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Running, StopOptions } from '../../ports/node.ts'
+import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import { aggregate } from './aggregator.ts'
 import type { PublishedAggregation } from './published-aggregation.ts'
-import { type Definition, requireSameDefinition, type State } from './state.ts'
+import { crashMarksOf, type Definition, requireSameDefinition, type State } from './state.ts'
 import { accumulatorOf, type Summary } from './summary.ts'
 import { checkedWindow, durationMsMax, type Window } from './window.ts'
 
@@ -88,6 +93,22 @@ const resultSchema: Schema<WindowResult<unknown>> = {
   },
 }
 
+const aggregationNames = optionNames<AggregationOptions<unknown, unknown, unknown>>(
+  {
+    from: true,
+    at: true,
+    key: true,
+    value: true,
+    summary: true,
+    window: true,
+    lateMaxMs: true,
+    quietMs: true,
+    windowsMax: true,
+    ttlMs: true,
+  },
+  { allowedLateness: 'lateMaxMs', grace: 'lateMaxMs', timestamp: 'at', keyBy: 'key' },
+)
+
 /** Defines an aggregation, with the topics `NAME`, `NAME.late` and `NAME.rejected`. It works from `node.start()` on. */
 export function aggregation<Event, Value, Result>(
   node: HoldfastNode,
@@ -98,6 +119,8 @@ export function aggregation<Event, Value, Result>(
   requireText('name of the aggregation', name, 70)
   const subject = `the aggregation "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, aggregationNames)
+  reportKeptOptions(node, options.window)
   const {
     at,
     key = () => '',
@@ -152,31 +175,42 @@ export function aggregation<Event, Value, Result>(
 function aggregationPart(definition: Definition): Part {
   const { node, name, ttlMs } = definition
   const { runtime, observer } = node
-  const over = new AbortController()
+  const task = `aggregation "${name}"`
+  const life = lifecycle(`the ${task}`, {
+    async close(reason, drainMs) {
+      if (working !== undefined) await settledWithin(runtime.timers, drainMs, working)
+      await leases?.close(reason as ClosedError)
+    },
+  })
+  const over = life.signal
+  const health = outage(node, {
+    task,
+    fields: { aggregation: name },
+    failedEvent: 'aggregationFailed',
+    signal: over,
+  })
+  const guard = crashGuard(node, task, crashMarksOf(definition), over)
   let leases: LeaseHolder | undefined
   let working: Promise<void> | undefined
 
-  async function work(isHeld: () => boolean, progressed: () => void): Promise<void> {
+  async function work(isHeld: () => boolean, resetBackoff: () => void): Promise<void> {
     let withdraw = (): void => {}
     const restored = (state: State): void => {
       withdraw = observer.snapshot(`aggregations/${name}`, () => viewOf(definition, state))
     }
-    await aggregate(definition, { over: over.signal, isHeld, progressed, restored }).finally(() =>
-      withdraw(),
-    )
-  }
-
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    const reason = new ClosedError(`the aggregation "${name}" was stopped`)
-    over.abort(reason)
-    if (working !== undefined) await settledWithin(runtime.timers, drainMs, working)
-    await leases?.close(reason)
+    await guard(({ survived }) => {
+      async function progressed(): Promise<void> {
+        await survived()
+        resetBackoff()
+        health.recovered()
+      }
+      return aggregate(definition, { over, isHeld, progressed, restored, watch: health.watch })
+    }).finally(() => withdraw())
   }
 
   return {
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     async start() {
       await node.port('logs')
       // A store that is only busy is left to the loop, which checks again.
@@ -184,20 +218,17 @@ function aggregationPart(definition: Definition): Part {
         if (outcomeOf(error) === 'invalid') throw error
       })
       const store = await node.port('leases')
-      if (over.signal.aborted) return
+      if (over.aborted) return
       leases ??= leaseHolder(runtime, store, { ttlMs, observer })
       working ??= leasedLoop(runtime, {
         leases,
         name: `aggregation/${name}`,
-        over: over.signal,
+        over,
         label: 'aggregation',
         work,
-        failed: (error, retryMs) =>
-          observer.event('aggregationFailed', { aggregation: name, error: String(error), retryMs }),
+        failed: (error, retryMs) => health.failed(error, { retryMs }),
       })
     },
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }
 

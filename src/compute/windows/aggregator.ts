@@ -18,7 +18,10 @@ import {
 export interface Tenure {
   readonly over: AbortSignal
   isHeld(): boolean
-  progressed(): void
+  /** All that was read is stored. */
+  progressed(): Promise<void>
+  /** Reports a call that gets no answer. */
+  watch<Result>(call: Promise<Result>): Promise<Result>
   restored(state: State): void
 }
 
@@ -56,7 +59,7 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
   let last = { atMs: clock.monotonicMs(), tookMs: 0, totals: { ...state.totals } }
 
   async function commit(): Promise<void> {
-    state.ends = await endsOf(store, partitions, state.outputs)
+    state.ends = await tenure.watch(endsOf(store, partitions, state.outputs))
     const startMs = clock.monotonicMs()
     await snapshots.commit(rowsOf(state))
     report(definition, state, last.totals)
@@ -64,12 +67,13 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
     last = { atMs, tookMs: Math.min(atMs - startMs, snapshotEveryMs), totals: { ...state.totals } }
     isStale = state.outputs.length > 0
     await sendOutputs(store, state.outputs.splice(0), tenure.isHeld)
-    tenure.progressed()
+    await tenure.progressed()
   }
 
   for (let emptyRounds = 0, sinceClose = 0; tenure.isHeld(); ) {
-    const count = await readRound()
+    const count = await tenure.watch(readRound())
     isStale ||= count > 0
+    if (!isStale) await tenure.progressed()
     sinceClose += count
     const waitedMs = clock.monotonicMs() - last.atMs - pauseFactor * last.tookMs
     // Closing visits every key, so it waits until enough events have paid for that, or room is scarce.

@@ -2,7 +2,9 @@
  * Summaries that count how often something occurs: the most frequent values (Misra and Gries, 1982), and quantiles from
  * a histogram with logarithmic buckets (DDSketch: Masson, Rim and Lee, 2019).
  */
+
 import { requireInteger, requireList, requireNumber } from '../../ports/arguments.ts'
+import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { jsonInput, numberInput, type Summary, summaryOf } from './summary.ts'
 
 const countersMax = 10_000
@@ -40,11 +42,16 @@ function counters<Item>(sizeMax: number) {
  * window. Beyond that, a count may fall short by a ten-thousandth of the events, depending on their order.
  * @param count 1 to 100. A value has at most 500 characters of JSON.
  */
+export function top<Value>(
+  count: IfJsonChanges<Value, number>,
+): Summary<Value, readonly AsJson<Value>[]>
+export function top<Value>(count: number): Summary<Value, readonly Value[]>
 export function top<Value>(count: number): Summary<Value, readonly Value[]> {
   requireInteger('count of top', count, 1, 100)
   return summaryOf<string, Map<string, number>, readonly Value[]>({
     ...counters<string>(countersMax),
     name: 'top',
+    readsJson: true,
     // A hundred of them fit into one message.
     input: (value) => jsonInput(value, 500),
     result: (counts) =>

@@ -50,6 +50,7 @@ export function distinct(): Summary<unknown, number> {
   const hash = textHash()
   return summaryOf<number, Sketch, number>({
     name: 'distinct',
+    readsJson: true,
     input(value) {
       const { high, low } = hash(jsonInput(value, 262_144))
       return (high % registers) * 2 ** 32 + low

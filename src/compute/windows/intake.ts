@@ -1,9 +1,12 @@
 /**
  * The intake of an aggregation: reads a page of each partition, counts each event or sets it aside, and moves the watermark.
  */
+
+import { errorText } from '../../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { LogPage, LogStore, StoredEntry } from '../../ports/log-store.ts'
+import { checkJson } from '../../ports/values/stored-values.ts'
 import { sourcePartition } from './source-partition.ts'
 import type { Definition, State } from './state.ts'
 import {
@@ -53,7 +56,8 @@ async function countEntries(
   partition: number,
   entries: readonly StoredEntry[],
 ): Promise<void> {
-  const { source, logs, accumulator } = definition
+  const { node, name, source, logs, accumulator } = definition
+  const subject = `a value of the aggregation "${name}"`
   const { windows, time, totals, outputs } = state
   for (const entry of entries) {
     const { id, position } = entry
@@ -67,7 +71,10 @@ async function countEntries(
       const event = decoded instanceof Promise ? await decoded : decoded
       const atMs = timeOf(definition.at(event))
       const key = checkedKey(definition.key(event))
-      const input = accumulator.input(definition.value(event))
+      const value = definition.value(event)
+      const input = accumulator.input(value)
+      if (accumulator.readsJson && typeof value !== 'string')
+        checkJson(node, subject, value, JSON.stringify(value))
       progressTo(time, partition, progressOf(atMs, entry.appendedAtMs))
       if (windows.add(key, atMs, input, time.watermarkMs)) totals.counted += 1
       else {
@@ -80,7 +87,7 @@ async function countEntries(
         id,
         partition,
         position,
-        reason: String(error).slice(0, 1_000),
+        reason: errorText(error),
       })
       outputs.push([logs.rejected.name, { id, body }])
       totals.rejected += 1

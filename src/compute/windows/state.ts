@@ -2,6 +2,7 @@
  * The state of an aggregation and its stored form: positions, event time, open windows and unsent outputs, which are
  * always stored together.
  */
+import type { CrashMarks } from '../../data/event-sourcing/crash-guard.ts'
 import { ConfigurationError, FormatTooNewError } from '../../errors.ts'
 import type { TopicInternals } from '../../messaging/topic/topic.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -100,4 +101,26 @@ export async function requireSameDefinition({
   throw new ConfigurationError(
     `the aggregation "${name}" is ${value}; expected ${stored}, as its stored windows are. Give the new one another name`,
   )
+}
+
+export function crashMarksOf({ node, name: key }: Definition): CrashMarks {
+  const space = 'aggregation-crashes'
+  return {
+    async read() {
+      const found = await (await node.port('records')).get(space, key)
+      return found && JSON.parse(found.value)
+    },
+    async write(mark) {
+      const records = await node.port('records')
+      const expected = (await records.get(space, key))?.version
+      if (mark)
+        await records.put({
+          space,
+          key,
+          expected: expected ?? 'absent',
+          value: JSON.stringify(mark),
+        })
+      else if (expected !== undefined) await records.put({ space, key, expected, expiresInMs: 0 })
+    },
+  }
 }

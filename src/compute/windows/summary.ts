@@ -16,6 +16,8 @@ export interface Summary<Value, Result> {
 export interface Accumulator<Input = unknown, State = unknown, Result = unknown> {
   /** Stored, so that no other summary reads its states. */
   readonly name: string
+  /** It compares values by their JSON. */
+  readonly readsJson?: boolean
   /** Called once for each event. @throws {InvalidArgumentError} */
   input(value: unknown): Input
   empty(): State

@@ -1,8 +1,11 @@
 /**
  * Window definitions: which spans of event time an event belongs to. A span includes its start and excludes its end.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 
 export type Window = FixedWindow | { readonly window: 'session'; readonly gapMs: number }
 
@@ -24,23 +27,43 @@ export const durationMsMax: number = 366 * 86_400_000
 /** An event is added to each of its windows, so this multiplies the work. */
 const overlapMax = 1_000
 
+const tumblingNames = optionNames<TumblingOptions>({ sizeMs: true, offsetMs: true })
+
+const slidingNames = optionNames<TumblingOptions & { everyMs: number }>(
+  { sizeMs: true, offsetMs: true, everyMs: true },
+  { slide: 'everyMs' },
+)
+
+const sessionNames = optionNames<{ gapMs: number }>({ gapMs: true })
+
 /** Windows that follow each other: an event is in one. */
 export function tumbling(options: TumblingOptions): Window {
   requireGiven('options of tumbling', options)
-  return fixed('tumbling', options, options.sizeMs)
+  return keepUnknownOptions(
+    'tumbling()',
+    options,
+    tumblingNames,
+    fixed('tumbling', options, options.sizeMs),
+  )
 }
 
 /** Windows that overlap. One begins `everyMs`, which is from a thousandth of `sizeMs` to `sizeMs`. */
 export function sliding(options: TumblingOptions & { readonly everyMs: number }): Window {
   requireGiven('options of sliding', options)
-  return fixed('sliding', options, options.everyMs)
+  return keepUnknownOptions(
+    'sliding()',
+    options,
+    slidingNames,
+    fixed('sliding', options, options.everyMs),
+  )
 }
 
 /** A window for each burst of a key's events. It ends `gapMs` after the last of them. */
 export function sessionWindow(options: { readonly gapMs: number }): Window {
   requireGiven('options of sessionWindow', options)
   requireInteger('gapMs of sessionWindow', options.gapMs, 1, durationMsMax)
-  return { window: 'session', gapMs: options.gapMs }
+  const made: Window = { window: 'session', gapMs: options.gapMs }
+  return keepUnknownOptions('sessionWindow()', options, sessionNames, made)
 }
 
 function fixed(

@@ -2,8 +2,9 @@
  * A controller: of all processes that define it, the holder of a lease compares what is with what should be, round after
  * round. The agent, the scheduler, the autoscaler and the supervisor are controllers.
  */
-import { ClosedError } from '../../errors.ts'
-import { drainMsOf, requireInteger } from '../../ports/arguments.ts'
+
+import type { ClosedError } from '../../errors.ts'
+import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import {
@@ -12,6 +13,8 @@ import {
   leaseHolder,
 } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Space, type WorkloadRecords, workloadRecords } from './records.ts'
@@ -53,44 +56,48 @@ export const leaseName = (kind: ControllerOptions['kind'], name: string): string
 export function controller(node: HoldfastNode, options: ControllerOptions): Controller {
   const { kind, name, ttlMs, everyMs, watches = [] } = options
   const { runtime, observer } = node
-  const [stopping, over] = [new AbortController(), new AbortController()]
+  const life = lifecycle(`the ${kind} "${name}"`, {
+    async drain(drainMs, reason) {
+      if (running) await settledWithin(runtime.timers, drainMs, running.loop)
+      await running?.leases.close(reason as ClosedError)
+    },
+  })
+  const signal = life.stopping
+  const health = outage(node, {
+    task: `${kind} "${name}"`,
+    fields: { kind, name },
+    failedEvent: 'controllerDelayed',
+    answerWithinMs: 4_000,
+    signal,
+  })
+  const failed = (error: unknown): void => health.failed(error)
   const changes = notifier(runtime.timers)
   let running: { readonly leases: LeaseHolder; readonly loop: Promise<void> } | undefined
 
-  function failed(error: unknown): void {
-    if (stopping.signal.aborted) return
-    observer.event('controllerDelayed', { kind, name, error: String(error) })
-  }
-
   async function lead(store: RecordStore, leases: LeaseHolder, lease: HeldLease): Promise<void> {
-    const { signal } = stopping
-    const rounds = options.elected({ records: workloadRecords(store), leases, lease })
+    const watched: Parameters<typeof workloadRecords>[0] = {
+      get: (...asked) => health.watch(store.get(...asked)),
+      list: (...asked) => health.watch(store.list(...asked)),
+      put: (write) => health.watch(store.put(write)),
+    }
+    const rounds = options.elected({ records: workloadRecords(watched), leases, lease })
     const watching = watches.map((space) => store.watch(space, changes.notify))
     while (!signal.aborted && lease.isHeld()) {
       changes.clear()
-      await rounds.round().catch(failed)
+      await rounds.round().then(health.recovered, failed)
       await changes.wait({ timeoutMs: everyMs, signal, background: true })
     }
     for (const unwatch of watching) unwatch()
     await rounds.ended?.()
   }
 
-  const stop: Part['stop'] = async (given) => {
-    const drainMs = drainMsOf(given)
-    const reason = new ClosedError(`the ${kind} "${name}" was stopped`)
-    stopping.abort(reason)
-    if (running) await settledWithin(runtime.timers, drainMs, running.loop)
-    await running?.leases.close(reason)
-    over.abort(reason)
-  }
-
   return {
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     wake: changes.notify,
     async start() {
       const [store, records] = await Promise.all([node.port('leases'), node.port('records')])
-      if (stopping.signal.aborted || running) return
+      if (signal.aborted || running) return
       requireInteger(
         `ttlMs of the ${kind} "${name}"`,
         ttlMs,
@@ -99,7 +106,7 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
       )
       const leases = leaseHolder(runtime, store, { ttlMs, observer })
       const loop = leasedLoop(runtime, {
-        ...{ leases, failed, name: leaseName(kind, name), over: stopping.signal },
+        ...{ leases, failed, name: leaseName(kind, name), over: signal },
         label: 'controller-pause',
         // After an outage of the store an agent must be back before it is given up.
         retryMsMax: ttlMs / 4,
@@ -107,7 +114,5 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
       })
       running = { leases, loop }
     },
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }

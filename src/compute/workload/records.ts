@@ -114,7 +114,7 @@ export interface WorkloadRecords {
   delete(space: Space, before: Stored<{ readonly name: string }>): Promise<boolean>
 }
 
-export function workloadRecords(store: RecordStore): WorkloadRecords {
+export function workloadRecords(store: Pick<RecordStore, 'get' | 'list' | 'put'>): WorkloadRecords {
   function parsed<Name extends Space>(space: Name, { key, value, version }: StoredRecord) {
     return { value: parseRecord<Spaces[Name]>({ space, key }, value), version }
   }

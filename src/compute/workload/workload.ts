@@ -7,9 +7,8 @@
  */
 
 import { changeRecord } from '../../coordination/barrier/meeting-record.ts'
-import { ClosedError, InvalidArgumentError, LimitExceededError } from '../../errors.ts'
+import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import {
-  drainMsOf,
   requireInteger,
   requireNode,
   requireOptions,
@@ -17,12 +16,16 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { kubernetesYaml, type Scaling } from './kubernetes.ts'
 import { type Definition, workloadRecords } from './records.ts'
 import {
   type CopyOptions,
+  type HealthCheck,
   limits,
+  type Resources,
   requireForm,
   type Specification,
   specificationOf,
@@ -60,6 +63,31 @@ const internals = processWide(
   () => new WeakMap<Workload, WorkloadInternals>(),
 )
 
+const workloadNames = optionNames<WorkloadOptions>(
+  {
+    copies: true,
+    command: true,
+    needs: true,
+    health: true,
+    priority: true,
+    fence: true,
+    drainMs: true,
+  },
+  { replicas: 'copies', instances: 'copies', resources: 'needs' },
+)
+
+const needsNames = optionNames<Resources>(
+  { cpu: true, memoryMb: true, labels: true },
+  { memory: 'memoryMb' },
+)
+
+const healthNames = optionNames<HealthCheck>(
+  { path: true, everyMs: true, startMs: true },
+  { interval: 'everyMs' },
+)
+
+const kubernetesNames = optionNames<{ image: string }>({ image: true })
+
 /** @throws {InvalidArgumentError} */
 export function requireWorkload(subject: string, given: Workload): WorkloadInternals {
   const found = internals.get(given)
@@ -75,6 +103,10 @@ export function workload(node: HoldfastNode, name: string, options: WorkloadOpti
   const expected = '1 to 50 lower-case letters, digits and inner hyphens'
   requireForm('name of the workload', name, /^[a-z\d]([a-z\d-]{0,48}[a-z\d])?$/, expected)
   const specification = specificationOf(`of the workload "${name}"`, options)
+  const subject = `the workload "${name}"`
+  checkOptionNames(node, subject, options, workloadNames)
+  checkOptionNames(node, `needs of ${subject}`, options.needs, needsNames)
+  checkOptionNames(node, `health of ${subject}`, options.health, healthNames)
   requireCopies(name, options.copies)
   publishStatus(node)
   return node.part('workload', name, options, () =>
@@ -93,14 +125,14 @@ function workloadPart(
   copies: number,
 ): Workload & Part {
   const { runtime } = node
-  const over = new AbortController()
+  const life = lifecycle(`the workload "${name}"`)
   const shared: WorkloadInternals = { specification }
   const address = { space: 'workload', key: name }
   const revision = runtime.random.id('workload-revision').slice(0, 16)
   const first: Definition = { name, revision, specification, defined: copies, wanted: copies }
 
   function opened() {
-    over.signal.throwIfAborted()
+    life.signal.throwIfAborted()
     return node.port('records')
   }
 
@@ -120,7 +152,7 @@ function workloadPart(
 
   const part: Workload & Part = {
     name,
-    signal: over.signal,
+    ...life.running,
     start: () =>
       change((before) => ({
         ...(before.defined === copies ? before : first),
@@ -149,15 +181,11 @@ function workloadPart(
     },
     toKubernetes(options) {
       requireOptions('options of toKubernetes', options)
+      checkOptionNames(node, 'toKubernetes()', options, kubernetesNames)
       const { image = name } = options ?? {}
       requireText(`image of the workload "${name}"`, image, 500)
       return kubernetesYaml({ name, image, copies, ...shared })
     },
-    async stop(options) {
-      drainMsOf(options)
-      over.abort(new ClosedError(`the workload "${name}" was stopped in this process`))
-    },
-    [Symbol.asyncDispose]: () => part.stop(),
   }
   internals.set(part, shared)
   return part

@@ -20,6 +20,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
@@ -60,6 +61,13 @@ export interface AuditVerdict {
 }
 
 const entryLengthMax = 65_536
+
+const pageNames = optionNames<Page>({ after: true, limit: true, signal: true })
+
+const verifyNames = optionNames<NonNullable<Parameters<AuditLog['verify']>[0]>>(
+  { atLeast: true, signal: true },
+  { checkpoint: 'atLeast' },
+)
 
 /** Defines an audit log in your database. Opens nothing. */
 export function auditLog(node: HoldfastNode, name: string): AuditLog {
@@ -108,6 +116,7 @@ function methods(
     },
     async *list(page) {
       requirePage(page)
+      checkOptionNames(node, `list() of audit log "${name}"`, page, pageNames)
       const after = Number(page?.after ?? 0)
       requireInteger('after', after, 0, Number.MAX_SAFE_INTEGER)
       let left = page?.limit ?? Number.POSITIVE_INFINITY
@@ -120,6 +129,7 @@ function methods(
     },
     async verify(options) {
       requireOptions('options of verify', options)
+      checkOptionNames(node, `verify() of audit log "${name}"`, options, verifyNames)
       const verdict = await verdictOf(node, path, options ?? {})
       const { brokenAt } = verdict
       if (brokenAt !== undefined) node.observer.event('auditLogBroken', { name, brokenAt })

@@ -52,7 +52,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     const shipper = current
     if (shipper === undefined) return
     try {
-      const untilMs = await shipper.ship()
+      const untilMs = await status.watch(shipper.ship())
       status.update({ untilMs })
       status.succeeded('log')
       node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - untilMs), { name })

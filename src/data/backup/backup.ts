@@ -5,17 +5,16 @@
  * Promised: a restore stops between two transactions, has none from its moment on, and is whole or leaves nothing. Not
  * promised: the last `logEveryMs` before the loss of the machine, or one consistent moment for several databases.
  */
+
 import { lock } from '../../coordination/lock/lock.ts'
-import { CancelledError, ClosedError, outcomeOf } from '../../errors.ts'
-import {
-  drainMsOf,
-  requireGiven,
-  requireNode,
-  requireOptions,
-  requireText,
-} from '../../ports/arguments.ts'
+import { CancelledError, outcomeOf } from '../../errors.ts'
+import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { OpenBackup, RecoveryWindow, Verified } from './open-backup.ts'
 import {
@@ -55,10 +54,32 @@ export interface Backup extends Running {
   list(): AsyncIterable<RecoveryWindow>
 }
 
+const backupNames = optionNames<BackupOptions>(
+  {
+    from: true,
+    to: true,
+    everyMs: true,
+    retainMs: true,
+    logEveryMs: true,
+    ttlMs: true,
+    scratchFolder: true,
+    unloggedTables: true,
+  },
+  { retention: 'retainMs' },
+)
+
+const restoreNames = optionNames<RestoreOptions>(
+  { into: true, at: true, signal: true },
+  { to: 'into', timestamp: 'at' },
+)
+
+const verifyNames = optionNames<Omit<RestoreOptions, 'into'>>({ at: true, signal: true })
+
 /** Defines a backup. From `node.start()` on, one of the processes that define it makes it. */
 export function backup(node: HoldfastNode, name: string, options: BackupOptions): Backup {
   requireNode(node)
   const settings = settingsOf(name, options)
+  checkOptionNames(node, `the backup "${name}"`, options, backupNames)
   return node.part('backup', name, options, () => backupPart(node, settings))
 }
 
@@ -69,40 +90,35 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
   const status = backupStatus(node, settings)
   // Two holders cannot mix their logs: the archive never replaces an object.
   const lease = lock(node, `backup-${name}`, { ttlMs, fence: false })
-  const over = new AbortController()
-  let opening: Promise<OpenBackup> | undefined
+  const subject = `the backup "${name}"`
+  const life = lifecycle(subject, {
+    close: (_reason, drainMs) => running && settledWithin(timers, drainMs, running),
+  })
+  const opened = openOnce(async () =>
+    (await import('./open-backup.ts')).openBackup(node, settings, status),
+  )
   let running: Promise<void> | undefined
   let epochMs = 0
   let isDrilling = false
-
-  function opened(): Promise<OpenBackup> {
-    opening ??= import('./open-backup.ts')
-      .then(({ openBackup }) => openBackup(node, settings, status))
-      .catch((error: unknown) => {
-        opening = undefined
-        throw error
-      })
-    return opening
-  }
 
   async function call<Result>(
     waiting: Waiting | undefined,
     work: (open: OpenBackup, signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const signal = AbortSignal.any(waiting?.signal ? [over.signal, waiting.signal] : [over.signal])
+    const signal = AbortSignal.any(waiting?.signal ? [life.signal, waiting.signal] : [life.signal])
     try {
       signal.throwIfAborted()
       return await work(await opened(), signal)
     } catch (cause) {
       const mayHaveHappened = cause !== signal.reason && outcomeOf(cause) === 'unknown'
       if (!signal.aborted || mayHaveHappened) throw cause
-      over.signal.throwIfAborted()
+      life.signal.throwIfAborted()
       throw new CancelledError(`a call of the backup "${name}" was aborted`, { cause })
     }
   }
 
   async function run(): Promise<void> {
-    const { signal } = over
+    const { signal } = life
     const withdrawals = [
       observer.snapshot(`backups/${name}`, () => ({ ...status.snapshot(), isDrilling })),
       observer.command(`backups/${name}/verify`, { access: 'act' }, beginDrill),
@@ -123,6 +139,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
 
   const verify: Backup['verify'] = async (options) => {
     requireOptions('options of verify', options)
+    checkOptionNames(node, `verify() of ${subject}`, options, verifyNames)
     const atMs = momentOf(options?.at)
     return call(options, (open, signal) => open.drill(atMs, signal))
   }
@@ -134,22 +151,16 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     tasks.spawn('backup-drill', async () => {
       await verify().then(
         () => status.succeeded('drill'),
-        (error) => over.signal.aborted || status.failed('drill', error),
+        (error) => life.signal.aborted || status.failed('drill', error),
       )
       isDrilling = false
     })
     return true
   }
 
-  const stop: Part['stop'] = async (options) => {
-    const drainMs = drainMsOf(options)
-    over.abort(new ClosedError(`the backup "${name}" was stopped`))
-    if (running) await settledWithin(timers, drainMs, running)
-  }
-
   return {
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
     async start() {
       await node.port('leases')
       const { engine, archive } = await opened()
@@ -160,6 +171,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     },
     async restore(options) {
       requireGiven('options of restore', options)
+      checkOptionNames(node, `restore() of ${subject}`, options, restoreNames)
       const { into } = options
       if (typeof into === 'string') requireText('into', into, 4_096)
       else requireSource('into', into)
@@ -172,6 +184,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     },
     async wait(options) {
       requireOptions('options of wait', options)
+      checkSignalOption(node, `wait() of ${subject}`, options)
       const calledMs = clock.wallMs()
       return call(options, async (open, signal) => {
         // The first round that ends after the call may have begun before it.
@@ -189,7 +202,5 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
       yield* await call(undefined, async (open) => open.windows())
     },
     verify,
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }

@@ -1,7 +1,10 @@
 /**
  * The status of a backup in this process: what fails, as events, and a snapshot for the console.
  */
+
+import { errorMessage, errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import type { BackupSettings } from './options.ts'
 
 export type Step = 'start' | 'log' | 'base' | 'drill' | 'retention'
@@ -24,30 +27,39 @@ export interface BackupStatus {
   update(progress: Progress): void
   failed(step: Step, error: unknown): void
   succeeded(step: Step): void
+  /** Warns of an upload that hangs. It may only be large, so that is no failure of a step. */
+  watch<Result>(call: Promise<Result>): Promise<Result>
   /** The last error of each step that fails now. */
   readonly failures: ReadonlyMap<Step, unknown>
   snapshot(): object
 }
 
-const messageOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error)
-
-export function backupStatus({ observer }: HoldfastNode, settings: BackupSettings): BackupStatus {
+export function backupStatus(node: HoldfastNode, settings: BackupSettings): BackupStatus {
   const { name, everyMs, logEveryMs, retainMs } = settings
   const failures = new Map<Step, unknown>()
+  const uploads = outage(node, { task: `log upload of backup "${name}"` })
   const known: Progress = {}
   return {
     failures,
     update: (progress) => void Object.assign(known, progress),
     failed(step, error) {
       failures.set(step, error)
-      observer.count('backupFailures', { name, step })
-      observer.event('backupFailed', { name, step, error: messageOf(error) })
+      node.observer.count('backupFailures', { name, step })
+      // Each failure is reported: the steps back off by themselves, and two failures rarely have one cause.
+      node.observer.event('backupFailed', { name, step, ...errorFields(error) })
     },
-    succeeded: (step) => void failures.delete(step),
+    succeeded(step) {
+      if (!failures.delete(step)) return
+      node.observer.event('backgroundRecovered', { task: `step ${step} of backup "${name}"`, name, step })
+    },
+    async watch(call) {
+      const result = await uploads.watch(call)
+      uploads.recovered()
+      return result
+    },
     snapshot: () => ({
       ...{ name, everyMs, logEveryMs, retainMs, ...known },
-      failures: [...failures].map(([step, error]) => ({ step, error: messageOf(error) })),
+      failures: [...failures].map(([step, error]) => ({ step, error: errorMessage(error) })),
     }),
   }
 }

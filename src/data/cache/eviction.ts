@@ -2,9 +2,12 @@
  * Eviction policies of the near tier: least recently used, and least frequently used with ageing. The second is W-TinyLFU
  * (Einziger, Friedman and Manes, ACM Transactions on Storage, 2017) with a plain LRU as its main part.
  */
+
 import { LRUCache } from 'lru-cache'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { frequencySketch } from './frequency-sketch.ts'
 
 export interface EvictionOptions {
@@ -15,6 +18,11 @@ export interface EvictionOptions {
 export interface Eviction extends EvictionOptions {
   readonly eviction: 'lru' | 'lfu'
 }
+
+const evictionNames = optionNames<EvictionOptions>(
+  { entriesMax: true },
+  { max: 'entriesMax', maxSize: 'entriesMax' },
+)
 
 /** Keeps what was asked for last. */
 export function lru(options: EvictionOptions): Eviction {
@@ -30,7 +38,7 @@ function evictionOf(eviction: Eviction['eviction'], options: EvictionOptions): E
   requireGiven(`options of ${eviction}`, options)
   const made = { eviction, entriesMax: options.entriesMax }
   requireEviction(eviction, made)
-  return made
+  return keepUnknownOptions(`${eviction}()`, options, evictionNames, made)
 }
 
 /** @throws {InvalidArgumentError} */

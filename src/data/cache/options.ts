@@ -11,6 +11,7 @@ import {
   requireOneOf,
 } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
@@ -111,6 +112,7 @@ export function settingsOf<Value>(
   const subject = `the cache "${name}"`
   requireGiven(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, cacheNames)
+  reportKeptOptions(node, options.near)
   requireVersioned(subject, options)
   const { freshMs, near, load, save, saveEveryMs } = options
   requireInteger(`freshMs of ${subject}`, freshMs, 1, retainMaxMs)

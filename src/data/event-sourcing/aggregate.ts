@@ -6,13 +6,7 @@
  * Not promised: anything across keys; one call of `decide`; that a refusal is remembered.
  */
 
-import {
-  CancelledError,
-  ClosedError,
-  InvalidArgumentError,
-  isRefusal,
-  type Refusal,
-} from '../../errors.ts'
+import { CancelledError, InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
 import {
   requireFunction,
   requireGiven,
@@ -23,8 +17,11 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import type { Versioned } from '../../ports/schema.ts'
-import { requireVersioned } from '../../ports/versioned.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { writeQueue } from '../sessions/write-queue.ts'
 import { type EventStore, eventStore } from './event-store.ts'
@@ -32,7 +29,7 @@ import { fold, replayer, type StateDefinition } from './replay.ts'
 
 export interface AggregateOptions<State, Event>
   extends StateDefinition<State, Event>,
-    Versioned<Event> {}
+    VersionedOptions<Event> {}
 
 export type Decided<State> =
   /** `position` is for `wait` of a projection. A repeat gets the position of the first time, and the newest state. */
@@ -59,7 +56,38 @@ export interface Aggregate<State, Event> {
 const eventsMax = 1_000
 const stores = processWide('aggregate.stores', () => new WeakMap<object, unknown>())
 
-/** Defines an aggregate, whose events lie in the node's `database`. Opens nothing. */
+const aggregateNames = optionNames<AggregateOptions<unknown, unknown>>(
+  {
+    schema: true,
+    version: true,
+    upgrade: true,
+    codec: true,
+    initial: true,
+    apply: true,
+    snapshotVersion: true,
+  },
+  { initialState: 'initial', evolve: 'apply', reducer: 'apply' },
+)
+
+const runNames = optionNames<NonNullable<Parameters<Aggregate<unknown, unknown>['run']>[2]>>(
+  { id: true, signal: true },
+  { commandId: 'id', idempotencyKey: 'id' },
+)
+
+/**
+ * Defines an aggregate, whose events are stored in the node's `database`. Opens nothing. Events reach `apply` as JSON leaves
+ * them, so an event with a `Date` needs a `codec`, or a `schema` that converts it.
+ */
+export function aggregate<State, Event>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Event, string>,
+  options: AggregateOptions<State, Event> & PlainJson,
+): Aggregate<State, AsJson<Event>>
+export function aggregate<State, Event>(
+  node: HoldfastNode,
+  name: string,
+  options: AggregateOptions<State, Event>,
+): Aggregate<State, Event>
 export function aggregate<State, Event>(
   node: HoldfastNode,
   name: string,
@@ -69,6 +97,7 @@ export function aggregate<State, Event>(
   requireText('name of the aggregate', name, 100)
   const subject = `the aggregate "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, aggregateNames)
   const { initial, apply, snapshotVersion = 1 } = options
   requireFunction(`apply of ${subject}`, apply)
   requireInteger(`snapshotVersion of ${subject}`, snapshotVersion, 1, 1_000_000)
@@ -97,7 +126,8 @@ function aggregatePart<State, Event>(
 ): Aggregate<State, Event> & Part {
   const { runtime, observer } = node
   const subject = `the aggregate "${name}"`
-  const over = new AbortController()
+  const life = lifecycle(subject)
+  const runSubject = `run() of ${subject}`
   const store = eventStore(node, name, options)
   const replay = replayer(node, name, store, options)
   const inTurn = writeQueue(runtime, `a key of ${subject}`)
@@ -108,7 +138,7 @@ function aggregatePart<State, Event>(
     decide: Decide<State, Event>,
     signal: AbortSignal | undefined,
   ): Promise<Decided<State> | 'conflict'> {
-    over.signal.throwIfAborted()
+    life.signal.throwIfAborted()
     const seen = await replay(key, id)
     if (seen.repeated) return { status: 'committed', state: seen.state, position: seen.repeated }
     const decided = decision(decide, seen.state)
@@ -125,14 +155,12 @@ function aggregatePart<State, Event>(
     return 'conflict'
   }
 
-  const stop = async (): Promise<void> => {
-    over.abort(new ClosedError(`the node stops, and with it ${subject}`))
-  }
   const part: Aggregate<State, Event> & Part = {
     async run(key, decide, runOptions = {}) {
       requireKey(`key of ${subject}`, key)
       requireFunction('decide', decide)
       requireOptions('options', runOptions)
+      checkOptionNames(node, runSubject, runOptions, runNames)
       const { id = runtime.random.id('command'), signal } = runOptions
       requireKey('id', id)
       const end = await observer.span(`aggregate ${name}`, { attributes: { key, id } }, () =>
@@ -143,15 +171,13 @@ function aggregatePart<State, Event>(
     },
     async get(key) {
       requireKey(`key of ${subject}`, key)
-      over.signal.throwIfAborted()
+      life.signal.throwIfAborted()
       return (await replay(key)).state
     },
-    signal: over.signal,
+    ...life.running,
     async start() {
       await store.open()
     },
-    stop,
-    [Symbol.asyncDispose]: stop,
   }
   stores.set(part, store)
   return part
@@ -164,6 +190,7 @@ function decision<State, Event>(
   try {
     const events = decide(state)
     if (isRefusal(events) || (Array.isArray(events) && events.length <= eventsMax)) return events
+    catchRejection(events, () => {}) // the caller gets the error below
     throw new InvalidArgumentError(
       `decide returned ${shownValue(events)}; expected a list of at most ${eventsMax} events or a refusal, and no promise`,
     )

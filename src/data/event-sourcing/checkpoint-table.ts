@@ -6,6 +6,7 @@
  * both rows lock `live` first.
  */
 
+import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type {
   PartAnswer,
@@ -16,6 +17,7 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import type { CrashMark } from './crash-guard.ts'
 import type { Cursor } from './event-store.ts'
 
 /** For each table, the statements that create it under the name given. */
@@ -92,7 +94,16 @@ function* create(
   )
   if (changed === 0) return
   for (const [name, statements] of Object.entries(model.tables)) {
-    for (const text of [statements(names[name] ?? name, names)].flat()) yield sql(text)
+    let texts: readonly string[]
+    try {
+      texts = [statements(names[name] ?? name, names)].flat()
+    } catch (cause) {
+      throw new InvalidArgumentError(
+        `tables.${name} of the projection "${model.path}" threw: ${errorText(cause)}`,
+        { cause },
+      )
+    }
+    for (const text of texts) yield sql(text)
   }
 }
 
@@ -105,6 +116,23 @@ function* drop(model: ModelDefinition, role: Copy['role'], names: string[]): Tra
 export function* createLive(model: ModelDefinition): TransactionPart<void> {
   const { rows } = yield sql(selectCopies, model.path)
   if (copyOf(rows, 'live') === undefined) yield* create(model, 'live', 1)
+}
+
+/** A crash mark is a row under a name of its own, so that no statement about the copies touches it. */
+export const crashMarkOf = ({ path, version }: ModelDefinition): string =>
+  `crashes of version ${version} of ${path}`
+
+export function* writeCrashMark(
+  model: ModelDefinition,
+  mark: CrashMark | undefined,
+): TransactionPart<void> {
+  yield sql('DELETE FROM holdfast_projection WHERE projection = ?', crashMarkOf(model))
+  if (mark === undefined) return
+  yield sql(
+    `INSERT INTO holdfast_projection (projection, role, generation, version, tables, id)
+      VALUES (?, 'crashes', ?, 0, '', ?) ON CONFLICT DO NOTHING`,
+    ...[crashMarkOf(model), mark.crashes, mark.suspect],
+  )
 }
 
 /** Stops the live copy until this transaction ends. @returns both rows. */

@@ -2,6 +2,7 @@
  * The event store of one aggregate: appends with an expected revision, and reads all keys in one order that never changes.
  */
 
+import { errorText } from '../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
   CorruptDataError,
@@ -12,9 +13,8 @@ import {
 } from '../../errors.ts'
 import { requireLength } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Versioned } from '../../ports/schema.ts'
 import type { PartAnswer, PartValue, SqlDialect } from '../../ports/transaction.ts'
-import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
+import { type StoredValue, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { subscribers } from '../../runtime/notifier.ts'
@@ -68,20 +68,20 @@ export function supportedDialect(subject: string, dialect: SqlDialect): keyof ty
 export function eventStore<Event>(
   node: HoldfastNode,
   name: string,
-  options: Versioned<Event>,
+  options: VersionedOptions<Event>,
 ): EventStore<Event> {
   const { clock, timers } = node.runtime
   const subject = `the aggregate "${name}"`
   const path = `${node.namespace}/${name}`
   const topic = `events/${path}`
-  const values = versionedValues(`an event of ${subject}`, options)
+  const values = versionedValues(node, `an event of ${subject}`, options)
   const placeOf = (key: string, revision: number) => ['event', name, key, String(revision)]
   const appended = subscribers()
   let isNotifying = false
 
   function notApplied(cause: unknown): never {
     if (outcomeOf(cause) !== 'unknown') throw cause
-    throw new UnavailableError(`${subject} could not be read: ${cause}`, { cause })
+    throw new UnavailableError(`${subject} could not be read: ${errorText(cause)}`, { cause })
   }
   const open = openedOnce(async () => {
     const database = await node.port('database').catch(notApplied)

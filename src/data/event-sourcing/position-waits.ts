@@ -51,6 +51,7 @@ export function positionWaits(
           if ((await looking) >= position) return
         }
       } catch (error) {
+        // Any other failure ends in the caller's timeout, and the projector reports the outage.
         if (outcomeOf(error) === 'invalid') throw error
       }
       await wakes.wait({ timeoutMs: grownMs(looks, round), signal: ended })

@@ -5,9 +5,9 @@
  * An event that fails stops the projection; none is passed over.
  * Not promised: one call of `apply`, since a transaction can roll back. So it must do nothing outside `tx`.
  */
-import { ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+
+import { type ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import {
-  drainMsOf,
   requireFunction,
   requireGiven,
   requireInteger,
@@ -16,14 +16,19 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Running, StopOptions, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Aggregate, storeOf } from './aggregate.ts'
 import type { ReadModelTables } from './checkpoint-table.ts'
+import { crashGuard } from './crash-guard.ts'
 import { supportedDialect } from './event-store.ts'
 import { positionWaits } from './position-waits.ts'
 import { follow, type Projector, rebuild } from './projector.ts'
@@ -61,6 +66,16 @@ export interface Projection extends Running {
 /** With the suffix of a rebuild it stays within the 63 characters of Postgres. */
 const tableName = /^[a-z][a-z0-9_]{0,39}$/
 
+const projectionNames = optionNames<ProjectionOptions<unknown, unknown, unknown>>(
+  { from: true, into: true, tables: true, apply: true, version: true, ttlMs: true },
+  { handle: 'apply', handler: 'apply' },
+)
+
+const waitNames = optionNames<NonNullable<Parameters<Projection['wait']>[1]>>({
+  timeoutMs: true,
+  signal: true,
+})
+
 /** Defines a projection. Opens nothing; from `node.start()` on one of all processes that define it applies events. */
 export function projection<Tx, State, Event, Table extends string = never>(
   node: HoldfastNode,
@@ -71,6 +86,7 @@ export function projection<Tx, State, Event, Table extends string = never>(
   requireText('name of the projection', name, 100)
   const subject = `the projection "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, projectionNames)
   const { from, into, apply, tables = {}, version = 1, ttlMs = 10_000 } = options
   const store = storeOf(`from of ${subject}`, from)
   if (typeof into?.session !== 'function') {
@@ -103,8 +119,23 @@ function projectionPart<Tx, Event>(
 ): Projection & Part {
   const { runtime, observer } = node
   const { store, version, ttlMs } = definition
-  const [over, drained] = [new AbortController(), new AbortController()]
-  const model = readModel(node, { ...definition, aborted: drained.signal })
+  const life = lifecycle(`the projection "${name}"`, {
+    drain(drainMs) {
+      withdraw?.()
+      return following && settledWithin(runtime.timers, drainMs, following)
+    },
+    close: (reason) => leases?.close(reason as ClosedError),
+  })
+  const over = life.stopping
+  const task = `projection "${name}"`
+  const health = outage(node, {
+    task,
+    fields: { projection: name },
+    failedEvent: 'projectionFailed',
+    signal: over,
+  })
+  const model = readModel(node, { ...definition, aborted: life.signal })
+  const guard = crashGuard(node, task, model.crashMarks, over)
   const progress = subscribers<number>()
   const projector = {
     node,
@@ -113,23 +144,14 @@ function projectionPart<Tx, Event>(
     ttlMs,
     store,
     model,
-    over: over.signal,
+    over,
+    health,
     moved: progress.notify,
   }
   const reached = positionWaits(projector, progress)
   let leases: LeaseHolder | undefined
   let following: Promise<void> | undefined
   let withdraw: (() => void) | undefined
-
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    const reason = new ClosedError(`the projection "${name}" was stopped`)
-    over.abort(reason)
-    withdraw?.()
-    if (following !== undefined) await settledWithin(runtime.timers, drainMs, following)
-    drained.abort(reason)
-    await leases?.close(reason)
-  }
 
   return {
     async wait(position, options = {}) {
@@ -139,44 +161,42 @@ function projectionPart<Tx, Event>(
         )
       }
       requireOptions('options', options)
+      checkOptionNames(node, `wait() of ${task}`, options, waitNames)
       const { timeoutMs = 30_000, signal } = options
       requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
-      over.signal.throwIfAborted()
+      over.throwIfAborted()
       await reached(position, timeoutMs, signal)
     },
     async rebuild(options = {}) {
       requireOptions('options', options)
+      checkSignalOption(node, `rebuild() of ${task}`, options)
       if (Object.keys(definition.tables).length === 0) {
         throw new ConfigurationError(
           `the projection "${name}" has no tables; expected that option for a rebuild`,
         )
       }
-      over.signal.throwIfAborted()
-      await rebuild(
-        projector,
-        options.signal ? AbortSignal.any([over.signal, options.signal]) : over.signal,
-      )
+      over.throwIfAborted()
+      await rebuild(projector, options.signal ? AbortSignal.any([over, options.signal]) : over)
     },
     role: 'worker',
-    signal: over.signal,
+    ...life.running,
+    signal: over,
     async start() {
       await store.open()
       await model.copies()
       leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })
-      if (over.signal.aborted) return
+      if (over.aborted) return
       withdraw ??= observer.snapshot(`projections/${name}`, () => viewOf(projector))
       following ??= leasedLoop(runtime, {
         leases,
         name: `projection/${name}/${version}`,
-        over: over.signal,
+        over,
         label: 'projection',
-        work: (isHeld, progressed) => follow(projector, isHeld, progressed),
-        failed: (error, retryMs) =>
-          observer.event('projectionFailed', { projection: name, error: String(error), retryMs }),
+        work: (isHeld, progressed) =>
+          guard((guarded) => follow(projector, isHeld, progressed, guarded)),
+        failed: (error, retryMs) => health.failed(error, { retryMs }),
       })
     },
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }
 

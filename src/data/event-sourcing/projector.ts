@@ -1,12 +1,15 @@
 /**
  * The projector: follows the events into the live copy of a read model, or rebuilds another copy from the first event.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { CancelledError, isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { grownMs } from '../../runtime/backoff.ts'
+import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { Copy } from './checkpoint-table.ts'
+import type { GuardedWork } from './crash-guard.ts'
 import type { EventStore, PositionedCommand } from './event-store.ts'
 import type { ReadModel } from './read-model.ts'
 
@@ -18,6 +21,7 @@ export interface Projector {
   readonly store: Pick<EventStore<unknown>, 'read' | 'listen' | 'positionOf'>
   readonly model: ReadModel
   readonly over: AbortSignal
+  readonly health: Outage
   /** The live copy has reached this position. */
   moved(position: number): void
 }
@@ -32,8 +36,9 @@ export async function follow(
   projector: Projector,
   isHeld: () => boolean,
   progressed: () => void,
+  guarded: GuardedWork,
 ): Promise<void> {
-  const { node, name, version, store, over } = projector
+  const { node, name, version, store, over, health } = projector
   const { timers } = node.runtime
   const wakes = notifier(timers)
   const unlisten = await store.listen(wakes.notify)
@@ -44,6 +49,8 @@ export async function follow(
       wakes.clear()
       live ??= await afterPause(projector)
       if (live.version !== version) {
+        await guarded.survived()
+        health.recovered()
         const fields = { projection: name, version, stored: live.version }
         if (!hasWarned) node.observer.event('projectionVersionDiffered', fields)
         hasWarned = true
@@ -51,8 +58,11 @@ export async function follow(
         await sleep(timers, looks.capMs, { signal: over, background: true })
         continue
       }
-      const { commands, isLast } = await store.read(live)
-      if (commands.length > 0) live = await applyUpToFailure(projector, live, commands)
+      const { commands, isLast } = await health.watch(store.read(live))
+      if (guarded.isCareful) live = await applyOneByOne(projector, live, commands, guarded)
+      else if (commands.length > 0) live = await applyUpToFailure(projector, live, commands)
+      await guarded.survived()
+      health.recovered()
       progressed()
       emptyLooks = commands.length > 0 ? 1 : emptyLooks + 1
       if (isLast && live !== undefined) {
@@ -65,14 +75,30 @@ export async function follow(
 }
 
 /** Waits for the swap that a rebuild has announced, but no longer than `ttlMs`: its process may have died. */
-async function afterPause({ node, model, ttlMs, over }: Projector): Promise<Copy> {
+async function afterPause({ node, model, ttlMs, over, health }: Projector): Promise<Copy> {
   const { clock, timers } = node.runtime
   const endMs = clock.monotonicMs() + ttlMs
   for (;;) {
-    const { live } = await model.copies()
+    const { live } = await health.watch(model.copies())
     if (!live.isPaused || clock.monotonicMs() >= endMs) return live
     await sleep(timers, looks.baseMs, { signal: over, background: true })
   }
+}
+
+/** After crashes: all commands before the one that kills the process are applied, and that one is named. */
+async function applyOneByOne(
+  projector: Projector,
+  from: Copy,
+  commands: readonly PositionedCommand[],
+  guarded: GuardedWork,
+): Promise<Copy | undefined> {
+  let live: Copy | undefined = from
+  for (const command of commands) {
+    await guarded.name(`command ${command.id} of ${command.key}`)
+    live = await applyUpToFailure(projector, live, [command])
+    if (live === undefined) break
+  }
+  return live
 }
 
 /** Halves a batch that fails, so that all commands before a poison event are applied and the event is named. */
@@ -96,7 +122,7 @@ async function applyUpToFailure(
     if (isBusy || projector.over.aborted || outcomeOf(error) === 'unknown') throw error
     if (commands.length === 1) {
       const { key, id } = first
-      observer.event('projectionBlocked', { ...labels, key, id, error: String(error) })
+      observer.event('projectionBlocked', { ...labels, key, id, ...errorFields(error) })
       throw error
     }
     const half = commands.length >> 1

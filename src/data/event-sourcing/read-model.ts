@@ -1,6 +1,7 @@
 /**
  * The read model of a projection: applies a batch of events and moves the checkpoint in one transaction.
  */
+import { describeError, errorText } from '../../errors/describe-error.ts'
 import {
   CorruptDataError,
   InvalidArgumentError,
@@ -10,12 +11,14 @@ import {
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
+import { isolated } from '../../runtime/lifecycle/async-context.ts'
 import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
   advance,
   type Copy,
   copyOf,
+  crashMarkOf,
   createLive,
   createNext,
   guardLive,
@@ -26,7 +29,9 @@ import {
   selectCopies,
   swap,
   tableNames,
+  writeCrashMark,
 } from './checkpoint-table.ts'
+import type { CrashMarks } from './crash-guard.ts'
 import type { EventStore, PositionedCommand } from './event-store.ts'
 
 export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
@@ -39,6 +44,7 @@ export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
 }
 
 export interface ReadModel {
+  readonly crashMarks: CrashMarks
   copies(): Promise<{ readonly live: Copy; readonly next: Copy | undefined }>
   /** @param discarded a generation that must not be continued. @returns the generation that is built. */
   beginRebuild(discarded?: number): Promise<number>
@@ -104,6 +110,14 @@ export function readModel<Tx, Event>(
   }
 
   return {
+    crashMarks: {
+      async read() {
+        await open()
+        const [row] = await query(selectCopies, crashMarkOf(model))
+        return row && { crashes: Number(row.generation), suspect: String(row.id) }
+      },
+      write: (mark) => transact((tx) => joined(tx, writeCrashMark(model, mark))),
+    },
     async copies() {
       await open()
       const rows = await query(selectCopies, path)
@@ -131,7 +145,7 @@ export function readModel<Tx, Event>(
         if (!(yield* joined(tx, advance(model, copy, moved)))) return undefined
         const check = copy.role === 'next' ? yield* joined(tx, guardLive(model)) : undefined
         for (const { key, events } of batch) {
-          for (const event of events) yield model.apply(tx, event, key, names)
+          for (const event of events) yield applied(() => model.apply(tx, event, key, names))
         }
         if (check !== undefined) yield* joined(tx, check)
         if (live === undefined) return moved
@@ -146,13 +160,28 @@ export function readModel<Tx, Event>(
   }
 }
 
+/** Whatever `apply` throws, the transaction rolls back: the outcome of a call inside it says nothing about the commit. */
+function applied(apply: () => unknown): unknown {
+  function rolledBack(cause: unknown): never {
+    if (!isHoldfastError(cause) || cause.outcome !== 'unknown') throw cause
+    throw new UnavailableError(`the read model was not changed: ${errorText(cause)}`, { cause })
+  }
+  try {
+    const result = isolated(apply)
+    const isPending = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
+    return isPending ? Promise.resolve(result).catch(rolledBack) : result
+  } catch (cause) {
+    return rolledBack(cause)
+  }
+}
+
 /** Errors of the client and of `apply` come before the commit. */
 function failed(cause: unknown): never {
   if (isHoldfastError(cause)) throw cause
   // Postgres: a mistake in a statement, or a view that depends on a table.
-  const isMistake = /^(42|2B)...$/.test(String((cause as { code?: unknown } | null)?.code))
+  const isMistake = /^(42|2B)...$/.test(describeError(cause).code ?? '')
   const Failure = isMistake ? InvalidArgumentError : UnavailableError
-  throw new Failure(`the read model was not changed: ${cause}`, { cause })
+  throw new Failure(`the read model was not changed: ${errorText(cause)}`, { cause })
 }
 
 function* statement(

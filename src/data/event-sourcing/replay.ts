@@ -2,9 +2,11 @@
  * Replay: the state of a key from its snapshot and the events after it. A snapshot is only a shortcut, so one that cannot
  * be read or written fails no command.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireLength, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { EventStore } from './event-store.ts'
 import { pageMax, readStream, saveSnapshot } from './event-tables.ts'
 
@@ -42,7 +44,7 @@ export function replayer<State, Event>(
   const placeOf = (key: string, revision: number) =>
     ['snapshot', name, key, snapshotVersion, revision].map(String)
   const failed = (key: string, error: unknown): void =>
-    observer.event('aggregateSnapshotFailed', { aggregate: name, key, error: String(error) })
+    observer.event('aggregateSnapshotFailed', { aggregate: name, key, ...errorFields(error) })
 
   async function save(key: string, revision: number, state: State): Promise<void> {
     const text = JSON.stringify(state, losslessly)
@@ -94,7 +96,7 @@ export function fold<State, Event>(
 ): State {
   return events.reduce((state, event) => {
     const next = apply(state, event)
-    if (next !== undefined && !(next instanceof Promise)) return next
+    if (next !== undefined && !catchRejection(next, () => {})) return next
     throw new InvalidArgumentError(
       `apply returned ${next === undefined ? next : 'a promise'}; expected the next state`,
     )

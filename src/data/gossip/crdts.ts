@@ -2,8 +2,10 @@
  * Conflict-free replicated data types (CRDTs) as users see them: JSON values in, checked arguments, copies out.
  * A write throws `limit-exceeded` if it would grow the state beyond 32 MiB.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { LwwMapReplica, OrSetReplica, PnCounterReplica } from '../../protocols/crdt/crdts.ts'
 import { keyLengthMax, valueLengthMax } from '../../protocols/crdt/entry.ts'
@@ -16,10 +18,10 @@ export interface Crdt<State> {
 }
 
 /** Items are JSON of up to 1_024 characters, compared by value. An addition wins over a concurrent deletion. */
-export interface OrSet<Item> {
-  add(item: Item): void
-  delete(item: Item): void
-  has(item: Item): boolean
+export interface OrSet<Item, Input = Item> {
+  add(item: Input | Item): void
+  delete(item: Input | Item): void
+  has(item: Input | Item): boolean
   /** In the same order on all replicas. */
   values(): readonly Item[]
 }
@@ -32,28 +34,31 @@ export interface PnCounter {
 }
 
 /** Keys have up to 1_024 characters, values up to 65_536 as JSON. Of two concurrent writes to a key, one is lost. */
-export interface LwwMap<Value> {
-  set(key: string, value: Value): void
+export interface LwwMap<Value, Input = Value> {
+  set(key: string, value: Input | Value): void
   get(key: string): Value | undefined
   delete(key: string): void
   /** Sorted. */
   keys(): readonly string[]
 }
 
+/** Gets what is to be stored, and its JSON. */
+type BeforeWrite = (value?: unknown, text?: string) => void
+
 export interface ReplicatedCrdt<State> extends Crdt<State> {
   /** @param beforeWrite refuses a write by throwing. */
-  replicate(settings: ReplicaSettings, beforeWrite: () => void): { state: State; replica: Replica }
+  replicate(settings: ReplicaSettings, beforeWrite: BeforeWrite): { state: State; replica: Replica }
 }
 
 function crdtOf<Kind extends Replica, State>(
   crdt: string,
   Type: new (settings: ReplicaSettings) => Kind,
-  wrap: (replica: Kind, writable: () => Kind) => State,
+  wrap: (replica: Kind, writable: (...written: Parameters<BeforeWrite>) => Kind) => State,
 ): ReplicatedCrdt<State> {
-  function replicate(settings: ReplicaSettings, beforeWrite: () => void) {
+  function replicate(settings: ReplicaSettings, beforeWrite: BeforeWrite) {
     const replica = new Type(settings)
-    const state = wrap(replica, () => {
-      beforeWrite()
+    const state = wrap(replica, (value, text) => {
+      beforeWrite(value, text)
       return replica
     })
     return { state, replica }
@@ -84,7 +89,10 @@ const sets = crdtOf(
   'orSet',
   OrSetReplica,
   (replica, writable): OrSet<unknown> => ({
-    add: (item) => writable().add(itemOf(item)),
+    add(item) {
+      const text = itemOf(item)
+      writable(item, text).add(text)
+    },
     delete: (item) => writable().delete(itemOf(item)),
     has: (item) => replica.has(itemOf(item)),
     values: () => replica.values().map((text) => JSON.parse(text)),
@@ -107,8 +115,10 @@ const maps = crdtOf(
   'lwwMap',
   LwwMapReplica,
   (replica, writable): LwwMap<unknown> => ({
-    set: (key, value) =>
-      writable().set(keyOf(key), textOf('value of the map', value, valueLengthMax)),
+    set(key, value) {
+      const text = textOf('value of the map', value, valueLengthMax)
+      writable(value, text).set(keyOf(key), text)
+    },
     get(key) {
       const text = replica.get(keyOf(key))
       return text === undefined ? undefined : JSON.parse(text)
@@ -119,6 +129,8 @@ const maps = crdtOf(
 )
 
 /** An observed-remove set. */
+export function orSet<Item>(...none: IfJsonChanges<Item, []>): Crdt<OrSet<AsJson<Item>, Item>>
+export function orSet<Item>(): Crdt<OrSet<Item>>
 export function orSet<Item>(): Crdt<OrSet<Item>> {
   return sets as Crdt<OrSet<Item>>
 }
@@ -129,6 +141,8 @@ export function pnCounter(): Crdt<PnCounter> {
 }
 
 /** A last-writer-wins map. */
+export function lwwMap<Value>(...none: IfJsonChanges<Value, []>): Crdt<LwwMap<AsJson<Value>, Value>>
+export function lwwMap<Value>(): Crdt<LwwMap<Value>>
 export function lwwMap<Value>(): Crdt<LwwMap<Value>> {
   return maps as Crdt<LwwMap<Value>>
 }

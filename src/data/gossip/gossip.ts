@@ -5,6 +5,7 @@
  * Not promised: durability. The state is in memory only, so a change that no other process has yet dies with this one.
  * Changes of different keys arrive in any order.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   drainMsOf,
@@ -15,6 +16,8 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkJson } from '../../ports/values/stored-values.ts'
 import { observedPart } from '../../primitives/registration/observed-part.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Crdt, ReplicatedCrdt } from './crdts.ts'
@@ -40,6 +43,11 @@ export interface GossipedState<State> extends Running {
 const loadHost = lazyModule(() => import('./gossip-host.ts'))
 const dayMs = 86_400_000
 
+const gossipNames = optionNames<GossipOptions<unknown>>(
+  { state: true, everyMs: true, retainMs: true },
+  { interval: 'everyMs', intervalMs: 'everyMs' },
+)
+
 export function gossip<State>(
   node: HoldfastNode,
   name: string,
@@ -49,6 +57,7 @@ export function gossip<State>(
   requireText('name of the gossip', name, 100)
   const subject = `gossip "${name}"`
   requireGiven(`options of the ${subject}`, options)
+  checkOptionNames(node, subject, options, gossipNames)
   const { everyMs = 200, retainMs = 7 * dayMs } = options
   const crdt = options.state as ReplicatedCrdt<State>
   if (typeof crdt?.replicate !== 'function') {
@@ -63,9 +72,11 @@ export function gossip<State>(
     const { random, clock } = node.runtime
     const id = random.id('gossip-replica').slice(0, 16)
     const wallMs = () => Math.max(0, Math.floor(clock.wallMs()))
-    const { state, replica } = crdt.replicate({ id, wallMs, retainMs }, () =>
-      part.signal.throwIfAborted(),
-    )
+    const { state, replica } = crdt.replicate({ id, wallMs, retainMs }, (value, text) => {
+      part.signal.throwIfAborted()
+      if (text !== undefined) checkJson(node, valueSubject, value, text)
+    })
+    const valueSubject = `a value of the ${subject}`
     let drainMs = 0
     const part = observedPart(node, {
       subject,

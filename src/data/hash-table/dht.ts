@@ -6,14 +6,9 @@
  * Not promised: durability, agreement during a partition, or a hit while many more processes join than there were.
  * Keep here only what you can make again.
  */
+
+import { DeadlineExceededError, LimitExceededError, OutcomeUnknownError } from '../../errors.ts'
 import {
-  ClosedError,
-  DeadlineExceededError,
-  LimitExceededError,
-  OutcomeUnknownError,
-} from '../../errors.ts'
-import {
-  drainMsOf,
   requireGiven,
   requireInteger,
   requireLength,
@@ -21,23 +16,27 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Running, StopOptions, Waiting } from '../../ports/node.ts'
-import type { Versioned } from '../../ports/schema.ts'
-import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
+import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled, untilAborted } from '../cache/single-flight.ts'
 import type { HashTableMember } from './member.ts'
 
 const memberCode = lazyModule(() => import('./member.ts'))
 
-export interface DhtOptions<Value> extends Versioned<Value> {
+export interface DhtOptions<Value, Input = unknown> extends VersionedOptions<Value, Input> {
   /** How many processes keep each value. 1 to 16. */
   readonly copies: number
   /** How long a value is kept after its `set`. 1 to 31_622_400_000 (366 days). Default 86_400_000 (one day). */
   readonly retainMs?: number
 }
 
-export interface Dht<Value> extends Running {
+export interface Dht<Value, Input = Value> extends Running {
   /**
    * @param key 1 to 200 characters.
    * @returns `undefined`: none of the closest processes that answered has it.
@@ -50,11 +49,26 @@ export interface Dht<Value> extends Running {
    * @throws {OutcomeUnknownError} too few have confirmed. The value may be read all the same.
    * @throws {LimitExceededError} the closest processes are full.
    */
-  set(key: string, value: Value): Promise<void>
+  set(key: string, value: Input): Promise<void>
 }
+
+const dhtNames = optionNames<DhtOptions<unknown>>(
+  { schema: true, version: true, upgrade: true, codec: true, copies: true, retainMs: true },
+  { ttl: 'retainMs', ttlMs: 'retainMs', replicas: 'copies' },
+)
 
 /** Defines a hash table. This process takes part from `node.start()` or its first call on, until it stops. */
 export function dht<Value = unknown>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Value, string>,
+  options: DhtOptions<Value> & PlainJson,
+): Dht<AsJson<Value>, Value>
+export function dht<Value = unknown, Input = Value>(
+  node: HoldfastNode,
+  name: string,
+  options: DhtOptions<Value, Input>,
+): Dht<Value, Input>
+export function dht<Value>(
   node: HoldfastNode,
   name: string,
   options: DhtOptions<Value>,
@@ -63,6 +77,7 @@ export function dht<Value = unknown>(
   requireText('name of the hash table', name, 100)
   const subject = `the hash table "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, dhtNames)
   const { copies, retainMs = 86_400_000 } = options
   requireInteger(`copies of ${subject}`, copies, 1, 16)
   requireInteger(`retainMs of ${subject}`, retainMs, 1, 31_622_400_000)
@@ -77,21 +92,16 @@ function dhtPart<Value>(
 ): Dht<Value> & Part {
   const { copies, retainMs } = options
   const subject = `the hash table "${name}"`
-  const values = versionedValues(`a value of ${subject}`, options)
-  const over = new AbortController()
+  const values = versionedValues(node, `a value of ${subject}`, options)
   const labels = { table: name }
-  let opening: Promise<HashTableMember> | undefined
-  let stopping: Promise<void> | undefined
+  const opened = openOnce(async () => (await memberCode()).openMember(node, name, copies))
+  const life = lifecycle(subject, {
+    drain: async (drainMs) => (await opened.settled())?.leave(drainMs),
+  })
 
   function open(): Promise<HashTableMember> {
-    if (stopping !== undefined) throw new ClosedError(`${subject} was stopped`)
-    opening ??= memberCode()
-      .then(({ openMember }) => openMember(node, name, copies))
-      .catch((error: unknown) => {
-        opening = undefined
-        throw error
-      })
-    return opening
+    life.stopping.throwIfAborted()
+    return opened()
   }
 
   async function read(key: string): Promise<Value | undefined> {
@@ -106,22 +116,11 @@ function dhtPart<Value>(
     )
   }
 
-  async function leave(drainMs: number): Promise<void> {
-    const member = await opening?.catch(() => undefined)
-    await member?.leave(drainMs)
-    over.abort(new ClosedError(`${subject} was stopped`))
-  }
-
-  async function stop(given?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(given)
-    stopping ??= leave(drainMs)
-    await stopping
-  }
-
   return {
     async get(key, waiting) {
       requireText('key', key, 200)
       requireOptions('options', waiting)
+      checkSignalOption(node, subject, waiting)
       if (waiting?.signal?.aborted) throw cancelled(waiting.signal)
       return untilAborted(read(key), waiting?.signal)
     },
@@ -139,11 +138,9 @@ function dhtPart<Value>(
         `only ${holders.length} of the processes of ${subject} confirmed the value; expected ${member.majority()}`,
       )
     },
-    signal: over.signal,
+    ...life.running,
     async start() {
       await open()
     },
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }

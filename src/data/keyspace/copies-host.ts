@@ -1,12 +1,14 @@
 /**
  * The host of a keyspace's machines: gives them peers and a file, and turns their answers into promises.
  */
+
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { hostMachine } from '../../primitives/peers/machine-host.ts'
 import type { Answer, KeyspaceMachine, Request, Stored } from '../../protocols/keyspace/contract.ts'
 import { keyspaceMachine } from '../../protocols/keyspace/keyspace.ts'
 import type { Vector } from '../../protocols/keyspace/vector.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import type { CopiesDefinition } from './copies.ts'
@@ -85,6 +87,11 @@ async function hostOf(
   const { clock, timers } = node.runtime
   const calls = new Map<number, { answer(answer: Answer): void; cancel(): void }>()
   const hash = textHash(undefined)
+  const writes = outage(node, {
+    task: `file of ${kind} "${name}"`,
+    fields: { kind, name },
+    failedEvent: 'copyNotWritten',
+  })
   let isClosed = false
   let ids = 0
 
@@ -92,10 +99,11 @@ async function hostOf(
     while (!isClosed) {
       try {
         await file?.write(shard, stored)
+        writes.recovered()
         break
       } catch (error) {
         if (isClosed) return
-        node.observer.event('copyNotWritten', { kind, name, error: String(error) })
+        writes.failed(error)
         if (outcomeOf(error) === 'invalid') return failed(error)
         await sleep(timers, everyMs, { background: true })
       }

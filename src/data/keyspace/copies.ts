@@ -2,18 +2,19 @@
  * Replicated storage as a part of a node, beneath keyspaces, replicated sessions and the copies of a cache. It loads the
  * protocol at the first use, bounds the calls, and says of each failure whether it happened.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import {
-  ClosedError,
   LimitExceededError,
   OutcomeUnknownError,
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { drainMsOf } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { Answer, KeyspaceSettings, Request } from '../../protocols/keyspace/contract.ts'
 import { type Vector, zeroVector } from '../../protocols/keyspace/vector.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { cancelled, untilAborted } from '../cache/single-flight.ts'
 import type { CopiesHost } from './copies-host.ts'
@@ -48,38 +49,35 @@ const callsMax = 10_000
 
 export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Copies {
   const subject = `the ${definition.kind} "${definition.name}"`
-  const over = new AbortController()
   const inFlight = new Set<Promise<Answer>>()
-  let host: CopiesHost | undefined
-  let opening: Promise<CopiesHost> | undefined
-  let stopping: Promise<void> | undefined
-  let closed: unknown
-
-  function open(): Promise<CopiesHost> {
-    if (closed) throw closed
-    opening ??= hostCode()
-      .then(async ({ openCopies }) => {
-        host = await openCopies(node, definition, (error) => void end(error, 0).catch(() => {}))
-        return host
-      })
-      .catch((cause: unknown) => {
-        opening = undefined
-        if (outcomeOf(cause) !== 'unknown') throw cause
-        throw new UnavailableError(`${subject} could not be opened: ${cause}`, { cause })
-      })
-    return opening
-  }
-
-  function end(reason: unknown, drainMs: number): Promise<void> {
-    closed ??= reason
-    stopping ??= (async () => {
+  const life = lifecycle(subject, {
+    async drain(drainMs) {
       const { clock, timers } = node.runtime
       const untilMs = clock.monotonicMs() + drainMs
-      await opening?.catch(() => {})
+      const host = await opened.settled()
       await settledWithin(timers, drainMs, Promise.allSettled(inFlight))
       await host?.close(untilMs - clock.monotonicMs())
-    })().finally(() => over.abort(closed))
-    return stopping
+    },
+  })
+  const { stopping } = life
+  const opened = openOnce<CopiesHost>(async () => {
+    try {
+      const { openCopies } = await hostCode()
+      // The host has reported the error, and every later call gets it.
+      return await openCopies(
+        node,
+        definition,
+        (error) => void life.end(error as Error).catch(() => {}),
+      )
+    } catch (cause) {
+      if (outcomeOf(cause) !== 'unknown') throw cause
+      throw new UnavailableError(`${subject} could not be opened: ${errorText(cause)}`, { cause })
+    }
+  })
+
+  function open(): Promise<CopiesHost> {
+    stopping.throwIfAborted()
+    return opened()
   }
 
   function errorOf({ status }: Answer, signal: AbortSignal | undefined): unknown {
@@ -88,21 +86,24 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
     if (status === 'unknown')
       return new OutcomeUnknownError(`too few copies of ${subject} have confirmed the write`)
     if (signal?.aborted) return cancelled(signal)
-    const awaited = host?.awaited().join(', ')
+    const awaited = opened.current?.awaited().join(', ')
     const reason = awaited ? `; the copy here is new, and waits to hear from ${awaited}` : ''
-    return closed ?? new UnavailableError(`too few current copies of ${subject} answer${reason}`)
+    return (
+      stopping.reason ??
+      new UnavailableError(`too few current copies of ${subject} answer${reason}`)
+    )
   }
 
-  const part: Copies = {
+  return {
     async call(request, { signal, atLeast, shard: given } = {}) {
       if (signal?.aborted) throw cancelled(signal)
-      const opened = host ?? (await untilAborted(open(), signal))
-      if (closed) throw closed
+      const host = opened.current ?? (await untilAborted(open(), signal))
+      stopping.throwIfAborted()
       if (inFlight.size >= callsMax)
         throw new LimitExceededError(`${callsMax} calls of ${subject} are in flight already`)
-      const shard = given ?? opened.shardOf(request.key)
+      const shard = given ?? host.shardOf(request.key)
       const asked = atLeast === undefined ? request : { ...request, atLeast: atLeast[shard] }
-      const answering = opened.request(shard, asked, signal)
+      const answering = host.request(shard, asked, signal)
       inFlight.add(answering)
       const answer = await answering
       inFlight.delete(answering)
@@ -110,13 +111,10 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
       throw errorOf(answer, signal)
     },
     position: () =>
-      host?.position() ?? shardsOf(definition).map(({ length }) => zeroVector(length)),
-    signal: over.signal,
+      opened.current?.position() ?? shardsOf(definition).map(({ length }) => zeroVector(length)),
+    ...life.running,
     start: async () => void (await open()),
-    stop: async (options) => end(new ClosedError(`${subject} was stopped`), drainMsOf(options)),
-    [Symbol.asyncDispose]: () => part.stop(),
   }
-  return part
 }
 
 /** As a part of its own, for a feature that has one already. */

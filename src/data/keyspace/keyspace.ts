@@ -6,6 +6,7 @@
  * sees all that its process has read or written, with their causes. Copies converge, and a deleted value does not return.
  * Not promised: that a weaker write outlives the one disk that has it, unless `quorum.write` asks for more.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -19,16 +20,20 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
-import type { Versioned } from '../../ports/schema.ts'
-import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import type { Answer, Consistency } from '../../protocols/keyspace/contract.ts'
 import { isVector, type Vector } from '../../protocols/keyspace/vector.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type Copies, copiesPart } from './copies.ts'
 import { type CopiesOptions, placementOf } from './placement.ts'
 
 export type { Consistency }
 
-export interface KeyspaceOptions<Value> extends Versioned<Value>, CopiesOptions {
+export interface KeyspaceOptions<Value, Input = unknown>
+  extends VersionedOptions<Value, Input>,
+    CopiesOptions {
   /** Where a member keeps its file. */
   readonly folder: string
   /** Of the calls that name none. */
@@ -50,14 +55,14 @@ export interface KeyspaceCallOptions extends Waiting {
 }
 
 /** A key has 1 to 512 characters, and a value is JSON of at most 262_144. */
-export interface Keyspace<Value> extends Running {
+export interface Keyspace<Value, Input = Value> extends Running {
   get(key: string, options?: KeyspaceCallOptions): Promise<Value | undefined>
   /** Replaces all that the answering copy has. @throws `outcome-unknown`: it may still take effect. */
-  set(key: string, value: Value, options?: KeyspaceCallOptions): Promise<void>
+  set(key: string, value: Input, options?: KeyspaceCallOptions): Promise<void>
   /** Replaces only what `change` was given, and leaves the rest to `merge`. Not with `linearizable`. */
   update(
     key: string,
-    change: (value: Value | undefined) => Value,
+    change: (value: Value | undefined) => Input,
     options?: KeyspaceCallOptions,
   ): Promise<void>
   delete(key: string, options?: KeyspaceCallOptions): Promise<void>
@@ -68,7 +73,45 @@ export interface Keyspace<Value> extends Running {
 const weaker = ['causal', 'session', 'eventual']
 const consistencies = ['linearizable', ...weaker]
 
+const keyspaceNames = optionNames<KeyspaceOptions<unknown>>(
+  {
+    schema: true,
+    version: true,
+    upgrade: true,
+    codec: true,
+    members: true,
+    copies: true,
+    folder: true,
+    consistency: true,
+    quorum: true,
+    merge: true,
+    timeoutMs: true,
+    sizeMax: true,
+  },
+  { replicas: 'copies', replicationFactor: 'copies' },
+)
+
+const quorumNames = optionNames<NonNullable<KeyspaceOptions<unknown>['quorum']>>(
+  { read: true, write: true },
+  { r: 'read', w: 'write' },
+)
+
+const callNames = optionNames<KeyspaceCallOptions>(
+  { consistency: true, atLeast: true, signal: true },
+  { position: 'atLeast' },
+)
+
 /** Defines a keyspace. Opens nothing; a member serves from `node.start()` on. @param name 1 to 60 characters. */
+export function keyspace<Value>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Value, string>,
+  options: KeyspaceOptions<AsJson<Value>> & PlainJson,
+): Keyspace<AsJson<Value>, Value>
+export function keyspace<Value, Input = Value>(
+  node: HoldfastNode,
+  name: string,
+  options: KeyspaceOptions<Value, Input>,
+): Keyspace<Value, Input>
 export function keyspace<Value>(
   node: HoldfastNode,
   name: string,
@@ -78,6 +121,8 @@ export function keyspace<Value>(
   requireText('name of the keyspace', name, 60)
   const subject = `the keyspace "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, keyspaceNames)
+  checkOptionNames(node, `quorum of ${subject}`, options.quorum, quorumNames)
   const placement = placementOf(subject, options)
   const { folder, quorum, merge, sizeMax, timeoutMs = 5_000 } = options
   requireText(`folder of ${subject}`, folder, 1_000)
@@ -94,17 +139,19 @@ export function keyspace<Value>(
   const settings = { folder, quorum, sizeMax, timeoutMs, keepsSiblings: merge !== undefined }
   const definition = { kind: 'keyspace', name, ...placement, ...settings }
   return node.part('keyspace', name, options, () =>
-    keyspacePart(subject, options, copiesPart(node, definition)),
+    keyspacePart(node, subject, options, copiesPart(node, definition)),
   )
 }
 
 function keyspacePart<Value>(
+  node: HoldfastNode,
   subject: string,
   options: KeyspaceOptions<Value>,
   { call, position, ...part }: Copies,
 ): Keyspace<Value> & Part {
   const valueSubject = `a value of ${subject}`
-  const values = versionedValues(valueSubject, options)
+  const callSubject = `a call of ${subject}`
+  const values = versionedValues(node, valueSubject, options)
   const { merge = (latest: Value) => latest } = options
 
   function parsePosition(text: string): readonly Vector[] {
@@ -122,6 +169,7 @@ function keyspacePart<Value>(
   function checked(key: string, given: KeyspaceCallOptions | undefined, allowed = consistencies) {
     requireText('key', key, 512)
     requireOptions('options of the call', given)
+    checkOptionNames(node, callSubject, given, callNames)
     const { consistency = options.consistency, signal, atLeast } = given ?? {}
     requireOneOf('consistency', consistency, allowed)
     return {
@@ -132,7 +180,7 @@ function keyspacePart<Value>(
   }
 
   async function encode(value: Value): Promise<string> {
-    if (value instanceof Promise)
+    if (catchRejection(value, () => {}))
       throw new InvalidArgumentError(`${valueSubject} is a promise; expected a JSON value`)
     const text = JSON.stringify(await values.store(value))
     requireLength(valueSubject, text, 262_144)

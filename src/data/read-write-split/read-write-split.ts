@@ -4,6 +4,7 @@
  * Promised: a read with `atLeast` includes the write that gave the position, in any process.
  * Not promised: that the work of a read runs once, or that two reads without `atLeast` see time go forward.
  */
+
 import {
   requireFunction,
   requireGiven,
@@ -14,6 +15,8 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { draining, inFlight } from '../replication/in-flight.ts'
 import { requireServer, reservedConnection } from '../replication/reserved-connection.ts'
@@ -59,6 +62,16 @@ export interface ReadWriteSplit<Tx> extends Running {
   position(): Promise<string>
 }
 
+const splitNames = optionNames<ReadWriteSplitOptions<unknown>>(
+  { primary: true, replicas: true, lagMaxMs: true, weights: true, primaryReadsMax: true },
+  { write: 'primary', read: 'replicas', master: 'primary' },
+)
+
+const readNames = optionNames<NonNullable<Parameters<ReadWriteSplit<unknown>['read']>[1]>>(
+  { atLeast: true, signal: true },
+  { position: 'atLeast' },
+)
+
 export function readWriteSplit<Tx>(
   node: HoldfastNode,
   name: string,
@@ -68,6 +81,7 @@ export function readWriteSplit<Tx>(
   requireText('name of the read-write split', name, 100)
   const of = `of the read-write split "${name}"`
   requireGiven(`options ${of}`, options)
+  checkOptionNames(node, `the read-write split "${name}"`, options, splitNames)
   const { primary, replicas, lagMaxMs = 1_000, primaryReadsMax = 1_000 } = options
   requireServer(`primary ${of}`, primary, ['postgres', 'mysql'])
   requireList(`replicas ${of}`, replicas, 32)
@@ -94,7 +108,9 @@ function splitPart<Tx>(
   const { name, primary, queries } = settings
   const pool = new ReplicaPool(node, settings)
   const route = readRouter(node, pool, settings, primaryReadsMax)
-  const calls = inFlight(`the read-write split "${name}"`)
+  const subject = `the read-write split "${name}"`
+  const callSubject = `a call of ${subject}`
+  const calls = inFlight(subject)
   const withdraw = observer.snapshot(`replicas/${name}`, () => {
     const nowMs = runtime.clock.monotonicMs()
     return pool.replicas.map(({ name, lag }) => ({
@@ -118,6 +134,7 @@ function splitPart<Tx>(
     async write(work, options) {
       requireFunction('work', work)
       requireOptions('options', options)
+      checkSignalOption(node, callSubject, options)
       return calls.run(options?.signal, async (signal) => {
         const result = await primary.transaction(work, { signal })
         return { result, position: await position() }
@@ -126,10 +143,11 @@ function splitPart<Tx>(
     async read(work, options) {
       requireFunction('work', work)
       requireOptions('options', options)
+      checkOptionNames(node, callSubject, options, readNames)
       const atLeast = options?.atLeast === undefined ? undefined : parsePosition(options.atLeast)
       return calls.run(options?.signal, (signal) => route({ work, atLeast, signal }))
     },
-    ...draining(runtime.timers, calls, () => {
+    ...draining(subject, runtime.timers, calls, () => {
       withdraw()
       pool.close()
     }),

@@ -81,17 +81,25 @@ export function readRouter<Tx>(
 }
 
 /** Query builders put the error of the client into `cause`. */
+function clientErrors(error: unknown): readonly Readonly<Record<string, unknown>>[] {
+  try {
+    return [error, (error as Error | undefined)?.cause].map((one) => {
+      const { code, sqlState = code, errno } = (one ?? {}) as Readonly<Record<string, unknown>>
+      return { sqlState, errno }
+    })
+  } catch {
+    return [] // a getter threw, so it is the user's error, which the caller gets
+  }
+}
+
 const hasSqlState =
   (...states: readonly unknown[]) =>
   (error: unknown): boolean =>
-    [error, (error as Error | undefined)?.cause].some((one) => {
-      const { code, sqlState } = (one ?? {}) as Readonly<Record<string, unknown>>
-      return states.includes(sqlState ?? code)
-    })
+    clientErrors(error).some(({ sqlState }) => states.includes(sqlState))
 
 const isAbortedTransaction = hasSqlState('25P02')
 const isRecoveryConflict = hasSqlState('40001', '40P01')
 const isRefusedWrite = (error: unknown): boolean =>
-  hasSqlState('25006')(error) || (error as { errno?: number } | undefined)?.errno === readOnlyServer
+  hasSqlState('25006')(error) || clientErrors(error)[0]?.errno === readOnlyServer
 /** MariaDB says this first to a user who may not write to a server with `read_only`. */
 const readOnlyServer = 1290

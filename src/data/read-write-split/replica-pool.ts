@@ -1,6 +1,7 @@
 /**
  * A lag-aware pool of replicas: checks each server by a query in a loop of its own, and picks a replica by weight.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
@@ -40,6 +41,7 @@ export class ReplicaPool<Tx> {
   readonly #everyMs: number
   readonly #stops: AbortController[] = []
   readonly #lost = new Set<string>()
+  readonly #lagging = new Set<string>()
   /** Of the last `lagMaxMs`, and never without the newest. */
   #samples: readonly Sample[] = []
   #unansweredSinceMs: number | undefined
@@ -136,8 +138,12 @@ export class ReplicaPool<Tx> {
     const wasInUse = lag.checksMissing === 0
     lag.record(position, samples, runtime.clock.monotonicMs())
     if (position === undefined) reads.abort()
-    else if (wasInUse && lag.checksMissing > 0)
+    else if (wasInUse && lag.checksMissing > 0) {
+      this.#lagging.add(server)
       observer.event('replicaLagged', { name, server, lagMaxMs })
+    } else if (lag.checksMissing === 0 && this.#lagging.delete(server)) {
+      observer.event('replicaCaughtUp', { name, server })
+    }
   }
 
   async #ask(
@@ -153,7 +159,7 @@ export class ReplicaPool<Tx> {
       return position
     } catch (error) {
       if (!this.#lost.has(server) && !this.#isClosed) {
-        observer.event('serverLost', { name, server, error: String(error) })
+        observer.event('serverLost', { name, server, ...errorFields(error) })
       }
       this.#lost.add(server)
       return undefined

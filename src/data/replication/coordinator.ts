@@ -4,8 +4,10 @@
  * A process keeps the lease only while it sees the primary. So one process with a broken network cannot depose a primary
  * that another still reaches. The lease prevents needless elections; safety comes from the terms on the servers.
  */
+
 import type { Permit, Rights } from '../../coordination/lock/rights.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { elect } from './election.ts'
 import type { Survey } from './quorum.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
@@ -48,7 +50,7 @@ export function coordinator(
     const beganMs = clock.monotonicMs()
     const isDue = (term === 0 || vacantMs >= group.ttlMs) && beganMs - electedMs >= group.ttlMs
     if (primary === undefined && !isDue) return release()
-    if (!held?.isHeld()) held = await lease.tryAcquire(group.name)
+    if (!held?.isHeld()) held = await steps.watch(lease.tryAcquire(group.name))
     if (isClosed) return release()
     if (held === undefined || clock.monotonicMs() - beganMs > group.ttlMs) return
     if (primary !== undefined) {
@@ -60,11 +62,15 @@ export function coordinator(
     changed()
   }
 
-  let reportedMs = Number.NEGATIVE_INFINITY
+  const steps = outage(node, {
+    task: `failover of "${group.name}"`,
+    fields: { name: group.name },
+    failedEvent: 'failoverDelayed',
+  })
+  let hasFailed = false
   function report(error: unknown): void {
-    if (isClosed || clock.monotonicMs() - reportedMs < group.ttlMs) return
-    reportedMs = clock.monotonicMs()
-    node.observer.event('failoverDelayed', { name: group.name, error: String(error) })
+    hasFailed = true
+    if (!isClosed) steps.failed(error)
   }
 
   return {
@@ -72,7 +78,9 @@ export function coordinator(
       if (isBusy || isClosed) return
       isBusy = true
       tasks.spawn('failover', async () => {
+        hasFailed = false
         await act(view).catch(report)
+        if (!hasFailed && view.primary !== undefined) steps.recovered()
         isBusy = false
       })
     },

@@ -2,10 +2,11 @@
  * Calls in flight: each has a signal of its own, so that all can be aborted together without a listener for each on one
  * long-lived signal.
  */
+
 import { ClosedError, LimitExceededError } from '../../errors.ts'
-import { drainMsOf } from '../../ports/arguments.ts'
-import type { Running, StopOptions } from '../../ports/node.ts'
+import type { Running } from '../../ports/node.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
 export interface InFlight {
@@ -52,13 +53,17 @@ export function inFlight(subject: string, callsMax = 100_000): InFlight {
 }
 
 /** Stops by draining the calls, and then closes what they used. */
-export function draining(timers: Timers, calls: InFlight, close: () => unknown): Running {
-  const over = new AbortController()
-  async function stop(options?: StopOptions): Promise<void> {
-    await settledWithin(timers, drainMsOf(options), calls.close())
-    calls.abort()
-    over.abort()
-    await close()
-  }
-  return { signal: over.signal, stop, [Symbol.asyncDispose]: stop }
+export function draining(
+  subject: string,
+  timers: Timers,
+  calls: InFlight,
+  close: () => unknown,
+): Running {
+  return lifecycle(subject, {
+    async drain(drainMs) {
+      await settledWithin(timers, drainMs, calls.close())
+      calls.abort()
+    },
+    close,
+  }).running
 }

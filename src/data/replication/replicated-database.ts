@@ -1,10 +1,16 @@
 /**
  * A database that follows its primary, as a part of the node.
  */
+
 import { lock } from '../../coordination/lock/lock.ts'
 import { requireFunction, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
-import { type Database, isolations } from '../../ports/transaction.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import {
+  type Database,
+  type DatabaseTransactionOptions,
+  isolations,
+} from '../../ports/transaction.ts'
 import { observedPart } from '../../primitives/registration/observed-part.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { switchOver } from './election.ts'
@@ -26,6 +32,11 @@ export interface Replication<Tx>
 
 const retryMs = 20
 
+const transactionNames = optionNames<DatabaseTransactionOptions>(
+  { isolation: true, readOnly: true, signal: true },
+  { isolationLevel: 'isolation' },
+)
+
 export function replicatedDatabase<Tx>(
   node: HoldfastNode,
   group: ServerGroup<Tx>,
@@ -34,7 +45,9 @@ export function replicatedDatabase<Tx>(
   const { name, ttlMs } = group
   const lease = lock(node, `replication:${name}`, { ttlMs, fence: false })
   const monitor = new PrimaryMonitor(node, group, lease)
-  const calls = inFlight(`the replication "${name}"`)
+  const subject = `the replication "${name}"`
+  const callSubject = `transaction() of ${subject}`
+  const calls = inFlight(subject)
   const observed = observedPrimary(node, name, monitor)
   const withdraw = observer.snapshot(`replication/${name}`, () => ({
     primary: monitor.route?.primary,
@@ -52,6 +65,7 @@ export function replicatedDatabase<Tx>(
     async transaction(work, options = {}) {
       requireFunction('work', work)
       requireOptions('options', options)
+      checkOptionNames(node, callSubject, options, transactionNames)
       if (options.isolation !== undefined) requireOneOf('isolation', options.isolation, isolations)
       return calls.run(options.signal, async (signal) => {
         for (const endMs = deadlineMs(); ; ) {
@@ -86,7 +100,7 @@ export function replicatedDatabase<Tx>(
           .catch(() => {})
       })
     },
-    ...draining(runtime.timers, calls, async () => {
+    ...draining(subject, runtime.timers, calls, async () => {
       withdraw()
       await Promise.all([monitor.close(), observed.stop()])
     }),

@@ -4,6 +4,7 @@
  * Promised with `confirmedBy` of 1 or more: no failover loses what a transaction that returned has written or read.
  * Not promised: that a former primary becomes a standby by itself. That takes `pg_rewind`, which SQL cannot run.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
@@ -15,6 +16,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { postgresMember } from './postgres-member.ts'
 import { type Replication, replicatedDatabase } from './replicated-database.ts'
@@ -32,6 +34,13 @@ export interface ReplicationOptions<Tx> {
   readonly addresses?: Readonly<Record<string, string>>
 }
 
+const replicationNames = optionNames<ReplicationOptions<unknown>>({
+  servers: true,
+  confirmedBy: true,
+  ttlMs: true,
+  addresses: true,
+})
+
 export function replication<Tx>(
   node: HoldfastNode,
   name: string,
@@ -41,6 +50,7 @@ export function replication<Tx>(
   requireText('name of the replication', name, 80)
   const of = `of the replication "${name}"`
   requireGiven(`options ${of}`, options)
+  checkOptionNames(node, `the replication "${name}"`, options, replicationNames)
   const { servers, ttlMs, addresses = {} } = options
   requireGiven(`servers ${of}`, servers)
   const names = Object.keys(servers).sort()

@@ -2,6 +2,7 @@
  * The health check of a group: asks all servers for their status. A server that was silent last time is not waited for
  * in full, so that it does not slow down its own replacement.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -31,7 +32,7 @@ export function surveyor(
         if (outcomeOf(error) === 'invalid') mistakes.push(error)
         if (silent.has(server) || signal.aborted) return
         silent.add(server)
-        observer.event('serverLost', { name: group.name, server, error: String(error) })
+        observer.event('serverLost', { name: group.name, server, ...errorFields(error) })
       }
     }
     await Promise.all(

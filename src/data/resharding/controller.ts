@@ -2,10 +2,13 @@
  * The controller of a resharding: the owner of its decision. It claims the map, runs the mover until the goal is reached,
  * and turns it back when the resharding is cancelled or cannot succeed. A database that is down is waited for.
  */
+
+import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf, StoreBusyError } from '../../errors.ts'
 import type { End } from '../../ports/durable.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import { grownMs } from '../../runtime/backoff.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
   openMap,
@@ -53,6 +56,12 @@ export async function controlResharding(
   const lost = new AbortController()
   own.heed(() => own.stopped && lost.abort(own.stopped))
   const signal = AbortSignal.any([stopping, lost.signal])
+  const moves = outage(set.node, {
+    task: `resharding of "${set.name}"`,
+    fields: { name: set.name },
+    failedEvent: 'reshardingInterrupted',
+    signal,
+  })
   let overruns = 0
   let failures = 0
 
@@ -69,6 +78,7 @@ export async function controlResharding(
       async moved(buckets) {
         overruns = 0
         failures = 0
+        moves.recovered()
         observer.count('bucketsMoved', { name: set.name }, buckets)
         const bucketsMoved = Math.max(
           0,
@@ -80,8 +90,8 @@ export async function controlResharding(
   }
 
   async function failed(cause: unknown): Promise<void> {
-    const error = (cause instanceof Error ? cause.message : String(cause)).slice(0, 500)
-    observer.event('reshardingInterrupted', { name: set.name, error })
+    const error = errorMessage(cause).slice(0, 500)
+    moves.failed(cause)
     if (cause instanceof PauseExceededError) overruns += 1
     const state = { ...own.state, error }
     if (outcomeOf(cause) !== 'invalid' && overruns < overrunsMax) return own.save(state)
@@ -97,7 +107,8 @@ export async function controlResharding(
         await move(await claimMap(set, own), goalOf(own.state))
         await own.resolve(committed, own.state)
       }
-      return await conclude(set, own, move)
+      await conclude(set, own, move)
+      return moves.recovered()
     } catch (error) {
       if (signal.aborted) break
       await failed(error)

@@ -2,7 +2,8 @@
  * Online resharding: moves buckets between databases while they are read and written. It is a decision, so it ends one
  * way and goes on in another process after a crash. This file has its five verbs.
  */
-import { ClosedError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
+
+import { KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
 import {
   requireGiven,
   requireInteger,
@@ -11,12 +12,14 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { Durable, DurableView, End } from '../../ports/durable.ts'
-import type { Part } from '../../ports/node.ts'
+import type { BeginOptions, Durable, DurableView, End } from '../../ports/durable.ts'
+import type { Part, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
 import { controlResharding, endOf, type ReshardingState } from './controller.ts'
 
@@ -29,11 +32,16 @@ export interface ReshardingInput {
 
 export type Resharding = Durable<ReshardingInput, End>
 
+const inputNames = optionNames<ReshardingInput>({ databases: true, pauseMaxMs: true })
+
+const beginNames = optionNames<BeginOptions & Waiting>({ id: true, signal: true })
+
 export function reshardingPart(set: ShardSet): Part & { readonly verbs: Resharding } {
   const { node, name } = set
   const { runtime } = node
   const prefix = `resharding/${name}/`
-  const over = new AbortController()
+  const life = lifecycle(`the shards "${name}"`, { close: (): void => waiters.close() })
+  const subject = `a resharding of "${name}"`
   const shared = decisionRunnerOf(node)
   const read = async (key: string) => (await verbs.find(key.slice(prefix.length)))?.end
   const waiters = completionWaiters({ runtime, read, isHere: () => false })
@@ -43,16 +51,16 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     concurrency: 4,
     ttlMs: 5_000,
     accepts: ({ format, needs }) =>
-      !over.signal.aborted &&
+      !life.signal.aborted &&
       format === 1 &&
       needs.databases.every((database) => set.shards.has(database)) &&
       needs.tables.every((table) => set.tables.has(table)),
-    work: (own) => controlResharding(set, own, over.signal),
+    work: (own) => controlResharding(set, own, life.signal),
     left: ({ key }) => waiters.left(key, undefined),
   }
 
   async function stored() {
-    over.signal.throwIfAborted()
+    life.signal.throwIfAborted()
     const records = await node.port('records')
     requireDueTimes(records, 'shards')
     return decisions(runtime, records)
@@ -73,6 +81,8 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
   const verbs: Resharding = {
     async begin(input, options) {
       requireOptions('options', options)
+      checkOptionNames(node, subject, input, inputNames)
+      checkOptionNames(node, subject, options, beginNames)
       const { id = runtime.random.id('resharding') } = options ?? {}
       keyOf(id)
       const state = await firstState(set, input)
@@ -92,6 +102,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     },
     async wait(id, options) {
       requireOptions('options', options)
+      checkOptionNames(node, subject, options, beginNames)
       return waiters.wait(keyOf(id), options?.signal)
     },
     async find(id) {
@@ -115,12 +126,8 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     },
   }
 
-  async function stop(): Promise<void> {
-    over.abort(new ClosedError(`the shards "${name}" were stopped`))
-    waiters.close()
-  }
   const start = async (): Promise<void> => (await runner()).start()
-  return { verbs, role: 'worker', signal: over.signal, start, stop, [Symbol.asyncDispose]: stop }
+  return { verbs, role: 'worker', start, ...life.running }
 }
 
 async function firstState(set: ShardSet, input: ReshardingInput): Promise<ReshardingState> {

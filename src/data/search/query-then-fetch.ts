@@ -2,6 +2,7 @@
  * Query then fetch: a search in three rounds. All shards give their statistics; those that can match give their best ids
  * with scores; only the documents of the merged page are fetched.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { CancelledError, LimitExceededError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type {
   FieldValue,
@@ -124,7 +125,7 @@ function scatterGather(
     if (outcomeOf(cause) === 'invalid') throw cause
     missing.push(shard)
     if (partial && silentCount < shardCount) return
-    throw new UnavailableError(`shard ${shard} did not answer: ${cause}`, {
+    throw new UnavailableError(`shard ${shard} did not answer: ${errorText(cause)}`, {
       cause,
       details: { shard },
     })

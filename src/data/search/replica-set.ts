@@ -5,10 +5,12 @@
  * it. So a write that begins after another has returned replaces it whatever the clocks say, as long as the two meet on one
  * copy: which they do if `confirmedBy` is more than half of the copies.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { IndexedDocument, SearchShard } from '../../ports/search/search-store.ts'
 import type { Timer } from '../../runtime/clock.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { catchUp, type ShardCopy } from './shard-copy.ts'
 
 export interface ReplicaSet {
@@ -36,26 +38,19 @@ export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): Repl
   const { name, copies, confirmedBy, signal } = options
   const read = hedgedReads(node, options)
   const write = confirmedWrites(node, options)
-  let opening: Promise<void> | undefined
 
   async function repair(): Promise<void> {
     const sourcesMin = copies.length - confirmedBy + 1
     const others = (copy: ShardCopy) => copies.filter((other) => other !== copy)
     await Promise.allSettled(copies.map((copy) => catchUp(copy, others(copy), sourcesMin, signal)))
   }
-  function open(): Promise<void> {
-    const probe = () => read(async () => {})
-    opening ??= probe()
-      .catch((error: unknown) => {
-        if (copies.length === 1 || outcomeOf(error) === 'invalid') throw error
-        return repair().then(probe) // in a new index no copy is filled yet
-      })
-      .catch((error: unknown) => {
-        opening = undefined
-        throw error
-      })
-    return opening
-  }
+  const probe = () => read(async () => {})
+  const open = openOnce(() =>
+    probe().catch((error: unknown) => {
+      if (copies.length === 1 || outcomeOf(error) === 'invalid') throw error
+      return repair().then(probe) // in a new index no copy is filled yet
+    }),
+  )
   return {
     name,
     open,
@@ -139,7 +134,7 @@ function confirmedWrites(
     }
     if (!mayStand) throw cause
     throw new OutcomeUnknownError(
-      `"${content.id}" was not confirmed by ${confirmedBy} of the copies of shard ${name}; it is safe to repeat: ${cause}`,
+      `"${content.id}" was not confirmed by ${confirmedBy} of the copies of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
       { cause },
     )
   }

@@ -4,9 +4,9 @@
  * Promised: a write that has returned is durable, and the next search sees it. An answer is complete, or says what is missing.
  * Not promised: a snapshot. A document that changes between two pages can be on both, or on neither.
  */
-import { ClosedError, outcomeOf } from '../../errors.ts'
+
+import { outcomeOf } from '../../errors.ts'
 import {
-  drainMsOf,
   requireBoolean,
   requireGiven,
   requireInteger,
@@ -15,9 +15,16 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, StopOptions, Waiting } from '../../ports/node.ts'
-import type { Versioned } from '../../ports/schema.ts'
-import { requireVersioned, type VersionedValues, versionedValues } from '../../ports/versioned.ts'
+import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import {
+  requireVersioned,
+  type VersionedOptions,
+  type VersionedValues,
+  versionedValues,
+} from '../../ports/versioned.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type HighlightPart, highlighted } from './analyzer.ts'
 import {
@@ -37,7 +44,8 @@ import { type MergedPage, queryThenFetch, type SearchRequest } from './query-the
 import { cursorOf } from './ranking.ts'
 
 /** `fields`, `shards` and `copies` are stored with the index, and cannot be changed. */
-export interface SearchIndexOptions<Document> extends Versioned<Document> {
+export interface SearchIndexOptions<Document, Input = unknown>
+  extends VersionedOptions<Document, Input> {
   /** What is not named here is stored, but not searched. All `text` fields are ranked as one text. */
   readonly fields: { readonly [Field in keyof NoInfer<Document>]?: FieldKind }
   /** 1 to 64. Default 1. More of them help where they lie on more engines, or on more cores of Postgres. */
@@ -94,16 +102,54 @@ export interface Found<Document> {
   readonly next: string | undefined
 }
 
-export interface SearchIndex<Document> {
+export interface SearchIndex<Document, Input = Document> {
   /** Adds or replaces. Safe to repeat. Calls of one turn of the event loop share a commit. @param id 1 to 128 characters. */
-  set(id: string, document: Document): Promise<void>
+  set(id: string, document: Input): Promise<void>
   delete(id: string): Promise<void>
   /** The documents that have all words of `text`; all documents if it has none. @param text up to 32 words, no operators. */
-  find(text: string, options?: FindOptions<Document>): Promise<Found<Document>>
+  find(text: string, options?: FindOptions<Document> | FindOptions<Input>): Promise<Found<Document>>
 }
+
+const indexNames = optionNames<SearchIndexOptions<unknown>>(
+  {
+    schema: true,
+    version: true,
+    upgrade: true,
+    codec: true,
+    fields: true,
+    shards: true,
+    copies: true,
+    confirmedBy: true,
+  },
+  { mappings: 'fields', replicas: 'copies' },
+)
+
+const findNames = optionNames<FindOptions<unknown>>(
+  {
+    where: true,
+    facets: true,
+    highlight: true,
+    limit: true,
+    after: true,
+    partial: true,
+    timeoutMs: true,
+    signal: true,
+  },
+  { filter: 'where', size: 'limit', cursor: 'after', offset: 'after' },
+)
 
 /** Defines a search index. Opens nothing. @param name 1 to 60 characters. @experimental */
 export function searchIndex<Document = Record<string, unknown>>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Document, string>,
+  options: SearchIndexOptions<Document> & PlainJson,
+): SearchIndex<AsJson<Document>, Document>
+export function searchIndex<Document = Record<string, unknown>, Input = Document>(
+  node: HoldfastNode,
+  name: string,
+  options: SearchIndexOptions<Document, Input>,
+): SearchIndex<Document, Input>
+export function searchIndex<Document>(
   node: HoldfastNode,
   name: string,
   options: SearchIndexOptions<Document>,
@@ -112,6 +158,7 @@ export function searchIndex<Document = Record<string, unknown>>(
   requireName('name of the search index', name, 60)
   const subject = `the search index "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
   const fields = fieldsOf(subject, options.fields)
   const { shards = 1, copies = 1, confirmedBy = copies } = options
@@ -121,7 +168,7 @@ export function searchIndex<Document = Record<string, unknown>>(
   const mapping = [...fields].map((field) => field.join(': ')).join(', ')
   const layout = `format 1; shards ${shards}; copies ${copies}; ${mapping}`
   const definition = { index: name, layout, shards, copies, confirmedBy }
-  const values = versionedValues(`a document of "${name}"`, options)
+  const values = versionedValues<Document, Document>(node, `a document of "${name}"`, options)
   return node.part('searchIndex', name, options, () => indexPart(node, definition, fields, values))
 }
 
@@ -137,19 +184,18 @@ function indexPart<Document>(
   values: VersionedValues<Document>,
 ): SearchIndex<Document> & Part {
   const { index } = definition
-  const over = new AbortController()
-  const { signal } = over
+  const life = lifecycle(`the search index "${index}"`, {
+    close: (_reason, drainMs): Promise<unknown> =>
+      settledWithin(node.runtime.timers, drainMs, shards.drained()),
+  })
+  const { signal } = life
+  const findSubject = `find() of the search index "${index}"`
   const shards = indexShards(node, definition, signal)
 
   const write: typeof shards.write = async (id, prepare) => {
     signal.throwIfAborted()
     requireName(`id in "${index}"`, id, 128)
     await shards.write(id, prepare)
-  }
-  async function stop(options?: StopOptions): Promise<void> {
-    const drainMs = drainMsOf(options)
-    over.abort(new ClosedError(`the search index "${index}" was stopped`))
-    await settledWithin(node.runtime.timers, drainMs, shards.drained())
   }
   return {
     set: (id, document) =>
@@ -163,6 +209,7 @@ function indexPart<Document>(
     delete: (id) => write(id, async () => ({ body: '', words: [], values: {} })),
     async find(text, options = {}) {
       signal.throwIfAborted()
+      checkOptionNames(node, findSubject, options, findNames)
       const request = requestOf(index, fields, text, options)
       const page = await queryThenFetch(node.runtime, await shards.all(), request)
       const hits = await hitsOf(page, request, fields, values)
@@ -176,9 +223,7 @@ function indexPart<Document>(
           throw result.reason
       }
     },
-    signal,
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
+    ...life.running,
   }
 }
 

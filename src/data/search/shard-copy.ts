@@ -2,6 +2,7 @@
  * One replica of a shard as this process sees it, and anti-entropy between two: a copy replays the changes of another one
  * from its checkpoint on. The largest version of an id stands, so replay may repeat and go in both directions.
  */
+import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type {
@@ -10,6 +11,7 @@ import type {
   ShardDefinition,
   ShardReplication,
 } from '../../ports/search/search-store.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
 export interface OpenedCopy {
   readonly shard: SearchShard
@@ -36,20 +38,23 @@ export function shardCopy(
 ): ShardCopy {
   const { index, shard, copy, copies } = definition
   const isAlone = copies === 1 || store.capabilities.distributes
-  let opening: Promise<OpenedCopy> | undefined
+  const opened = openOnce(open)
   let isInSync = true
 
   async function open(): Promise<OpenedCopy> {
     try {
-      const opened = await store.open(definition)
+      const own = await store.open(definition)
       return {
-        shard: opened,
-        isFilled: isAlone || filled in (await replicationOf(opened).checkpoints()),
+        shard: own,
+        isFilled: isAlone || filled in (await replicationOf(own).checkpoints()),
       }
     } catch (cause) {
       if (outcomeOf(cause) !== 'unknown') throw cause
       // No document was sent yet.
-      throw new UnavailableError(`shard ${index}/${shard} could not be opened: ${cause}`, { cause })
+      throw new UnavailableError(
+        `shard ${index}/${shard} could not be opened: ${errorText(cause)}`,
+        { cause },
+      )
     }
   }
 
@@ -60,15 +65,14 @@ export function shardCopy(
       isInSync = true
     },
     async use(work) {
-      opening ??= open()
-      const used = opening
+      const used = opened()
       try {
         return await work(await used)
       } catch (error) {
-        if (opening === used) opening = undefined
+        opened.forget(used)
         if (isInSync && !isAlone) {
           isInSync = false
-          observer.event('searchCopyLost', { index, shard, copy, error: String(error) })
+          observer.event('searchCopyLost', { index, shard, copy, ...errorFields(error) })
         }
         throw error
       }

@@ -2,8 +2,11 @@
  * Replicated sessions: the records are on the disks of the nodes. One copy of each leads, and a write counts when a majority
  * has it. So a failover forgets no logout, and the small side of a split answers `unavailable`.
  */
+
 import { requireGiven, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { copiesOf } from '../keyspace/copies.ts'
 import { type CopiesOptions, placementOf } from '../keyspace/placement.ts'
 import { central, type SessionStorage, type SessionStore } from './session-store.ts'
@@ -13,12 +16,19 @@ export interface ReplicatedOptions extends CopiesOptions {
   readonly folder: string
 }
 
+const replicatedNames = optionNames<ReplicatedOptions>({
+  members: true,
+  copies: true,
+  folder: true,
+})
+
 /** The id is a random number, as with `central()`. Three copies outlive one member; two need both. */
 export function replicated(options: ReplicatedOptions): SessionStore {
   requireGiven('options of replicated()', options)
   const placement = placementOf('replicated()', options)
   requireText('folder of replicated()', options.folder, 1_000)
-  return { ...central(), ...placement, ...{ folder: options.folder }, store: 'replicated', storage }
+  const made = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }
+  return keepUnknownOptions('replicated()', options, replicatedNames, made)
 }
 
 /** A method and no closure, so that two stores with equal options are equal. */

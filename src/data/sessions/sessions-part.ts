@@ -2,15 +2,14 @@
  * The operations on sessions, for every store. Each takes effect in one write of one record, so a crash leaves no
  * session half renewed.
  */
-import {
-  ClosedError,
-  ConfigurationError,
-  InvalidArgumentError,
-  isHoldfastError,
-} from '../../errors.ts'
+
+import { ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import { requireFunction, requireLength, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { firstRevision, revised, type SessionRecord, used } from './session-record.ts'
 import { digest, type Found, type RefusalReason, sessionRecords } from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
@@ -51,9 +50,10 @@ export function sessionsPart<Data>(
     unusedMsMax: idleMs + touchEveryMs,
     ageMaxMs,
   })
-  const values = versionedValues(subject, options)
+  const values = versionedValues(node, subject, options)
   const inTurn = writeQueue(runtime, subject)
-  const over = new AbortController()
+  const life = lifecycle(`the sessions "${name}"`)
+  const touches = outage(node, { task: `extension of sessions "${name}"`, signal: life.signal })
   const nowMs = (): number => Math.floor(runtime.clock.wallMs())
   const randomId = (): string => runtime.random.id('session-id')
 
@@ -77,10 +77,13 @@ export function sessionsPart<Data>(
 
   /** Reads the data back first, so nothing is stored that the next request cannot read. */
   async function contentOf(given: Data): Promise<Content<Data>> {
-    if (given instanceof Promise) {
+    if (catchRejection(given, () => {})) {
       throw new InvalidArgumentError(`${subject} is a promise; expected a JSON value`)
     }
-    const stored = await values.store(given)
+    return contentFrom(await values.store(given))
+  }
+
+  async function contentFrom(stored: StoredValue): Promise<Content<Data>> {
     requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
     const data = await values.read(stored)
     const owner = options.owner?.(data)
@@ -121,16 +124,23 @@ export function sessionsPart<Data>(
     ]
   }
 
-  async function write(id: string, change: (data: Data) => Data, transition: Transition<Data>) {
-    requireFunction(`change of ${subject}`, change)
+  async function write(
+    id: string,
+    change: ((data: Data) => Data) | undefined,
+    transition: Transition<Data>,
+  ) {
+    if (change !== undefined || transition === updated)
+      requireFunction(`change of ${subject}`, change)
     const claims = await decode(id)
     if (claims === undefined) return undefined
     return inTurn<Session<Data> | undefined>(claims.handle, async () => {
       const found = await records.find(claims)
       if (typeof found === 'string') return refused(found)
       if (found.status !== 'current') return refused(found.status)
-      // A copy, because `change` may write into what it gets.
-      const content = await contentOf(change(await values.read(structuredClone(found.data))))
+      // Without a change the stored form stays, so that no transform is applied twice.
+      const content = await (change
+        ? contentOf(change(await values.read(found.data)))
+        : contentFrom(found.data))
       const [secrets, record] = await transition(claims, found, content)
       const next = await encode(secrets, record, content.stored)
       if (!(await records.put(claims.handle, record, found.version))) return 'conflict'
@@ -144,7 +154,7 @@ export function sessionsPart<Data>(
     const touched = used(record, claims.revision, nowMs())
     const next = claims.isAgeing ? revised(touched) : touched
     try {
-      return (await records.put(claims.handle, next, version)) ? next : record
+      return (await touches.track(records.put(claims.handle, next, version))) ? next : record
     } catch (error) {
       if (!isHoldfastError(error)) throw error
       return record
@@ -159,8 +169,10 @@ export function sessionsPart<Data>(
     })
   }
 
-  const part: Sessions<Data> & Part = {
-    ...{ name, ageMaxMs, signal: over.signal },
+  return {
+    ...life.running,
+    name,
+    ageMaxMs,
     async create(given) {
       const content = await contentOf(given)
       const secrets = { handle: randomId(), secret: randomId() }
@@ -186,7 +198,7 @@ export function sessionsPart<Data>(
       return { id: latest, data: await values.read(found.data), owner: found.owner }
     },
     update: (id, change) => write(id, change, updated),
-    renew: (id, change = (data) => data) => write(id, change, renewed),
+    renew: (id, change) => write(id, change, renewed),
     async identify(id) {
       const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
       return typeof claims === 'string' ? undefined : digest(`identity/${claims.handle}`)
@@ -205,8 +217,5 @@ export function sessionsPart<Data>(
       await records.raiseEpoch(owner)
     },
     start: async () => void (await storage()),
-    stop: async () => over.abort(new ClosedError(`the sessions "${name}" were stopped`)),
-    [Symbol.asyncDispose]: () => part.stop(),
   }
-  return part
 }

@@ -4,6 +4,7 @@
  * Promised: parallel changes all survive, and no late request brings back a session that has ended. Not promised:
  * more than the engine keeps. An engine that forgets a write at a failover can forget a logout.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -14,8 +15,10 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Versioned } from '../../ports/schema.ts'
-import { requireVersioned } from '../../ports/versioned.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
 import { central, type SessionStore } from './session-store.ts'
 import { sessionsPart } from './sessions-part.ts'
 
@@ -26,7 +29,7 @@ export interface Session<Data> {
   readonly owner: string | undefined
 }
 
-export interface SessionsOptions<Data> extends Versioned<Data> {
+export interface SessionsOptions<Data, Input = unknown> extends VersionedOptions<Data, Input> {
   /** It ends after this long without use, or up to a tenth later. 1_000 to 400 days. */
   readonly idleMs: number
   /** It ends this long after the login, however much it is used. 1_000 to 400 days. Default: 30 days, or `idleMs` if longer. */
@@ -38,23 +41,23 @@ export interface SessionsOptions<Data> extends Versioned<Data> {
 }
 
 /** `undefined` means that the id is unknown, changed, expired or logged out. The event `sessionRefused` says which. */
-export interface Sessions<Data> {
+export interface Sessions<Data, Input = Data> {
   readonly name: string
   readonly ageMaxMs: number
   /** @param data JSON of at most 65_536 characters. In a token about 2_500 bytes have room. */
-  create(data: Data): Promise<Session<Data>>
+  create(data: Input): Promise<Session<Data>>
   /** Counts as use. @throws `schema-mismatch`, `format-too-new`: the session stays as it is. */
   get(id: string): Promise<Session<Data> | undefined>
   /**
    * @param change runs again if another process was faster. It must keep the owner.
    * @throws `outcome-unknown`: the change may be stored, so read before you repeat it.
    */
-  update(id: string, change: (data: Data) => Data): Promise<Session<Data> | undefined>
+  update(id: string, change: (data: Data) => Input): Promise<Session<Data> | undefined>
   /**
    * Gives the session a new id and makes the change in the same step: at every login and change of privileges. For
    * ten seconds the old id can still log out and read the data as it was before. It never sees the change.
    */
-  renew(id: string, change?: (data: Data) => Data): Promise<Session<Data> | undefined>
+  renew(id: string, change?: (data: Data) => Input): Promise<Session<Data> | undefined>
   /** A name of the session that stays when its id changes. It is no secret, and does not say that the session is valid. */
   identify(id: string): Promise<string | undefined>
   /** Safe to repeat. */
@@ -67,7 +70,31 @@ const dayMs = 86_400_000
 /** Browsers keep no cookie longer. */
 const lifeMsMax = 400 * dayMs
 
+const sessionsNames = optionNames<SessionsOptions<unknown>>(
+  {
+    schema: true,
+    version: true,
+    upgrade: true,
+    codec: true,
+    idleMs: true,
+    ageMaxMs: true,
+    owner: true,
+    store: true,
+  },
+  { ttl: 'idleMs', ttlMs: 'idleMs', maxAge: 'ageMaxMs' },
+)
+
 /** Defines a kind of session. Opens nothing. @param name 1 to 60 characters. */
+export function sessions<Data>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Data, string>,
+  options: SessionsOptions<Data> & PlainJson,
+): Sessions<AsJson<Data>, Data>
+export function sessions<Data, Input = Data>(
+  node: HoldfastNode,
+  name: string,
+  options: SessionsOptions<Data, Input>,
+): Sessions<Data, Input>
 export function sessions<Data>(
   node: HoldfastNode,
   name: string,
@@ -77,6 +104,8 @@ export function sessions<Data>(
   requireText('name of the sessions', name, 60)
   const subject = `the sessions "${name}"`
   requireGiven(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, sessionsNames)
+  reportKeptOptions(node, options.store)
   requireInteger(`idleMs of ${subject}`, options.idleMs, 1_000, lifeMsMax)
   const { ageMaxMs = Math.max(30 * dayMs, options.idleMs), owner, store = central() } = options
   requireInteger(`ageMaxMs of ${subject}`, ageMaxMs, 1_000, lifeMsMax)

@@ -2,12 +2,15 @@
  * Session tokens: the data travels with the client, encrypted (JWE, RFC 7516) or signed (JWT, RFC 7519), by jose.
  * Each store accepts one algorithm and only its own keys, whatever the header of a token asks for.
  */
+
 import { hkdf } from '@noble/hashes/hkdf.js'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import type { CryptoKey, JWTPayload } from 'jose'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireList, requireText } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 import type { Claims, SessionStore } from './session-store.ts'
 
@@ -27,6 +30,13 @@ const clockToleranceSeconds = 30
 const typ = 'session+jwt'
 
 let loaded: Promise<typeof import('jose')> | undefined
+const sealedNames = optionNames<SealedCookieOptions>(
+  { secrets: true },
+  { secret: 'secrets', password: 'secrets' },
+)
+
+const jwtNames = optionNames<JwtOptions>({ secrets: true, issuer: true }, { secret: 'secrets' })
+
 function jose(): Promise<typeof import('jose')> {
   loaded ??= import('jose')
   return loaded
@@ -44,7 +54,7 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
     keyManagementAlgorithms: [header.alg],
     contentEncryptionAlgorithms: [header.enc],
   }
-  return {
+  return keepUnknownOptions('sealedCookie()', options, sealedNames, {
     store: 'sealedCookie',
     carriesData: true,
     async encode(claims, { audience }) {
@@ -60,7 +70,7 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
         refusalOf,
       )
     },
-  }
+  } satisfies SessionStore)
 }
 
 /**
@@ -77,7 +87,7 @@ export function jwt(options: JwtOptions): SessionStore {
   })
   const header = { alg: 'HS256', typ, kid: keys.newest } as const
   const accepted = { algorithms: [header.alg], issuer, typ, requiredClaims: ['exp', 'nbf'] }
-  return {
+  return keepUnknownOptions('jwt()', options, jwtNames, {
     store: 'jwt',
     carriesData: true,
     async encode(claims, { audience, nowMs, lifeMs }) {
@@ -95,7 +105,7 @@ export function jwt(options: JwtOptions): SessionStore {
         refusalOf,
       )
     },
-  }
+  } satisfies SessionStore)
 }
 
 type Bytes = Uint8Array<ArrayBuffer>
@@ -138,14 +148,23 @@ function derived(secret: Bytes, purpose: string, sizeBytes: number): Bytes {
 
 function payloadOf({ handle, secret, revision, data, owner }: Claims, aud: string): JWTPayload {
   const own = { sid: handle, sec: secret, rev: revision, ver: data?.version, data: data?.value }
-  return { aud, ...(owner !== undefined && { sub: owner }), ...own }
+  return {
+    aud,
+    ...(owner !== undefined && { sub: owner }),
+    ...own,
+    ...(data?.codec && { cdc: true }),
+  }
 }
 
 function claimsOf(payload: JWTPayload, isAgeing: boolean): Claims | 'not-authentic' {
   const { sid: handle, sec: secret, rev: revision, ver: version } = payload
   if (typeof handle !== 'string' || typeof secret !== 'string') return 'not-authentic'
   if (typeof revision !== 'number' || typeof version !== 'number') return 'not-authentic'
-  const data: StoredValue = { version, value: payload.data }
+  const data: StoredValue = {
+    version,
+    value: payload.data,
+    ...(payload.cdc === true && { codec: true }),
+  }
   return { handle, secret, revision, data, isAgeing }
 }
 

@@ -1,6 +1,7 @@
 /**
  * The catalog of a shard: the columns of the user's tables, the types of their keys, and the keys that they hold.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { Shard, Steps } from './shard.ts'
 import { type CanonicalKey, canonicalKey, type KeyKind } from './shard-key.ts'
@@ -133,7 +134,8 @@ export async function readKeys(
   try {
     return rows.map((row) => canonicalKey(Object.values(row), kinds))
   } catch (cause) {
-    const { message } = cause as Error
-    throw new ConfigurationError(`in ${table} of "${shard.name}", a ${message}`, { cause })
+    throw new ConfigurationError(`in ${table} of "${shard.name}", a ${errorMessage(cause)}`, {
+      cause,
+    })
   }
 }

@@ -83,7 +83,7 @@ export async function fencedTransaction<Result>(
           return passed instanceof Promise ? passed.then(() => begin(tx)) : begin(tx)
         }, options)
       } catch (error) {
-        if (!(error instanceof Refused)) throw error
+        if (hasBegun || !(error instanceof Refused)) throw error
         await outwait(shard)
       }
     } catch (error) {

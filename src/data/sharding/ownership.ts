@@ -8,6 +8,7 @@
  * `frozen` back to `leaving`, and after `left` from `arriving` to `owned`. So no write waits for a dead mover.
  */
 
+import { errorText } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import type { PartTables } from '../../ports/transaction.ts'
 import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
@@ -114,7 +115,7 @@ export async function readHoldings(shard: Shard): Promise<Holdings> {
 
 export function notAShard({ name, scope }: Shard, cause?: unknown): ConfigurationError {
   return new ConfigurationError(
-    `the database given as "${name}" does not know its buckets of ${scope}; expected the one that had this name before${cause ? ` (${cause})` : ''}`,
+    `the database given as "${name}" does not know its buckets of ${scope}; expected the one that had this name before${cause ? ` (${errorText(cause)})` : ''}`,
     { cause },
   )
 }

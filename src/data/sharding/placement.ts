@@ -2,6 +2,7 @@
  * Shard placement: which bucket a key belongs to, and which database should hold each bucket. The first never changes;
  * resharding changes the second.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
@@ -11,6 +12,8 @@ import {
   requireOneOf,
   shownValue,
 } from '../../ports/arguments.ts'
+import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { hashRing } from '../../services/hashing/hash-ring.ts'
 import { type CanonicalKey, keyText } from './shard-key.ts'
@@ -31,12 +34,14 @@ export interface Placement extends ShardPlacement {
 
 const bucketsMax = 4_096
 
+const hashNames = optionNames<{ buckets: number }>({ buckets: true }, { shards: 'buckets' })
+
 /** Spreads keys evenly. Resharding moves as few buckets as it can. @param options `buckets`: 1 to 4_096, for good. */
 export function byHash(options: { readonly buckets: number }): ShardPlacement {
   requireGiven('options of byHash()', options)
   const { buckets } = options
   requireInteger('buckets of byHash()', buckets, 1, bucketsMax)
-  return hashed(buckets, (databases, present) => {
+  const made = hashed(buckets, (databases, present) => {
     const held = (name: string): number => present.filter((owner) => owner === name).length
     const fullestFirst = databases.toSorted().sort((one, other) => held(other) - held(one))
     const room = new Map(
@@ -50,6 +55,7 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
     const kept = Array.from({ length: buckets }, (_, bucket) => take(present[bucket]))
     return kept.map((owner) => owner ?? fullestFirst.find(take) ?? '')
   })
+  return keepUnknownOptions('byHash()', options, hashNames, made)
 }
 
 /** Puts 1,024 buckets on a hash ring: less even than `byHash`, but the names of the databases alone decide. */

@@ -2,6 +2,7 @@
  * One shard as Holdfast itself uses it: statements and transactions with a time limit and typed errors. Work is a
  * generator of statements, so the same code is synchronous on SQLite.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
   InvalidArgumentError,
@@ -154,7 +155,8 @@ const passingOnSqlite = /locked|busy|is full|I\/O|unable to open|out of memory/i
 /** For statements that changed nothing of the user's. */
 export function shardError(shard: string, cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
-  const { code = '', sqlState = code, errno = 0, message = String(cause) } = cause as ClientError
+  const { code = '', sqlState = code, errno = 0 } = (cause ?? {}) as ClientError
+  const message = errorMessage(cause)
   const options = { cause, details: { shard } }
   const isLasting = /SQLITE|^ERR_INVALID_ARG/.test(code)
     ? !passingOnSqlite.test(message)

@@ -4,6 +4,7 @@
  * Not promised: one snapshot, one transaction or a unique index over several shards. Nothing checks the SQL inside
  * `shard(key).transaction()`: it must touch only rows of that key.
  */
+
 import { tool } from '../../coordination/ids/tool.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
@@ -18,7 +19,11 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import type { Database } from '../../ports/transaction.ts'
+import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../ports/options/signal-option.ts'
+import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { type Resharding, reshardingPart } from '../resharding/resharding.ts'
 import type { Tables } from './catalog.ts'
 import { dialects } from './dialects.ts'
@@ -70,6 +75,19 @@ export interface Shards<Tx> {
   readonly resharding: Resharding
 }
 
+const shardsNames = optionNames<ShardsOptions<unknown>>({
+  databases: true,
+  placement: true,
+  tables: true,
+  rowsMax: true,
+  timeoutMs: true,
+})
+
+const transactionNames = optionNames<DatabaseTransactionOptions>(
+  { isolation: true, readOnly: true, signal: true },
+  { isolationLevel: 'isolation' },
+)
+
 export function shards<Tx>(
   node: HoldfastNode,
   name: string,
@@ -79,6 +97,8 @@ export function shards<Tx>(
   requireName('name of the shards', name, /^[\w.-]+$/, 100)
   const subject = `of the shards "${name}"`
   requireGiven(`options ${subject}`, options)
+  checkOptionNames(node, `the shards "${name}"`, options, shardsNames)
+  reportKeptOptions(node, options.placement)
   const { databases, rowsMax = 10_000, timeoutMs = 30_000 } = options
   requireDatabases(subject, databases)
   const placement = placementOf(`placement ${subject}`, options.placement)
@@ -102,19 +122,9 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
   const { dialect } = ([...set.shards.values()][0] as Shard).database
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
   const { verbs: resharding } = node.part('resharding', name, {}, () => reshardingPart(set))
-  let opening: Promise<Router> | undefined
+  const open = openOnce<Router>(async () => router(set, await openMap(set)))
+  const callSubject = `a call of the shards "${name}"`
   let query: Query | undefined
-
-  function open(): Promise<Router> {
-    opening ??= openMap(set).then(
-      (stored) => router(set, stored),
-      (error: unknown) => {
-        opening = undefined
-        throw error
-      },
-    )
-    return opening
-  }
 
   const methods = (requireOpen: () => void): Shards<Tx> => ({
     resharding,
@@ -125,6 +135,7 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
         async transaction(work, options) {
           requireFunction('work', work)
           requireOptions('options', options)
+          checkOptionNames(node, callSubject, options, transactionNames)
           requireOpen()
           const opened = await open()
           const canonical = canonicalKey(key, opened.kinds)
@@ -140,6 +151,7 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
     async query(build, options) {
       requireFunction('build', build)
       requireOptions('options', options)
+      checkSignalOption(node, callSubject, options)
       requireOpen()
       query ??= scatterGather(await open(), await loadBuilder(dialect))
       return (await query(build, options?.signal)) as never
@@ -148,7 +160,7 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
 
   const part = tool(`shards "${name}"`, (requireOpen) => ({ methods: methods(requireOpen) }), open)
   const withdraw = node.observer.snapshot(`shards/${name}`, async () => {
-    const owners = (await opening)?.owners ?? []
+    const owners = (await open.attempt)?.owners ?? []
     const buckets = [...set.shards.keys()].map((shard) => [shard, bucketsAt(owners, shard).length])
     return { name, placement: set.placement.placement, buckets: Object.fromEntries(buckets) }
   })

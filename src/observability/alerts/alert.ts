@@ -5,9 +5,9 @@
  * Not promised: anything across processes or restarts. Each process that defines an alert reads and notifies by itself, and
  * begins with a quiet alert. A dead process raises nothing; Prometheus can notice that.
  */
-import { ClosedError } from '../../errors.ts'
+
+import { errorText } from '../../errors/describe-error.ts'
 import {
-  drainMsOf,
   requireFunction,
   requireGiven,
   requireInteger,
@@ -17,7 +17,10 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
 import { type AlertReceiver, notifications } from './notifications.ts'
@@ -55,11 +58,30 @@ interface Reading {
   readonly error?: string
 }
 
+interface Answer extends Reading {
+  readonly thrown?: unknown
+}
+
 const dayMs = 86_400_000
 const readTimeoutMs = 10_000
 /** With so many calls of `when` unanswered, no further one is made. */
 const unansweredMax = 10
 const largest = Number.MAX_SAFE_INTEGER
+
+const alertNames = optionNames<AlertOptions>(
+  {
+    when: true,
+    above: true,
+    forMs: true,
+    clearAt: true,
+    clearForMs: true,
+    everyMs: true,
+    notify: true,
+  },
+  { threshold: 'above', for: 'forMs', interval: 'everyMs' },
+)
+
+const notifyNames = optionNames<AlertReceiver>({ webhook: true, to: true }, { url: 'to' })
 
 /** Defines an alert. It reads from `node.start()` on. */
 export function alert(node: HoldfastNode, name: string, options: AlertOptions): Running {
@@ -68,6 +90,8 @@ export function alert(node: HoldfastNode, name: string, options: AlertOptions): 
   const of = `of the alert "${name}"`
   requireGiven(`options ${of}`, options)
   const { when, above, forMs, notify } = options
+  checkOptionNames(node, `the alert "${name}"`, options, alertNames)
+  checkOptionNames(node, `notify ${of}`, notify, notifyNames)
   requireFunction(`when ${of}`, when)
   requireNumber(`above ${of}`, above, -largest, largest)
   requireInteger(`forMs ${of}`, forMs, 0, dayMs)
@@ -93,7 +117,14 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   const { observer, runtime } = node
   const { clock, timers } = runtime
   const { above, forMs } = rule
-  const over = new AbortController()
+  const life = lifecycle(`the alert "${name}"`, {
+    async close(_reason, drainMs) {
+      timer?.cancel()
+      withdraw()
+      if (outgoing !== undefined) await settledWithin(timers, drainMs, outgoing.flush())
+    },
+  })
+  const readings = outage(node, { task: `reading of alert "${name}"`, signal: life.signal })
   const read = reader(timers, rule.when)
   const outgoing = rule.notify && notifications(node, name, rule.notify)
   let state: AlertState = { isRaised: false }
@@ -122,8 +153,11 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   }
 
   async function evaluate(): Promise<void> {
-    reading = await read()
-    if (over.signal.aborted) return
+    const { thrown, ...found } = await read()
+    reading = found
+    if (life.signal.aborted) return
+    if (reading.error === undefined) readings.recovered()
+    else readings.failed(thrown ?? reading.error)
     timer = timers.schedule(rule.everyMs, () => void evaluate(), { background: true })
     const wasRaised = state.isRaised
     state = nextState(rule, state, reading.value, clock.monotonicMs())
@@ -131,35 +165,25 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
     void outgoing?.flush()
   }
 
-  const stop: Part['stop'] = async (options) => {
-    const drainMs = drainMsOf(options)
-    over.abort(new ClosedError(`the alert "${name}" was stopped`))
-    timer?.cancel()
-    withdraw()
-    if (outgoing !== undefined) await settledWithin(timers, drainMs, outgoing.flush())
-  }
-
   return {
     // It stops before its webhook does, and before the things that it reads.
     role: 'source',
-    signal: over.signal,
+    ...life.running,
     start: async () => void evaluate(),
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
   }
 }
 
-function reader(timers: Timers, when: AlertOptions['when']): () => Promise<Reading> {
+function reader(timers: Timers, when: AlertOptions['when']): () => Promise<Answer> {
   const late = { error: `no answer within ${readTimeoutMs} ms` }
   let unanswered = 0
 
-  async function call(): Promise<Reading> {
+  async function call(): Promise<Answer> {
     unanswered += 1
     try {
       const value = await when()
       return Number.isFinite(value) ? { value } : { error: `the value is ${shownValue(value)}` }
     } catch (error) {
-      return { error: String(error).slice(0, 300) }
+      return { error: errorText(error).slice(0, 300), thrown: error }
     } finally {
       unanswered -= 1
     }

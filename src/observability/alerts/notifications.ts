@@ -2,8 +2,10 @@
  * Notifications of an alert, on their way into a webhook's store. That store may be the very thing that is down, so they
  * wait in memory and are sent again under the same id.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 
 export interface AlertNotification {
   readonly name: string
@@ -39,21 +41,30 @@ export function notifications(
   { webhook, to }: AlertReceiver,
 ): Notifications {
   const waiting = new Map<string, AlertNotification>()
+  const sending = outage(
+    { runtime, observer },
+    {
+      task: `webhook of alert "${name}"`,
+      fields: { name },
+      failedEvent: 'alertNotificationDelayed',
+    },
+  )
   let flushing: Promise<void> | undefined
 
   function drop(id: string, error: unknown): void {
     waiting.delete(id)
-    observer.event('alertNotificationDropped', { name, error: String(error) })
+    observer.event('alertNotificationDropped', { name, ...errorFields(error) })
   }
 
   async function sendAll(): Promise<void> {
     for (const [id, notification] of waiting) {
       try {
-        await webhook.send(notification, { to, id })
+        await sending.watch(Promise.resolve(webhook.send(notification, { to, id })))
+        sending.recovered()
         waiting.delete(id)
       } catch (error) {
         if (outcomeOf(error) === 'invalid') drop(id, error)
-        else return observer.event('alertNotificationDelayed', { name, error: String(error) })
+        else return sending.failed(error)
       }
     }
   }

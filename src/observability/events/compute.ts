@@ -1,11 +1,12 @@
 /**
  * The events of `holdfast/compute`: a part of the event catalogue.
  */
-import { error, info, type Section, warn } from './description.ts'
+import { error, info, recovery, type Section, warn } from './description.ts'
 
 const mapReduce: Section = {
   jobEnded: info('{name}: the job {id} ended[ after {tookMs}][, with {records} records]'),
   jobFailed: error('{name}: the job {id} failed[: {error}]; run it again under a new id'),
+  jobProgressFailed: warn('{name}: the progress of the job {id} could not be written[: {error}]'),
   jobResumed: info('{name}: the job {id} goes on here, from its finished tasks'),
   recordsSkipped: warn(
     '{name}: the job {id} skipped {skipped} of its records[; the first is {file}:{line}][: {reason}]',
@@ -39,6 +40,7 @@ const workloads: Section = {
   controllerDelayed: warn('the {kind} {name} could not finish a round[: {error}]; tried again'),
   workloadScaled: info('{workload} goes from {from} to {to} copies[: {reason}]'),
   measurementMissed: warn('{name}: {load} has no measurement[: {error}]; nothing shrinks'),
+  measurementResumed: recovery('{name}: {load} has a measurement again'),
   copyRestarted: warn('{name}: {copy} on {agent} is restarted[: {reason}]'),
   copyMoved: warn('{name}: {copy} on {agent} keeps dying, and is replaced[: {reason}]'),
   copyRecovered: info('{name}: the replacement {copy} runs steadily on {agent}'),

@@ -7,6 +7,9 @@ export const eventSourcing: Section = {
   aggregateSnapshotFailed: warn('{aggregate}: no snapshot of {key}[: {error}]; it is replayed'),
   projectionFailed: warn('{projection}: events were not applied[: {error}][; {next}]'),
   projectionBlocked: error('{projection}: command {id} of {key} failed[: {error}]; the rest waits'),
+  crashLoopPaused: error(
+    '{task}: {crashes} processes died at the same place[, in {suspect}]; nothing is skipped, and it pauses for {pauseMs} ms',
+  ),
   projectionVersionDiffered: warn('{projection} is of version {stored}; {version} needs a rebuild'),
   projectionRebuilt: info('{projection} was rebuilt in version {version}'),
 }
@@ -42,6 +45,7 @@ export const replicas: Section = {
   serverDiverged: error('{name}: {server} cannot follow {primary}; rewind it, or copy it anew'),
   serverLost: warn('{name}: {server} fails its health check[: {error}]; checked again'),
   serverFound: recovery('{name}: {server} passes its health check again'),
+  replicaCaughtUp: recovery('{name}: {server} has caught up, and gets reads again'),
   replicaLagged: warn('{name}: {server} lags by more than {lagMaxMs} ms; it gets no reads'),
 }
 

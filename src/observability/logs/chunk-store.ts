@@ -1,10 +1,12 @@
 /**
  * The chunk store: writes, lists and expires the chunks of one name in the search port.
  */
+
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SearchConditions, SearchShard } from '../../ports/search/search-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { Batch } from './batch-reader.ts'
 import {
@@ -63,18 +65,19 @@ export function inTime<Answer>(
 
 export function chunkStore(node: HoldfastNode, name: string, machine: string): ChunkStore {
   const { clock, timers } = node.runtime
-  let opened: Promise<SearchShard> | undefined
+  const open = openOnce(async () => {
+    const store = await node.port('search')
+    const copies = store.capabilities.distributes ? 2 : 1
+    const layout = 'log chunks; format 1'
+    return store.open({ index: `logs.${name}`, layout, shards: 1, copies, shard: 0, copy: 0 })
+  })
 
   async function ask<Answer>(work: (shard: SearchShard) => Promise<Answer>): Promise<Answer> {
-    opened ??= node.port('search').then((store) => {
-      const copies = store.capabilities.distributes ? 2 : 1
-      const layout = 'log chunks; format 1'
-      return store.open({ index: `logs.${name}`, layout, shards: 1, copies, shard: 0, copy: 0 })
-    })
+    const opened = open()
     try {
       return await work(await opened)
     } catch (error) {
-      opened = undefined
+      open.forget(opened)
       throw error
     }
   }

@@ -4,9 +4,10 @@
  * The files are the only buffer. While the store is slow or down nothing more is read, but scans go on and open new
  * files, so that rotation cannot take them away.
  */
+import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { type Batch, batchBytesMax, readBatch } from './batch-reader.ts'
 import { type FileCheckpoint, type FileCheckpoints, fileCheckpoints } from './checkpoints.ts'
 import { type FilePatterns, filePatterns } from './file-patterns.ts'
@@ -145,9 +146,15 @@ async function round(session: Session, isFlushing: boolean): Promise<boolean> {
 
 export function collector(node: HoldfastNode, options: CollectorOptions): Collector {
   const { runtime, observer } = node
-  const { clock, timers, random } = runtime
+  const { clock, timers } = runtime
   const { name, machine, everyMs, signal } = options
   const patterns = filePatterns(runtime.disk, options.files, failed)
+  const sending = outage(node, {
+    task: `collection of logs "${name}"`,
+    fields: { name },
+    failedEvent: 'logCollectionPaused',
+    signal,
+  })
   const flushes: (() => void)[] = []
   let reported = { untilMs: 0, paths: new Set<string>() }
   let tracker: FileTracker | undefined
@@ -163,7 +170,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
     if (nowMs > reported.untilMs) reported = { untilMs: nowMs + 60_000, paths: new Set() }
     if (reported.paths.has(path)) return
     reported.paths.add(path)
-    observer.event('logFileUnreadable', { name, path, error: String(error) })
+    observer.event('logFileUnreadable', { name, path, ...errorFields(error) })
   }
 
   async function pause(delayMs: number): Promise<void> {
@@ -180,18 +187,12 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
     scanAtMs = clock.monotonicMs() + everyMs
   }
 
-  async function retried<Result>(work: () => Promise<Result>): Promise<Result> {
-    for (let failures = 1; ; failures++) {
-      signal.throwIfAborted()
-      try {
-        return await work()
-      } catch (error) {
-        signal.throwIfAborted()
-        const retryMs = Math.round(backoffMs(backoff, random, 'log-collector', failures))
-        observer.event('logCollectionPaused', { name, error: String(error), retryMs })
-        await sleep(timers, retryMs, { signal })
-      }
-    }
+  function retried<Result>(work: () => Promise<Result>): Promise<Result> {
+    return retryUntilDone(
+      runtime,
+      { outage: sending, signal, backoff, stream: 'log-collector' },
+      work,
+    )
   }
 
   async function scanning<Result>(work: Promise<Result>): Promise<Result> {
@@ -240,9 +241,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
         for (const tail of tracker?.tails ?? []) await tracker?.release(tail)
         tracker = undefined
         if (error === conflict) behindSinceMs = undefined
-        else if (!signal.aborted) {
-          observer.event('logCollectionPaused', { name, error: String(error), retryMs: standbyMs })
-        }
+        else sending.failed(error, { retryMs: standbyMs })
         if (error !== conflict || flushes.length === 0) await pause(standbyMs).catch(() => {})
       }
       for (const resolve of flushes.splice(0)) resolve()

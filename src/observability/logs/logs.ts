@@ -4,10 +4,10 @@
  * Promised: each complete line is stored once and in the order of its file, through crashes and rotation.
  * Not promised: lines whose file is deleted or truncated before they were read, unless rotation has left a copy beside it.
  */
+
 import { wordsOf } from '../../data/search/analyzer.ts'
-import { CapabilityMissingError, ClosedError, InvalidArgumentError } from '../../errors.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
-  drainMsOf,
   requireGiven,
   requireInteger,
   requireLength,
@@ -19,7 +19,10 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Page, Part, Running, StopOptions, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Page, Part, Running, Waiting } from '../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { clockSkewMaxMs } from './batch-reader.ts'
 import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
@@ -80,6 +83,23 @@ export interface Logs extends Running {
   stats(): LogStats
 }
 
+const logsNames = optionNames<LogsOptions>(
+  { files: true, retainMs: true, everyMs: true, machine: true, otlp: true },
+  { paths: 'files', retention: 'retainMs' },
+)
+
+const otlpNames = optionNames<OtlpTarget>({ url: true, headers: true }, { endpoint: 'url' })
+
+const findNames = optionNames<LogFilter & Page>(
+  { since: true, level: true, trace: true, process: true, signal: true, after: true, limit: true },
+  { traceId: 'trace', from: 'since' },
+)
+
+const flushNames = optionNames<NonNullable<Parameters<Logs['flush']>[0]>>({
+  timeoutMs: true,
+  signal: true,
+})
+
 /** Defines a log collection. It reads from `node.start()` or the first `flush()` on. @param name 1 to 50 characters. @experimental */
 export function logs(node: HoldfastNode, name: string, options: LogsOptions): Logs {
   requireNode(node)
@@ -87,6 +107,8 @@ export function logs(node: HoldfastNode, name: string, options: LogsOptions): Lo
   const of = `of the logs "${name}"`
   requireGiven(`options ${of}`, options)
   const { files, retainMs, everyMs = 500, machine = node.runtime.identity.machine, otlp } = options
+  checkOptionNames(node, `the logs "${name}"`, options, logsNames)
+  checkOptionNames(node, `otlp ${of}`, otlp, otlpNames)
   if (!Array.isArray(files) || files.length > 0) requireList(`files ${of}`, files, 100)
   for (const pattern of files) {
     requireText(`a file ${of}`, pattern, 1_024)
@@ -140,12 +162,22 @@ async function expireLines(
   store: ChunkStore,
   signal: AbortSignal,
 ): Promise<void> {
+  const expiry = outage(
+    { runtime, observer },
+    {
+      task: `retention of logs "${name}"`,
+      fields: { name },
+      failedEvent: 'logRetentionFailed',
+      signal,
+    },
+  )
   for (let delayMs = minuteMs; !signal.aborted; delayMs = Math.min(retainMs, hourMs)) {
     try {
       await sleep(runtime.timers, delayMs, { signal, background: true })
       await store.expire(Math.floor(runtime.clock.wallMs()) - retainMs - 1, signal)
+      expiry.recovered()
     } catch (error) {
-      if (!signal.aborted) observer.event('logRetentionFailed', { name, error: String(error) })
+      expiry.failed(error)
     }
   }
 }
@@ -153,8 +185,14 @@ async function expireLines(
 function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const { name, files, retainMs, machine, otlp } = definition
   const { clock, timers, tasks } = node.runtime
-  const over = new AbortController()
-  const { signal } = over
+  const life = lifecycle(`the logs "${name}"`, {
+    drain: (drainMs): Promise<unknown> => settledWithin(timers, drainMs, flushed()),
+    async close() {
+      for (const withdraw of withdrawals) withdraw()
+      await running
+    },
+  })
+  const { signal } = life
   const store = chunkStore(node, name, machine)
   const send = otlp ? otlpExporter(node, { ...otlp, name, machine }, signal) : store.write
   const collecting = collector(node, { ...definition, signal, send })
@@ -164,6 +202,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   function queryOf(text: string, filter: LogFilter = {}): LineQuery {
     signal.throwIfAborted()
     if (otlp) throw new CapabilityMissingError(`the logs "${name}" go to OTLP; search them there`)
+    checkOptionNames(node, `a search of the logs "${name}"`, filter, findNames)
     return checkedQuery(text, filter, Math.floor(clock.wallMs()), retainMs)
   }
   const find: Logs['find'] = (text, options = {}) => {
@@ -182,12 +221,6 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
     if (!otlp) tasks.spawn(`retention ${name}`, () => expireLines(node, definition, store, signal))
   }
   const flushed = async () => (running && !signal.aborted ? collecting.flush() : undefined)
-  async function stop(options?: StopOptions): Promise<void> {
-    await settledWithin(timers, drainMsOf(options), flushed())
-    over.abort(new ClosedError(`the logs "${name}" were stopped`))
-    for (const withdraw of withdrawals.splice(0)) withdraw()
-    await running
-  }
 
   const withdrawals = [node.observer.snapshot(`logs/${name}`, stats)]
   const command = findCommand({ find, byMinute, stats, retainMs, clock })
@@ -202,6 +235,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
     },
     async flush(options = {}) {
       requireOptions('options of flush', options)
+      checkOptionNames(node, `flush() of the logs "${name}"`, options, flushNames)
       const { timeoutMs = minuteMs } = options
       requireInteger('timeoutMs', timeoutMs, 1, dayMs)
       await inTime(timers, name, { ...options, timeoutMs }, start().then(flushed))
@@ -209,8 +243,6 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
     },
     stats,
     start,
-    signal,
-    stop,
-    [Symbol.asyncDispose]: () => stop(),
+    ...life.running,
   }
 }

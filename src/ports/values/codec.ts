@@ -65,6 +65,12 @@ export type IfJsonChanges<Value, Then> = unknown extends Value
     ? never
     : Then
 
+/** Options with which values arrive as JSON leaves them. */
+export interface PlainJson {
+  readonly schema?: undefined
+  readonly codec?: undefined
+}
+
 /** @throws {InvalidArgumentError} it is neither absent nor a codec. */
 export function requireCodec(subject: string, codec: Codec | undefined): void {
   if (codec === undefined) return

@@ -4,6 +4,7 @@
  */
 import {
   AsyncLocalStorage,
+  AsyncResource,
   createHook,
   executionAsyncId,
   executionAsyncResource,
@@ -72,4 +73,9 @@ function hookedContext<Value>(): AsyncContext<Value> {
       hook.disable()
     },
   }
+}
+
+/** Calls `work` so that a context which it enters with `enterWith` does not outlive the call. */
+export function isolated<Result>(work: () => Result): Result {
+  return new AsyncResource('holdfast').runInAsyncScope(work)
 }

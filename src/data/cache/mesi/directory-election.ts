@@ -2,7 +2,7 @@
  * The election of the directory: the holder of a lease keeps it. The read leases that it gives end no later than its own
  * lease, and it gives that back only when they are over. So the next directory can begin at once, and empty.
  */
-import { errorFields } from '../../../errors/describe-error.ts'
+
 import { ClosedError } from '../../../errors.ts'
 import type { LeaseStore } from '../../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -11,6 +11,7 @@ import { leasedLoop } from '../../../primitives/lease/leased-loop.ts'
 import type { MachineHost } from '../../../primitives/peers/machine-host.ts'
 import type { MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
+import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { MesiProcess } from './process.ts'
@@ -33,6 +34,15 @@ export async function standForDirectory<Value>(
 ): Promise<void> {
   const { timers, clock, random } = runtime
   const leases = leaseHolder(runtime, store, { ttlMs, observer })
+  const elections = outage(
+    { runtime, observer },
+    {
+      task: `directory election of cache "${name}"`,
+      fields: { cache: name },
+      failedEvent: 'cacheDirectoryNotElected',
+      signal: over,
+    },
+  )
   const leaseMs = ttlMs / 3
 
   async function direct(right: HeldLease): Promise<void> {
@@ -45,6 +55,7 @@ export async function standForDirectory<Value>(
       retryMs,
       linesMax,
     })
+    elections.recovered()
     observer.event('cacheDirectoryBegan', { cache: name })
     host.run((machine, nowMs) => {
       machine.role = { directory, remainingMs: () => right.remainingMs() }
@@ -67,8 +78,7 @@ export async function standForDirectory<Value>(
     ...{ leases, over, name: `cache-directory/${name}`, label: 'mesi-election' },
     retryMsMax: ttlMs,
     work: (_isHeld, _progressed, right) => direct(right),
-    failed: (error) =>
-      observer.event('cacheDirectoryNotElected', { cache: name, ...errorFields(error) }),
+    failed: (error) => elections.failed(error),
   })
   await leases.close(new ClosedError(`the cache "${name}" was stopped`))
 }

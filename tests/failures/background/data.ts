@@ -1,0 +1,91 @@
+import {
+  aggregation,
+  autoscaler,
+  count,
+  customLoad,
+  mapReduce,
+  schedule,
+  supervisor,
+  tumbling,
+  workload,
+} from '../../../src/compute/index.ts'
+import { aggregate, cache, projection } from '../../../src/data/index.ts'
+import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { topic } from '../../../src/messaging/index.ts'
+import { alert } from '../../../src/observability/index.ts'
+import type { BackgroundRow } from '../background-row.ts'
+
+const nothing = async () => {}
+const idle = (node) => workload(node, 'idle', { command: ['true'], copies: 0 })
+
+/** For features that call their engine only when they are used. */
+function keepUsing(node, use) {
+  const timer = setInterval(() => use().catch(nothing), 500)
+  node.signal.addEventListener('abort', () => clearInterval(timer))
+}
+
+export const rows: Record<string, BackgroundRow> = {
+  'data: schedule': {
+    start: ({ node }) =>
+      schedule(node, 'tick', { cron: '* * * * * *', timeZone: 'UTC', run: nothing }),
+  },
+  'data: shared tier of a cache': {
+    only: 'redis',
+    start({ node }) {
+      const prices = cache(node, 'prices', { freshMs: 1_000, outbox: false, load: async () => 1 })
+      keepUsing(node, () => prices.get('soap'))
+    },
+  },
+  'data: write-behind': {
+    only: 'redis',
+    start: ({ node }) =>
+      cache(node, 'prices', {
+        freshMs: 1,
+        outbox: false,
+        saveEveryMs: 1_000,
+        load: nothing,
+        save: nothing,
+      }),
+  },
+  'data: projection': {
+    only: 'postgres',
+    start({ node, client }) {
+      const from = aggregate(node, 'account', { initial: 0, apply: (sum) => sum + 1 })
+      projection(node, 'balances', { from, into: postgres(client), apply: nothing })
+    },
+  },
+  'data: aggregation': {
+    start({ node }) {
+      const window = tumbling({ sizeMs: 1_000 })
+      aggregation(node, 'rates', {
+        from: topic(node, 'clicks'),
+        at: Number,
+        value: Number,
+        summary: count(),
+        window,
+        lateMaxMs: 0,
+      })
+    },
+  },
+  'data: job worker': {
+    start: ({ node }) => mapReduce(node, 'words', { map: () => [], reduce: () => 0 }),
+  },
+  'data: autoscaler': {
+    start({ node }) {
+      const target = [customLoad('requests', { read: () => 0, perCopy: 1 })]
+      autoscaler(node, 'scaler', { workload: idle(node), copiesMin: 0, copiesMax: 1, target })
+    },
+  },
+  'data: supervisor': {
+    start: ({ node }) =>
+      supervisor(node, 'healer', { workloads: [idle(node)], restartsMax: 1, everyMs: 30_000 }),
+  },
+  'data: alert': {
+    only: 'redis',
+    async start({ node }) {
+      const records = await node.port('records')
+      const when = async () => (await records.list('any', { limit: 1 })).length
+      alert(node, 'depth', { when, above: 1, forMs: 60_000, everyMs: 200 })
+    },
+  },
+}
