@@ -45,7 +45,7 @@ const started =
 
 async function input({ runtime }) {
   const file = await runtime.disk.open('/rows.jsonl', 'create')
-  await file.append(new TextEncoder().encode('1\n2\n'))
+  await file.writeAt(0, new TextEncoder().encode('1\n2\n'))
   await file.close()
   return jsonLines('/rows.jsonl')
 }

@@ -123,7 +123,7 @@ it(
   'combine may change a value that map has emitted under two keys',
   withNode(async ({ node }) => {
     const file = await node.runtime.disk.open('/rows.jsonl', 'create')
-    await file.append(new TextEncoder().encode('{"n":1}\n{"n":2}\n'))
+    await file.writeAt(0, new TextEncoder().encode('{"n":1}\n{"n":2}\n'))
     await file.close()
     const add = (_, values) =>
       [...values].reduce((sum, { n }) => Object.assign(sum, { n: sum.n + n }))

@@ -44,7 +44,7 @@ export interface Cache<Value, Miss, Input = Value> {
   get(key: string, options?: Waiting): Promise<Value | Miss>
   /**
    * With `save`: writes the source, then drops all copies. Without: replaces them.
-   * @throws the error of `save` (a Holdfast error other than a refusal becomes `outcome-unknown`); or
+   * @throws the error of `save` (a Holdfast error other than a refusal has the outcome `unknown`); or
    * `outcome-unknown` with `details.saved`, if old copies may be left.
    */
   set(key: string, value: Input): Promise<void>

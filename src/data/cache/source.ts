@@ -1,8 +1,9 @@
 /**
  * The source of a cache: the user's `load` and `save`, with the journal before them where writes go behind.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { isHoldfastError, isRefusal, OutcomeUnknownError } from '../../errors.ts'
+
+import { escapedError } from '../../errors/inner-outcome.ts'
+import { isRefusal } from '../../errors.ts'
 import type { VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { CacheContext } from './context.ts'
@@ -33,12 +34,7 @@ export function sourceOf<Value>(
       try {
         return await save(key, value, { signal, ...more })
       } catch (cause) {
-        // The outcome of one call inside `save` says nothing about the writes before it.
-        if (!isHoldfastError(cause) || cause.outcome === 'unknown' || isRefusal(cause)) throw cause
-        throw new OutcomeUnknownError(
-          `save of the cache "${name}" failed, and may have written before: ${errorMessage(cause)}`,
-          { cause },
-        )
+        throw escapedError(cause)
       } finally {
         // A save that ends after its timeout comes after the caller's drop. The shared tier reports a failure.
         if (signal.aborted) await drop([key]).catch(() => {})

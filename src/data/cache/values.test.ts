@@ -78,7 +78,10 @@ it(
     }
     const rows = cache(node, 'rows', { freshMs, load: async () => row, save })
     await rows.get('1')
-    await expect(rows.set('1', 2)).rejects.toMatchObject({ outcome: 'unknown', cause })
+    await expect(rows.set('1', 2)).rejects.toMatchObject({
+      outcome: 'unknown',
+      code: 'unavailable',
+    })
     expect(await rows.get('1')).toBe(2)
   }),
 )
