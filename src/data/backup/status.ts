@@ -2,9 +2,9 @@
  * The status of a backup in this process: what fails, as events, and a snapshot for the console.
  */
 
-import { errorMessage, errorFields } from '../../errors/describe-error.ts'
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { BackupSettings } from './options.ts'
 
 export type Step = 'start' | 'log' | 'base' | 'drill' | 'retention'
@@ -50,7 +50,11 @@ export function backupStatus(node: HoldfastNode, settings: BackupSettings): Back
     },
     succeeded(step) {
       if (!failures.delete(step)) return
-      node.observer.event('backgroundRecovered', { task: `step ${step} of backup "${name}"`, name, step })
+      node.observer.event('backgroundRecovered', {
+        task: `step ${step} of backup "${name}"`,
+        name,
+        step,
+      })
     },
     async watch(call) {
       const result = await uploads.watch(call)

@@ -1,4 +1,8 @@
+import { appendFile, mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import {
+  agent,
   aggregation,
   autoscaler,
   count,
@@ -11,8 +15,11 @@ import {
 } from '../../../src/compute/index.ts'
 import { aggregate, cache, projection } from '../../../src/data/index.ts'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { holdfast } from '../../../src/index.ts'
 import { topic } from '../../../src/messaging/index.ts'
 import { alert } from '../../../src/observability/index.ts'
+import { logs } from '../../../src/observability/logs/logs.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
 const nothing = async () => {}
@@ -22,6 +29,12 @@ const idle = (node) => workload(node, 'idle', { command: ['true'], copies: 0 })
 function keepUsing(node, use) {
   const timer = setInterval(() => use().catch(nothing), 500)
   node.signal.addEventListener('abort', () => clearInterval(timer))
+}
+
+async function folderFor(node) {
+  const folder = await mkdtemp(join(tmpdir(), 'holdfast-rows-'))
+  node.signal.addEventListener('abort', () => rm(folder, { recursive: true }).catch(nothing))
+  return folder
 }
 
 export const rows: Record<string, BackgroundRow> = {
@@ -46,6 +59,35 @@ export const rows: Record<string, BackgroundRow> = {
         load: nothing,
         save: nothing,
       }),
+  },
+  'data: invalidations of a cache': {
+    only: 'postgres',
+    async start({ node, client }) {
+      const [local, observe] = [
+        sqlite(join(await folderFor(node), 'cache.db')),
+        [{ event: node.observer.event }],
+      ]
+      const own = holdfast({
+        namespace: node.namespace,
+        cache: local,
+        otherwise: postgres(client),
+        observe,
+      })
+      node.part('own', 'node', {}, () => own)
+      cache(own, 'prices', { freshMs: 1_000 })
+    },
+  },
+  'data: log collection': {
+    only: 'postgres',
+    async start({ node }) {
+      const path = join(await folderFor(node), 'shop.log')
+      logs(node, 'shop', { files: [path], retainMs: 60_000 })
+      keepUsing(node, () => appendFile(path, 'an order was placed\n'))
+    },
+  },
+  'data: agent': {
+    only: 'redis',
+    start: ({ node }) => agent(node, 'one', { allow: [['true']] }),
   },
   'data: projection': {
     only: 'postgres',
