@@ -56,6 +56,17 @@ it.each([1, 256])(
   },
 )
 
+it('a service and a leader that a request has started do not keep its context', async () => {
+  const found: unknown[] = []
+  const call = await user.run('ada', () => {
+    election(node, 'own', { ttlMs: 60_000 }).lead(entering(found))
+    return served({}, entering(found))
+  })
+  await expect.poll(() => found.length).toBeGreaterThan(0)
+  await call()
+  expect(new Set(found)).toEqual(new Set([undefined]))
+})
+
 it('an input stream runs in the context of its own call', async () => {
   const call = await served({ input: streamOf() }, async (items) => {
     for await (const item of items) return item

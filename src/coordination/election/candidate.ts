@@ -12,6 +12,7 @@ import {
 } from '../../primitives/lease/lease-holder.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { type Held, heldOf } from '../lock/held.ts'
@@ -115,7 +116,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
       })
       leases = holder
       standing = new Promise((resolve) => {
-        tasks.spawn('election', () => stand(holder).finally(resolve))
+        tasks.spawn('election', () => withoutContext(timers, () => stand(holder)).finally(resolve))
       })
     },
   }

@@ -5,6 +5,7 @@
 
 import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { checkGatewayNames, type GatewayOptions, requireGateway } from './gateway-options.ts'
 import type { GatewayServer } from './gateway-server.ts'
@@ -40,7 +41,7 @@ function gatewayPart(node: HoldfastNode, name: string, options: GatewayOptions):
     async start() {
       if (life.stopping.aborted) return
       opening = import('./gateway-server.ts').then((code) =>
-        code.gatewayServer(node, name, options),
+        withoutContext(node.runtime.timers, () => code.gatewayServer(node, name, options)),
       )
       address = (await opening).address
     },

@@ -4,6 +4,7 @@
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { recentCalls } from '../rpc/server/response-cache.ts'
@@ -20,7 +21,9 @@ export function serviceHost(node: HoldfastNode): ServiceHost {
 function hostPart({ runtime, observer, strict, endpoint }: HoldfastNode): ServiceHost & Part {
   const { listen: address, tls } = endpoint
   const server = openOnce(() =>
-    rpcServer(runtime, { address, tls, observer, strict, idempotency: recentCalls(runtime) }),
+    withoutContext(runtime.timers, () =>
+      rpcServer(runtime, { address, tls, observer, strict, idempotency: recentCalls(runtime) }),
+    ),
   )
   const life = lifecycle('the RPC server of the node', {
     close: async (_, drainMs) =>
