@@ -86,3 +86,15 @@ it('every block has a language that a test checks, or is plain text', () => {
     else expect(['js', 'ts', 'sh', 'sql', 'text', ''], place).toContain(language)
   }
 })
+
+it('every error code has a section in the reference', () => {
+  const sources = filesBelow('src').filter(
+    (path) => !/\.test\.|^src\/(compat|testing)\//.test(path),
+  )
+  const thrown = /(?:new HoldfastError|super)\(\s*'([a-z-]+)'/g
+  const codes = new Set(
+    sources.flatMap((path) => [...read(path).matchAll(thrown)].map(([, code]) => code)),
+  )
+  expect(anchorsOf('docs/reference/errors.md')).toEqual(expect.arrayContaining([...codes]))
+  expect(codes).toContain('outcome-unknown')
+})
