@@ -3,7 +3,6 @@
  * past its area's row is refused, with the row in the message.
  */
 import { dirname } from 'node:path'
-import process from 'node:process'
 import {
   areaOf,
   areas,
@@ -11,7 +10,6 @@ import {
   filesMax,
   floors,
   importTesting,
-  largeFolders,
   machineFiles,
   machineFolders,
   packagesOf,
@@ -82,15 +80,9 @@ function fullFolders(paths) {
   for (const folder of counted.map(dirname)) {
     counts.set(folder, (counts.get(folder) ?? 0) + 1)
   }
-  const full = [...counts].flatMap(([folder, count]) => {
-    const most = largeFolders[folder] ?? filesMax
-    return count > most ? [`${folder}: ${count} files; give a part its own folder (${most})`] : []
-  })
-  const shrunk = Object.entries(largeFolders).flatMap(([folder, most]) => {
-    const count = counts.get(folder) ?? 0
-    return count < most ? [`${folder}: ${count} files now; say so in scripts/house.mjs`] : []
-  })
-  return process.argv.length > 2 ? full : [...full, ...shrunk]
+  return [...counts]
+    .filter(([, count]) => count > filesMax)
+    .map(([folder, count]) => `${folder}: ${count} files; give a part its own folder (${filesMax})`)
 }
 
 /** The table itself: no arrow of the drawn house runs back up. */

@@ -51,7 +51,7 @@ const plants = [
   [
     'check-layers.mjs',
     'src/messaging/planted.ts',
-    `${opening}import { explore } from '../testing/simulator/explore.ts'\nvoid explore\n`,
+    `${opening}import { explore } from '../testing/simulator/exploration/explore.ts'\nvoid explore\n`,
     'tests may import testing/simulator',
   ],
   [

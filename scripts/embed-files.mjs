@@ -7,7 +7,10 @@ import { join } from 'node:path'
 import { build } from 'rolldown'
 import { licences } from './licences.mjs'
 
-const workers = ['runtime/nodejs/sqlite-worker.js', 'runtime/nodejs/threads/thread-program.js']
+const workers = [
+  'runtime/nodejs/sqlite/thread/sqlite-worker.js',
+  'runtime/nodejs/threads/thread-program.js',
+]
 
 async function scriptOf(input) {
   const { output } = await build({

@@ -1,6 +1,6 @@
 /**
- * The table of the house: its areas and who may import whom, who may touch the real machine, folders that
- * are still too large, and the entry points of the package. All checks and the drawing read it.
+ * The table of the house: its areas and who may import whom, who may touch the real machine, and
+ * the entry points of the package. All checks and the drawing read it.
  */
 
 /** Features, in the order in which each may import those before it. */
@@ -76,8 +76,8 @@ export const areas = {
       'compat/data',
       'runtime/nodejs/tls',
       'runtime/nodejs/package-files',
-      'runtime/nodejs/sqlite-library',
-      'runtime/nodejs/sqlite-open',
+      'runtime/nodejs/sqlite/sqlite-library',
+      'runtime/nodejs/sqlite/sqlite-open',
     ],
   },
   ...Object.fromEntries(
@@ -224,15 +224,6 @@ export const packagesOf = {
 
 /** Production files in one folder. */
 export const filesMax = 15
-/** Folders that are still too large, with their number today. The list may only shrink. */
-export const largeFolders = {
-  'src/protocol-hosts/raft': 36,
-  'src/protocols/paxos': 19,
-  'src/protocols/raft': 27,
-  'src/runtime/nodejs': 28,
-  'src/testing/simulator': 46,
-  'src/verification/isolation': 22,
-}
 
 /** Files with a function that is still too long, with its lines today. The list may only shrink. */
 export const longFunctions = {

@@ -54,11 +54,11 @@ export {
   type ExplorationReport,
   explore,
   type Violation,
-} from './simulator/explore.ts'
-export { leastKey, permutations } from './simulator/explore-symmetry.ts'
-export { faultKinds, optionalFaultKinds } from './simulator/fault-plan.ts'
-export type { HistoryJudge, Judgement } from './simulator/histories.ts'
-export type { History, HistoryOperation, OpenCall } from './simulator/history.ts'
+} from './simulator/exploration/explore.ts'
+export { leastKey, permutations } from './simulator/exploration/explore-symmetry.ts'
+export { faultKinds, optionalFaultKinds } from './simulator/faults/fault-plan.ts'
+export type { HistoryJudge, Judgement } from './simulator/timeline/histories.ts'
+export type { History, HistoryOperation, OpenCall } from './simulator/timeline/history.ts'
 export type {
   ClientOptions,
   Fault,

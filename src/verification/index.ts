@@ -60,7 +60,7 @@ export type { TransactionSteps } from './isolation/isolation-checker.ts'
 export { isolated } from './isolation/isolation-checker.ts'
 export type { AnomalyName, CycleClass, CycleName, IsolationLevel } from './isolation/levels.ts'
 export { anomalyNames, isolationLevels, levelsBrokenBy } from './isolation/levels.ts'
-export type { RegisterAssumptions } from './isolation/register-index.ts'
+export type { RegisterAssumptions } from './isolation/rw-register/register-index.ts'
 export type {
   AppendStep,
   ListStep,

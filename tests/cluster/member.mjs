@@ -2,7 +2,7 @@
 // trial, and says which part it plays. Two things can be wrong with it on purpose: a disk that refuses to sync
 // from a given moment on, and (the planted bug) answers that do not wait for the disk.
 import { startMember } from '../../dist/drivers/cluster/member.js'
-import { raftStorage } from '../../dist/protocol-hosts/raft/storage.js'
+import { raftStorage } from '../../dist/protocol-hosts/raft/storage/storage.js'
 import { nodeRuntime } from '../../dist/runtime/nodejs/index.js'
 
 const { id, addresses, folder, wires, electionMs, snapshotEveryEntries, answersEarly } = JSON.parse(

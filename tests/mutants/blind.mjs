@@ -51,7 +51,7 @@ export const blind = [
   mutant(
     'stream-overtakes-itself',
     'network',
-    'src/testing/simulator/stream-wire.ts',
+    'src/testing/simulator/network/stream-wire.ts',
     'const delayUs = Math.max(travelUs, from.lastArrivalUs + 1 - scheduler.nowUs())',
     'const delayUs = travelUs',
     'simulator: bytes of one stream arrive in another order',

@@ -14,7 +14,7 @@ export const simulated = [
   mutant(
     'shared-by-reference',
     'network',
-    `${simulation}/stream.ts`,
+    `${simulation}/network/stream.ts`,
     'const copy = bytes.slice()',
     'const copy = bytes',
     'simulator: a message is shared with its sender by reference',
@@ -22,7 +22,7 @@ export const simulated = [
   mutant(
     'synced-data-lost',
     'lifeAndDeath',
-    `${simulation}/disk-file.ts`,
+    `${simulation}/storage/disk-file.ts`,
     'for (const entry of unsynced) apply(safe, entry)\n      unsynced = []\n      return some',
     'unsynced = []\n      return some',
     'simulator: a power cut takes what was synced',
@@ -30,7 +30,7 @@ export const simulated = [
   mutant(
     'unsynced-data-kept',
     'election',
-    `${simulation}/disk-file.ts`,
+    `${simulation}/storage/disk-file.ts`,
     'for (const entry of survivors(unsynced, draws, torn)) apply(safe, entry)',
     'for (const entry of unsynced) apply(safe, entry)',
     'simulator: a power cut takes nothing, so a missing sync goes unseen',
@@ -38,7 +38,7 @@ export const simulated = [
   mutant(
     'full-commit-lost',
     'leases',
-    `${simulation}/sql-file.ts`,
+    `${simulation}/storage/sql-file.ts`,
     'full ? writeFull(batches) : writeRelaxed(batches)',
     'full && relaxed < 0 ? writeFull(batches) : writeRelaxed(batches)',
     'simulator: a power cut takes commits that were durable',
@@ -46,7 +46,7 @@ export const simulated = [
   mutant(
     'relaxed-commit-kept',
     'lifeAndDeath',
-    `${simulation}/sql-file.ts`,
+    `${simulation}/storage/sql-file.ts`,
     'const kept = draws.below(relaxed + 1)',
     'const kept = relaxed',
     'simulator: a power cut takes no relaxed commit',
@@ -78,7 +78,7 @@ export const simulated = [
   mutant(
     'cut-link-carries',
     'network',
-    `${simulation}/network-conditions.ts`,
+    `${simulation}/network/network-conditions.ts`,
     'isCut: (source, target) => cuts.size > 0 &&',
     'isCut: (source, target) => cuts.size < 0 &&',
     'simulator: messages pass a partition',
@@ -86,7 +86,7 @@ export const simulated = [
   mutant(
     'dead-writer-keeps-lock',
     'sql',
-    `${simulation}/sql.ts`,
+    `${simulation}/storage/sql.ts`,
     'if (shared.writer === connection) shared.writer = undefined',
     'shared.connections.delete(connection)',
     'simulator: a killed process keeps the write lock of its file',
@@ -102,7 +102,7 @@ export const simulated = [
   mutant(
     'one-clock-for-all',
     'clocks',
-    `${simulation}/machine-clock.ts`,
+    `${simulation}/machines/machine-clock.ts`,
     'monotonicMs: () => monotonicUs() / 1_000,',
     'monotonicMs: () => monotonicUs() / 1_000 + stepMs,',
     'simulator: a step of the wall clock moves the monotonic clock',

@@ -141,7 +141,7 @@ export const judges = [
   mutant(
     'unknown-taken-for-aborted',
     'isolation',
-    'isolation/list-anomalies.ts',
+    'isolation/list-append/list-anomalies.ts',
     "if (history[writer]?.status === 'aborted') {",
     "if (history[writer]?.status !== 'committed') {",
     'a write whose end nobody saw counts as undone',

@@ -4,7 +4,7 @@
 import { aggregate, projection } from '../../src/data/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncSqlite } from '../../src/runtime/sqlite.ts'
+import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import {
   any,
   type Made,

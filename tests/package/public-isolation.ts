@@ -4,7 +4,7 @@
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { topic } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncSqlite } from '../../src/runtime/sqlite.ts'
+import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import * as transactions from '../../src/transactions/index.ts'
 import {
   any,

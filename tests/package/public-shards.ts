@@ -5,7 +5,7 @@ import * as data from '../../src/data/index.ts'
 import { loadBuilder } from '../../src/data/sharding/query/builder.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncSqlite } from '../../src/runtime/sqlite.ts'
+import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import { userDatabase } from '../../src/testing/scenarios/user-database.sim.ts'
 import {
   type Made,

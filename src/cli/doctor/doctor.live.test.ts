@@ -7,7 +7,7 @@ import process from 'node:process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { migrations } from '../../drivers/sqlite/migrations.ts'
-import { loadSqlite } from '../../runtime/nodejs/sqlite-library.ts'
+import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Finding } from './finding.ts'
 
 const project = fileURLToPath(new URL('../../../', import.meta.url))

@@ -1,7 +1,7 @@
 /** What the doctor says of machines that this one is not. */
 import { expect, it } from 'vitest'
 import { ConfigurationError } from '../../errors.ts'
-import { loadSqlite } from '../../runtime/nodejs/sqlite-library.ts'
+import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { sizeText } from './finding.ts'
 import { syncVerdict } from './folder.ts'
 import { nodeFinding, sqliteFinding } from './machine.ts'

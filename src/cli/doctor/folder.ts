@@ -7,7 +7,7 @@ import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
-import { refuseNetworkFileSystem } from '../../runtime/nodejs/file-systems.ts'
+import { refuseNetworkFileSystem } from '../../runtime/nodejs/sqlite/file-systems.ts'
 import { type Finding, sizeText } from './finding.ts'
 
 /** Of tmpfs and ramfs, from linux/magic.h. */

@@ -10,7 +10,7 @@ import {
   loadSqlite,
   type SqliteLibrary,
   sqliteRemedy,
-} from '../../runtime/nodejs/sqlite-library.ts'
+} from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Finding } from './finding.ts'
 
 export function nodeFinding(version: string): Finding {

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { loadSqlite } from '../../runtime/nodejs/index.ts'
-import type { SyncSqlite } from '../../runtime/sqlite.ts'
+import type { SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 
 export interface OpenStore {
   readonly driver: Driver<never>

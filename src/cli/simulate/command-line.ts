@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { InvalidArgumentError } from '../../errors.ts'
-import { faultKinds, optionalFaultKinds } from '../../testing/simulator/fault-plan.ts'
+import { faultKinds, optionalFaultKinds } from '../../testing/simulator/faults/fault-plan.ts'
 import type { FaultKind, Fixture, SimulateOptions } from '../../testing/simulator/world.ts'
 import { type Command, command } from '../command-line/command.ts'
 import { flag, type OptionValues, optional, withDefault } from '../command-line/option.ts'

@@ -10,7 +10,7 @@ import {
   type SqliteLibraryName as CurrentName,
   loadSqlite as currentLoad,
   type SqliteLibrary,
-} from '../../runtime/nodejs/sqlite-library.ts'
+} from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { currentObserver, type Observer } from '../observer.ts'
 
 /** @deprecated Use `holdfast/runtime/nodejs`. */

@@ -2,7 +2,7 @@
  * `world.node(name, main)` of 0.1.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { History } from '../../testing/simulator/history.ts'
+import type { History } from '../../testing/simulator/timeline/history.ts'
 import type { Process, World as SimulatedWorld } from '../../testing/simulator/world.ts'
 
 /** @deprecated Use `world.history()`. */

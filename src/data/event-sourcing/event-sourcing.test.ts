@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { SyncSqlite } from '../../runtime/sqlite.ts'
+import type { SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import {
   account,
   addToBalance,

@@ -6,7 +6,7 @@
  */
 import type { SqlDialect } from '../../ports/transaction.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
-import { runSync, type SyncSqlite } from '../../runtime/sqlite.ts'
+import { runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { type Mysql2Client, mariadbLiterals } from './mariadb-literals.ts'
 import { keySeparator } from './shard-key.ts'
 

@@ -5,7 +5,7 @@
 import { InvalidArgumentError, LimitExceededError, UnavailableError } from '../../errors.ts'
 import type { RaftHostStatus } from '../../protocol-hosts/raft/contract.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
+import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { LinkService } from './connection/server-connection.ts'
 import { type MemberParts, moved, propose, requireState } from './member-service.ts'

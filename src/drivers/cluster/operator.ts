@@ -7,7 +7,7 @@ import { CorruptDataError, isHoldfastError, UnavailableError } from '../../error
 import { requireGiven, requireRuntime } from '../../ports/arguments.ts'
 import { crc32c } from '../../protocol-hosts/wal/checksum.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
+import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

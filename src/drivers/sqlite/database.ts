@@ -9,7 +9,7 @@ import type { Timers } from '../../runtime/clock.ts'
 import type { TopicSubscribers } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
-import { isInTransaction, runSync, type SyncSqlite, whole } from '../../runtime/sqlite.ts'
+import { isInTransaction, runSync, type SyncSqlite, whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
 
 export function databaseOfFile(file: SqlFile): DatabaseStore {

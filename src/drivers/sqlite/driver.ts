@@ -11,7 +11,7 @@ import { type MigrateOption, migrateOption } from '../../ports/options/migrate-o
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
-import type { SyncSqlite } from '../../runtime/sqlite.ts'
+import type { SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { databaseOfConnection } from './database.ts'

@@ -4,7 +4,7 @@
 import type { LastResource } from '../../ports/database-store.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite.ts'
+import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { type Ask, branchNotes, insertNote } from '../shared/branches/branch-notes.ts'
 import { databaseOfConnection } from './database.ts'
 

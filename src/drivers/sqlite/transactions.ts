@@ -4,7 +4,7 @@
 import { CancelledError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
 import { requireFunction, requireOptions } from '../../ports/arguments.ts'
 import type { Database } from '../../ports/transaction.ts'
-import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite.ts'
+import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { revocable } from '../shared/transactions/revocable.ts'
 
 export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite> {

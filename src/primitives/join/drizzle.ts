@@ -2,7 +2,7 @@
  * Statements in a transaction of Drizzle on Postgres, MySQL or SQLite.
  */
 import type { PartStatement } from '../../ports/transaction.ts'
-import { returnsRows, whole } from '../../runtime/sqlite.ts'
+import { returnsRows, whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
 import { mysql2Answer } from './mysql2.ts'
 import { noTransaction, rowsOf, type StatementRunner } from './statement-runner.ts'

@@ -2,7 +2,7 @@
  * Statements in a transaction of Kysely, whatever dialect it has.
  */
 import type { PartValue, SqlDialect } from '../../ports/transaction.ts'
-import { whole } from '../../runtime/sqlite.ts'
+import { whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
 import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './statement-runner.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Statements in better-sqlite3 and node:sqlite, which answer at once.
  */
-import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite.ts'
+import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { hasMethods, noTransaction, type SyncRunner } from './statement-runner.ts'
 
 export function isSyncSqlite(tx: unknown): tx is SyncSqlite {

@@ -8,6 +8,7 @@
 import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { PaxosInput, PaxosOutputs } from '../../protocols/paxos/contract.ts'
 import type { Message } from '../../protocols/paxos/message.ts'
+import { changed } from '../../protocols/paxos/multi-decree/reconfiguration.ts'
 import {
   deadlineMs,
   type PaxosState,
@@ -16,7 +17,6 @@ import {
   step,
   take,
 } from '../../protocols/paxos/paxos.ts'
-import { changed } from '../../protocols/paxos/reconfiguration.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { decode, encode } from './codec.ts'

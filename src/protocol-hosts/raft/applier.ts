@@ -4,7 +4,7 @@
  * still answers its leader.
  */
 import { asError } from '../../errors/describe-error.ts'
-import type { Configuration, Entry } from '../../protocols/raft/entry.ts'
+import type { Configuration, Entry } from '../../protocols/raft/log/entry.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import type { ReplicatedMachine } from './contract.ts'
 

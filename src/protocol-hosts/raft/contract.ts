@@ -4,7 +4,7 @@
  * must not look at clocks, chance, or the order of anything unordered.
  */
 import type { ConfigurationChange, RaftStatus } from '../../protocols/raft/contract.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
+import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 
 export interface ReplicatedMachine {
   /**

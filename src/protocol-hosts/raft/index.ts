@@ -6,5 +6,5 @@ export type {
   WaitOptions,
 } from './contract.ts'
 export type { RaftHostOptions } from './options.ts'
-export { PeerError, type PeerRefusal } from './peer-error.ts'
 export { raftHost } from './raft-host.ts'
+export { PeerError, type PeerRefusal } from './transport/peer-error.ts'

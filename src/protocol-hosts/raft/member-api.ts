@@ -2,7 +2,7 @@
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/entry.ts'
+import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { RaftHost, WaitOptions } from './contract.ts'
 import { successor, type Works } from './member.ts'
 import { requireWait } from './options.ts'

@@ -17,7 +17,7 @@ import {
   until,
 } from '../../testing/scenarios/raft/members.sim.ts'
 import { raftHost } from './raft-host.ts'
-import { raftStorage } from './storage.ts'
+import { raftStorage } from './storage/storage.ts'
 
 const ids = ['a', 'b', 'c']
 const wait = { timeoutMs: 5_000 }

@@ -7,16 +7,16 @@ import { asError, errorFields, errorMessage } from '../../errors/describe-error.
 import { UnavailableError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RaftInput } from '../../protocols/raft/contract.ts'
-import type { MemberId, SnapshotMark } from '../../protocols/raft/entry.ts'
+import type { MemberId, SnapshotMark } from '../../protocols/raft/log/entry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Applier } from './applier.ts'
-import type { Channel } from './channel.ts'
 import type { ReplicatedMachine } from './contract.ts'
 import type { HostLimits } from './options.ts'
-import { type Received, receiveSnapshot, sendSnapshot } from './snapshot-transfer.ts'
-import type { RaftStorage } from './storage-contract.ts'
-import type { Transport } from './transport.ts'
-import type { Writer } from './writer.ts'
+import type { RaftStorage } from './storage/storage-contract.ts'
+import type { Writer } from './storage/writer.ts'
+import type { Channel } from './transport/channel.ts'
+import { type Received, receiveSnapshot, sendSnapshot } from './transport/snapshot-transfer.ts'
+import type { Transport } from './transport/transport.ts'
 
 export interface SnapshottingOptions {
   readonly runtime: Runtime

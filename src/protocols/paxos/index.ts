@@ -19,8 +19,9 @@ export type {
   Value,
 } from './contract.ts'
 export { applyRecord, newMember } from './durable.ts'
-export { type Learner, learner, learnerStep, type Tally } from './learner.ts'
 export type { Message, MessageBody } from './message.ts'
+export { type Learner, learner, learnerStep, type Tally } from './multi-decree/learner.ts'
+export { changed } from './multi-decree/reconfiguration.ts'
 export { deadlineMs, type PaxosState, paxos, status, step, take } from './paxos.ts'
 export {
   backoffMs,
@@ -33,5 +34,4 @@ export {
   proposerStep,
 } from './proposer.ts'
 export { type Quorums, quorums } from './quorum.ts'
-export { changed } from './reconfiguration.ts'
 export type { Acceptance, Answer, Proposal, SingleDecreeMessage } from './single-decree.ts'

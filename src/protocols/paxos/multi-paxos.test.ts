@@ -12,7 +12,7 @@ import {
   smallGroup,
 } from '../../testing/scenarios/paxos/protocol/multi-paxos.sim.ts'
 import { plantedBugs } from '../../testing/scenarios/paxos/protocol/planted-bugs.sim.ts'
-import { explore } from '../../testing/simulator/explore.ts'
+import { explore } from '../../testing/simulator/exploration/explore.ts'
 import type { Configuration } from './contract.ts'
 import { status } from './paxos.ts'
 import { quorums } from './quorum.ts'

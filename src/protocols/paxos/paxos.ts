@@ -3,7 +3,10 @@
  * what has become possible. `take` turns what was collected into one write and few messages, so that a
  * hundred proposals of one turn make one message per member and one sync.
  */
-import { askForAdmission, onAdmit, onAdmitReply } from './admission.ts'
+
+import type { DurableState, PaxosInput, PaxosOptions, PaxosStatus } from './contract.ts'
+import type { Message } from './message.ts'
+import { askForAdmission, onAdmit, onAdmitReply } from './multi-decree/admission.ts'
 import {
   askForPiece,
   askToLearn,
@@ -11,15 +14,13 @@ import {
   onSnapshotAsk,
   onSnapshotPiece,
   teach,
-} from './catch-up.ts'
-import type { DurableState, PaxosInput, PaxosOptions, PaxosStatus } from './contract.ts'
-import { campaign, onAccepted, onPromise, onRefused, proposeNext } from './leader.ts'
-import { onHeartbeatReply, onRead, settleReads } from './linearizable-reads.ts'
-import { checkPlace, onLeave, onReleased, takeLeave } from './member-removal.ts'
-import type { Message } from './message.ts'
-import { onAccept, onHeartbeat, onPrepare } from './multi-acceptor.ts'
+} from './multi-decree/catch-up.ts'
+import { campaign, onAccepted, onPromise, onRefused, proposeNext } from './multi-decree/leader.ts'
+import { onHeartbeatReply, onRead, settleReads } from './multi-decree/linearizable-reads.ts'
+import { checkPlace, onLeave, onReleased, takeLeave } from './multi-decree/member-removal.ts'
+import { onAccept, onHeartbeat, onPrepare } from './multi-decree/multi-acceptor.ts'
+import { onChange } from './multi-decree/reconfiguration.ts'
 import { repeat } from './outputs.ts'
-import { onChange } from './reconfiguration.ts'
 import { current, emptyOutputs, type PaxosState, record, restElection } from './state.ts'
 
 export { take } from './outputs.ts'

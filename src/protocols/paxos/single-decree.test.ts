@@ -9,10 +9,10 @@ import {
   type SmallWorld,
   smallWorld,
 } from '../../testing/scenarios/paxos/protocol/single-decree.sim.ts'
-import { explore } from '../../testing/simulator/explore.ts'
+import { explore } from '../../testing/simulator/exploration/explore.ts'
 import { acceptor, acceptorStep } from './acceptor.ts'
 import { compareBallots, noBallot } from './ballot.ts'
-import { learnerStep } from './learner.ts'
+import { learnerStep } from './multi-decree/learner.ts'
 import { backoffMs, prepare, proposer, proposerStep } from './proposer.ts'
 import { quorums } from './quorum.ts'
 import type { Answer } from './single-decree.ts'

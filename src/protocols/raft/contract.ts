@@ -13,7 +13,7 @@
  * Follows Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014, extended) and
  * Ongaro's thesis (2014): pre-vote 9.6, leader stickiness 4.2.3, transfer 3.10, reads 6.4.
  */
-import type { Configuration, Entry, MemberId, SnapshotMark } from './entry.ts'
+import type { Configuration, Entry, MemberId, SnapshotMark } from './log/entry.ts'
 import type { Message } from './message.ts'
 
 export interface RaftOptions {

@@ -7,18 +7,18 @@
  * the other two cannot keep a dead leadership alive.
  */
 
-import { inForce } from './configurations.ts'
-import type { MemberId } from './entry.ts'
-import { becomeLeader, endLeadership } from './leadership.ts'
-import { lastIndexOf, lastTermOf } from './log.ts'
+import { becomeLeader, endLeadership } from './leader/leadership.ts'
+import { loseForwarded } from './leader/proposals.ts'
+import { giveUpAsked } from './leader/reads.ts'
+import { endTransfer } from './leader/transfer.ts'
+import { inForce } from './log/configurations.ts'
+import type { MemberId } from './log/entry.ts'
+import { lastIndexOf, lastTermOf } from './log/log.ts'
 import type { Message } from './message.ts'
 import { send } from './outbox.ts'
-import { loseForwarded } from './proposals.ts'
 import { isVoter, membersOf, quorumOf } from './quorum.ts'
-import { giveUpAsked } from './reads.ts'
 import { fractionOf, nextChance } from './seeded-random.ts'
 import type { RaftState } from './state.ts'
-import { endTransfer } from './transfer.ts'
 
 type Vote = Extract<Message, { kind: 'vote' }>
 type VoteReply = Extract<Message, { kind: 'vote-reply' }>

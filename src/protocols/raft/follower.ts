@@ -4,9 +4,9 @@
  * not take anything away.
  */
 
-import { learnCommit } from './commit.ts'
-import { extend, rollBack } from './configurations.ts'
-import { agreementBefore, lastIndexOf, termAt } from './log.ts'
+import { learnCommit } from './leader/commit.ts'
+import { extend, rollBack } from './log/configurations.ts'
+import { agreementBefore, lastIndexOf, termAt } from './log/log.ts'
 import type { Message } from './message.ts'
 import { send, sendAccepted } from './outbox.ts'
 import type { RaftState } from './state.ts'

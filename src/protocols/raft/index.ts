@@ -11,8 +11,8 @@ export type {
   RestoredState,
   Role,
 } from './contract.ts'
-export type { Configuration, Entry, MemberId, SnapshotMark } from './entry.ts'
 export { type RaftInvariants, raftInvariants } from './invariants.ts'
+export type { Configuration, Entry, MemberId, SnapshotMark } from './log/entry.ts'
 export type { Message, MessageBody } from './message.ts'
 export {
   deadlineMs,

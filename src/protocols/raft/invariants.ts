@@ -8,9 +8,9 @@
  * committed is in the log of every later leader. State Machine Safety: no index is committed twice, with
  * different entries.
  */
-import type { Entry, MemberId } from './entry.ts'
-import { encodeConfiguration } from './entry-codec.ts'
-import { entryAt, lastIndexOf, termAt } from './log.ts'
+import type { Entry, MemberId } from './log/entry.ts'
+import { encodeConfiguration } from './log/entry-codec.ts'
+import { entryAt, lastIndexOf, termAt } from './log/log.ts'
 import type { RaftState } from './state.ts'
 
 export interface RaftInvariants {

@@ -2,7 +2,7 @@
  * What members say to each other. Every message carries the sender's term: a member that hears of a later
  * one falls back to follower, and a message of an earlier one is void (its sender is told, where needed).
  */
-import type { Entry, MemberId } from './entry.ts'
+import type { Entry, MemberId } from './log/entry.ts'
 
 interface Envelope {
   readonly from: MemberId

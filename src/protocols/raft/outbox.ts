@@ -3,8 +3,8 @@
  * term and vote, or its log, too; `drain` turns that into the ticket of the write that must be durable first.
  */
 import type { RaftOutputs, RaftWrite, Refusal } from './contract.ts'
-import type { MemberId } from './entry.ts'
-import { entriesBetween, lastIndexOf } from './log.ts'
+import type { MemberId } from './log/entry.ts'
+import { entriesBetween, lastIndexOf } from './log/log.ts'
 import type { Message, MessageBody } from './message.ts'
 import type { Needs, Outbox, RaftState } from './state.ts'
 

@@ -2,7 +2,7 @@
  * Majorities, of one set of voters or, while membership changes, of the old and the new set both. Every
  * question that a quorum answers is asked in one form: "up to which value does a majority stand?".
  */
-import type { Configuration, MemberId } from './entry.ts'
+import type { Configuration, MemberId } from './log/entry.ts'
 
 /**
  * The largest value that a majority of each half has reached, by what `reached` says of each voter.

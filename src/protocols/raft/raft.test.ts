@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { InvalidArgumentError } from '../../errors.ts'
 import { configurationOf } from '../../testing/scenarios/raft/protocol/group.sim.ts'
 import type { RaftInput, RaftOptions, RaftOutputs } from './contract.ts'
-import type { Configuration, Entry } from './entry.ts'
+import type { Configuration, Entry } from './log/entry.ts'
 import type { Message, MessageBody } from './message.ts'
 import {
   deadlineMs,

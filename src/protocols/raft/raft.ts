@@ -3,8 +3,6 @@
  * `take`.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { advanceCommit } from './commit.ts'
-import { inForce, placedInForce } from './configurations.ts'
 import type { RaftInput, RaftOutputs, RaftStatus } from './contract.ts'
 import {
   becomeFollower,
@@ -15,20 +13,22 @@ import {
   standForPreVote,
   waitForElection,
 } from './election.ts'
-import type { Entry, MemberId, SnapshotMark } from './entry.ts'
-import { lead } from './leadership.ts'
-import { confirmWrites, entriesBetween, lastIndexOf, lastTermOf } from './log.ts'
-import { change } from './membership.ts'
+import { advanceCommit } from './leader/commit.ts'
+import { lead } from './leader/leadership.ts'
+import { change } from './leader/membership.ts'
+import { expireForwarded, propose } from './leader/proposals.ts'
+import { expireAsked, read } from './leader/reads.ts'
+import { hasQuorum, onUnreachable } from './leader/replication.ts'
+import { endTransfer, transfer } from './leader/transfer.ts'
+import { inForce, placedInForce } from './log/configurations.ts'
+import type { Entry, MemberId, SnapshotMark } from './log/entry.ts'
+import { confirmWrites, entriesBetween, lastIndexOf, lastTermOf } from './log/log.ts'
+import { compact, installed, receiveSnapshot, snapshotSent } from './log/snapshots.ts'
 import { drain } from './outbox.ts'
-import { expireForwarded, propose } from './proposals.ts'
-import { expireAsked, read } from './reads.ts'
 import { receive } from './receive.ts'
-import { hasQuorum, onUnreachable } from './replication.ts'
-import { compact, installed, receiveSnapshot, snapshotSent } from './snapshots.ts'
 import type { RaftState } from './state.ts'
-import { endTransfer, transfer } from './transfer.ts'
 
-export { snapshotMark } from './snapshots.ts'
+export { snapshotMark } from './log/snapshots.ts'
 export { raft } from './start.ts'
 export type { RaftState } from './state.ts'
 

@@ -2,7 +2,7 @@
  * The rules for messages of other terms, which come before all else; then each message goes to the file that
  * knows about it.
  */
-import { placedInForce } from './configurations.ts'
+
 import {
   becomeFollower,
   hearLeader,
@@ -13,17 +13,18 @@ import {
   stand,
 } from './election.ts'
 import { onAppend, onHeartbeat } from './follower.ts'
-import type { Message } from './message.ts'
-import { send } from './outbox.ts'
 import {
   onForward,
   onForwardAccepted,
   onForwardRefused,
   refusalOf,
   refuseForward,
-} from './proposals.ts'
-import { onRead, onReadRefused, onReadReply } from './reads.ts'
-import { onAppendReply, onHeartbeatReply } from './replication.ts'
+} from './leader/proposals.ts'
+import { onRead, onReadRefused, onReadReply } from './leader/reads.ts'
+import { onAppendReply, onHeartbeatReply } from './leader/replication.ts'
+import { placedInForce } from './log/configurations.ts'
+import type { Message } from './message.ts'
+import { send } from './outbox.ts'
 import type { RaftState } from './state.ts'
 
 type Vote = Extract<Message, { kind: 'vote' }>

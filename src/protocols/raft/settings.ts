@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { RaftOptions } from './contract.ts'
-import type { MemberId } from './entry.ts'
+import type { MemberId } from './log/entry.ts'
 
 export interface Settings {
   readonly id: MemberId

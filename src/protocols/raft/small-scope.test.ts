@@ -10,8 +10,8 @@ import {
   smallGroup,
   stepHolds,
 } from '../../testing/scenarios/raft/protocol/small-scope.sim.ts'
-import { type ExplorationReport, explore } from '../../testing/simulator/explore.ts'
-import { leastKey } from '../../testing/simulator/explore-symmetry.ts'
+import { type ExplorationReport, explore } from '../../testing/simulator/exploration/explore.ts'
+import { leastKey } from '../../testing/simulator/exploration/explore-symmetry.ts'
 
 function everything(scope: Scope, statesMax: number): ExplorationReport<SmallGroup> {
   return explore<SmallGroup>({

@@ -4,7 +4,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { RaftOptions, RestoredState } from './contract.ts'
 import { waitForElection } from './election.ts'
-import { type Log, lastIndexOf } from './log.ts'
+import { type Log, lastIndexOf } from './log/log.ts'
 import { emptyOutbox } from './outbox.ts'
 import { chanceFrom } from './seeded-random.ts'
 import { settingsOf } from './settings.ts'

@@ -3,8 +3,8 @@
  * closure. What only a leader needs lives under `lead` and is gone when it stops leading.
  */
 import type { Accepted, Refusal, Role } from './contract.ts'
-import type { Configuration, MemberId, SnapshotMark } from './entry.ts'
-import type { Log } from './log.ts'
+import type { Configuration, MemberId, SnapshotMark } from './log/entry.ts'
+import type { Log } from './log/log.ts'
 import type { Message } from './message.ts'
 import type { Settings } from './settings.ts'
 

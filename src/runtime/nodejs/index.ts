@@ -2,11 +2,11 @@ export { isProduction } from './environment.ts'
 export { type NodeRuntime, type NodeRuntimeOptions, nodeRuntime } from './node-runtime.ts'
 export { diagnosticsChannels } from './observers/diagnostics-channels.ts'
 export { standardErrorEvents } from './observers/standard-error.ts'
-export { checkSqliteFile } from './sqlite-check.ts'
+export { checkSqliteFile } from './sqlite/sqlite-check.ts'
 export {
   loadSqlite,
   type SqliteLibrary,
   type SqliteLibraryName,
   sqliteLibraries,
-} from './sqlite-library.ts'
+} from './sqlite/sqlite-library.ts'
 export type { TaskFailed } from './tasks.ts'

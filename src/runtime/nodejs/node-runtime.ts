@@ -10,7 +10,7 @@ import { nodeClock } from './clock.ts'
 import { nodeCryptography } from './crypto/cryptography.ts'
 import { nodeDisk } from './disk.ts'
 import { nodeRandom } from './random.ts'
-import type { SqliteLibraryName } from './sqlite-library.ts'
+import type { SqliteLibraryName } from './sqlite/sqlite-library.ts'
 import { nodeTasks, type TaskFailed } from './tasks.ts'
 import { nodeTimers } from './timers.ts'
 
@@ -50,7 +50,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
   const timers = nodeTimers()
   const network = onDemand(async () => (await import('./network.ts')).nodeNetwork())
   const sql = onDemand(async () =>
-    (await import('./sql-engine.ts')).sqlEngine({
+    (await import('./sqlite/sql-engine.ts')).sqlEngine({
       ...(options.sqliteLibraries ? { libraries: options.sqliteLibraries } : {}),
       notice: (event, fields) => options.observer?.event(event, fields),
     }),

@@ -4,7 +4,7 @@
  * of one transaction together. Who wants to end the thread shuts the gate, waits until nobody is inside, and
  * ends it then; a transaction that was open is rolled back, as after any death.
  */
-import type { SyncDatabase } from '../sqlite.ts'
+import type { SyncDatabase } from '../sqlite/sqlite.ts'
 
 /** Two cells shared by the threads: is the gate shut, and is somebody inside? */
 export type GateCells = Int32Array<SharedArrayBuffer>

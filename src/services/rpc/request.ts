@@ -63,7 +63,6 @@ export interface Request extends RequestHead {
 }
 
 export const headersBytesMax = 8_192
-export const callIdBytesMax = 255
 
 const fixedBytes = 8
 const keyedFlag = 1

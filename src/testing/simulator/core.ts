@@ -3,13 +3,13 @@
  * things that only the surrounding platform can give.
  */
 import type { Cryptography, Runtime } from '../../runtime/runtime.ts'
-import type { SyncDatabase } from '../../runtime/sqlite.ts'
-import type { Incarnation } from './incarnation.ts'
-import type { Weather } from './network-conditions.ts'
+import type { SyncDatabase } from '../../runtime/sqlite/sqlite.ts'
+import type { Incarnation } from './machines/incarnation.ts'
+import type { Weather } from './network/network-conditions.ts'
 import type { Progress } from './progress.ts'
-import type { Recorder } from './recorder.ts'
 import type { Scheduler } from './scheduler.ts'
-import type { Trace } from './trace.ts'
+import type { Recorder } from './timeline/recorder.ts'
+import type { Trace } from './timeline/trace.ts'
 
 export interface Core {
   /** Key of all random streams of this world. */

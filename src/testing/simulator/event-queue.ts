@@ -2,7 +2,7 @@
  * The one queue of everything that will happen: a binary heap by virtual time. Events of the same
  * instant are ordered by a keyed draw, so that each seed tries another order.
  */
-import type { Incarnation } from './incarnation.ts'
+import type { Incarnation } from './machines/incarnation.ts'
 
 export interface SimulatedEvent {
   /** Virtual microseconds. */

@@ -8,14 +8,14 @@ export {
   type ExplorationReport,
   explore,
   type Violation,
-} from './explore.ts'
-export { leastKey, permutations } from './explore-symmetry.ts'
-export { faultKinds, optionalFaultKinds } from './fault-plan.ts'
-export type { HistoryJudge, Judgement } from './histories.ts'
-export type { History, HistoryOperation, OpenCall } from './history.ts'
+} from './exploration/explore.ts'
+export { leastKey, permutations } from './exploration/explore-symmetry.ts'
+export { faultKinds, optionalFaultKinds } from './faults/fault-plan.ts'
 export type { HttpReceiver, HttpReply } from './http/http-client.ts'
 export { inVirtualTimeOn } from './in-virtual-time.ts'
 export { type Scenario, simulateOn } from './simulate.ts'
+export type { HistoryJudge, Judgement } from './timeline/histories.ts'
+export type { History, HistoryOperation, OpenCall } from './timeline/history.ts'
 export { type SimulatedCertificateOptions, simulatedCertificate } from './tls/handshake.ts'
 export type {
   ClientOptions,

@@ -1,11 +1,11 @@
 /** The small parts that everything rests on: draws, the queue, a file's page cache, shrinking. */
 import { describe, expect, it } from 'vitest'
-import { fileNode } from './disk-file.ts'
 import { eventQueue, type SimulatedEvent } from './event-queue.ts'
-import { faultKinds, planFaults } from './fault-plan.ts'
-import { incarnation } from './incarnation.ts'
+import { faultKinds, planFaults } from './faults/fault-plan.ts'
+import { shrinkPlan } from './faults/shrink.ts'
+import { incarnation } from './machines/incarnation.ts'
 import { drawsOf, hashText, mix } from './seeded-random.ts'
-import { shrinkPlan } from './shrink.ts'
+import { fileNode } from './storage/disk-file.ts'
 import type { Fault } from './world.ts'
 
 describe('draws', () => {

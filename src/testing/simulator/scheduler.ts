@@ -3,9 +3,9 @@
  * concurrency of a world. The scheduler owns virtual time and knows whose event is running.
  */
 import { eventQueue, type SimulatedEvent } from './event-queue.ts'
-import type { Death, Incarnation } from './incarnation.ts'
+import type { Death, Incarnation } from './machines/incarnation.ts'
 import { mix } from './seeded-random.ts'
-import type { Trace } from './trace.ts'
+import type { Trace } from './timeline/trace.ts'
 
 export interface Scheduler {
   /** Virtual microseconds since the world began. */

@@ -4,11 +4,11 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Platform } from './core.ts'
-import { faultKinds, planFaults } from './fault-plan.ts'
+import { faultKinds, planFaults } from './faults/fault-plan.ts'
+import { type Candidate, shrinkCase } from './faults/shrink.ts'
 import { type RunOptions, type RunResult, runOnce } from './run.ts'
 import { hashText, mix } from './seeded-random.ts'
-import { type Candidate, shrinkCase } from './shrink.ts'
-import { timelineOf } from './timeline.ts'
+import { timelineOf } from './timeline/timeline.ts'
 import type {
   Fault,
   FaultKind,

@@ -7,9 +7,9 @@
  */
 import type { NameAnswer, RecordsByType } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { HistoryJudge } from './histories.ts'
-import type { History } from './history.ts'
 import type { HttpReceiver } from './http/http-client.ts'
+import type { HistoryJudge } from './timeline/histories.ts'
+import type { History } from './timeline/history.ts'
 
 export interface World {
   readonly seed: number

@@ -14,7 +14,7 @@ import { sqlite } from '../../drivers/sqlite/index.ts'
 import { refuse } from '../../errors.ts'
 import { holdfast } from '../../node/index.ts'
 import type { Database, Transaction } from '../../ports/transaction.ts'
-import type { SyncSqlite } from '../../runtime/sqlite.ts'
+import type { SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import {
   type Cutter,
   cutter,

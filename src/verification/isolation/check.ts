@@ -19,15 +19,15 @@ import {
   isolationLevels,
   levelsFrom,
 } from './levels.ts'
-import { findListAnomalies } from './list-anomalies.ts'
-import { explainLists, linkLists } from './list-append.ts'
-import { listIndex } from './list-index.ts'
-import { findListTransactionAnomalies } from './list-transactions.ts'
+import { findListAnomalies } from './list-append/list-anomalies.ts'
+import { explainLists, linkLists } from './list-append/list-append.ts'
+import { listIndex } from './list-append/list-index.ts'
+import { findListTransactionAnomalies } from './list-append/list-transactions.ts'
 import { linkProcessOrder, linkRealtimeOrder } from './real-time-order.ts'
-import { findRegisterAnomalies } from './register-anomalies.ts'
-import { type RegisterAssumptions, registerIndex } from './register-index.ts'
-import { orderVersions } from './register-versions.ts'
-import { explainRegisters, linkRegisters } from './rw-register.ts'
+import { findRegisterAnomalies } from './rw-register/register-anomalies.ts'
+import { type RegisterAssumptions, registerIndex } from './rw-register/register-index.ts'
+import { orderVersions } from './rw-register/register-versions.ts'
+import { explainRegisters, linkRegisters } from './rw-register/rw-register.ts'
 import type { ListTransaction, RegisterTransaction, Transaction } from './transaction.ts'
 import { type IsolationModel, problemOf } from './validate.ts'
 

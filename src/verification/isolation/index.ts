@@ -12,7 +12,7 @@ export type { TransactionSteps } from './isolation-checker.ts'
 export { isolated } from './isolation-checker.ts'
 export type { AnomalyName, CycleClass, CycleName, IsolationLevel } from './levels.ts'
 export { anomalyNames, isolationLevels, levelsBrokenBy } from './levels.ts'
-export type { RegisterAssumptions } from './register-index.ts'
+export type { RegisterAssumptions } from './rw-register/register-index.ts'
 export type {
   AppendStep,
   ListStep,

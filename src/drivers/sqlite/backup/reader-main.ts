@@ -8,10 +8,14 @@ import process from 'node:process'
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError, CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
-import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../../../runtime/nodejs/sqlite-library.ts'
-import { fileIdentity } from '../../../runtime/nodejs/sqlite-open.ts'
-import { openFailed } from '../../../runtime/sql-failure.ts'
-import type { SyncDatabase } from '../../../runtime/sqlite.ts'
+import {
+  hasWalResetBug,
+  loadSqlite,
+  sqliteRemedy,
+} from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
+import { fileIdentity } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
+import { openFailed } from '../../../runtime/sqlite/sql-failure.ts'
+import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
 import { spool } from './spool.ts'
 import { readAt } from './wal-files.ts'
 import { walFollower } from './wal-follower.ts'

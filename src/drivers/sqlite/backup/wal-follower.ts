@@ -6,8 +6,8 @@
  * reached its end. On a database that is never quiet, that takes the write lock for the time of one checkpoint.
  */
 import { StoreBusyError } from '../../../errors.ts'
-import { failureKind } from '../../../runtime/sql-failure.ts'
-import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite.ts'
+import { failureKind } from '../../../runtime/sqlite/sql-failure.ts'
+import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
 import type { PageRecord } from './page-log.ts'
 import { type WalIndex, walFiles } from './wal-files.ts'
 

@@ -1,6 +1,6 @@
 /** What a lease costs does not grow with the number of names: asked of SQLite itself. */
 import { afterAll, expect, it } from 'vitest'
-import { loadSqlite } from '../../../runtime/nodejs/sqlite-library.ts'
+import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import * as leases from './lease-statements.ts'
 import { leaseTables } from './lease-tables.ts'

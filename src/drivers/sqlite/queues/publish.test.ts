@@ -1,6 +1,6 @@
 /** Query plans of publishing: what a message costs does not grow with the number of those that wait. */
 import { expect, it } from 'vitest'
-import { loadSqlite } from '../../../runtime/nodejs/sqlite-library.ts'
+import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { migrations } from '../migrations.ts'
 import { publishStatements } from './publish.ts'
 

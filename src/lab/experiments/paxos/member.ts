@@ -3,7 +3,7 @@
  */
 import { type Acceptor, acceptor, acceptorStep } from '../../../protocols/paxos/acceptor.ts'
 import type { Ballot } from '../../../protocols/paxos/ballot.ts'
-import { learner, learnerStep } from '../../../protocols/paxos/learner.ts'
+import { learner, learnerStep } from '../../../protocols/paxos/multi-decree/learner.ts'
 import {
   backoffMs,
   type Proposer,

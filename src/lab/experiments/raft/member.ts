@@ -7,7 +7,7 @@ import type {
   RestoredState,
   Role,
 } from '../../../protocols/raft/contract.ts'
-import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { Entry } from '../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import { deadlineMs, raft, step, take } from '../../../protocols/raft/raft.ts'
 import type { Member, MemberContext, Note, Text } from '../../world/experiment.ts'

@@ -8,7 +8,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { sleep } from '../../../runtime/index.ts'
 import type { RegisterInput } from '../../../verification/index.ts'
-import type { History } from '../../simulator/history.ts'
+import type { History } from '../../simulator/timeline/history.ts'
 
 export interface UnderLockOptions {
   /** Plants the bug: reads its own copy without asking whether it still holds the lock. */

@@ -2,7 +2,7 @@ import { env, stdout } from 'node:process'
 import { describe, expect, it } from 'vitest'
 import { MesiCache } from '../../../protocols/mesi/cache.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
-import { explore } from '../../simulator/explore.ts'
+import { explore } from '../../simulator/exploration/explore.ts'
 import { type PlantedBug, type Scope, SmallScope } from './small-scope.sim.ts'
 
 const scopes = {

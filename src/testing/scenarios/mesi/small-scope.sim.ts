@@ -11,7 +11,7 @@ import {
 import type { CacheEvent, DirectoryEvent, MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory, type MesiDirectoryState } from '../../../protocols/mesi/directory.ts'
 import { incoherence } from '../../../protocols/mesi/invariants.ts'
-import type { Action, Exploration } from '../../simulator/explore.ts'
+import type { Action, Exploration } from '../../simulator/exploration/explore.ts'
 
 export type Member = MesiCache<string> | MesiDirectory<string>
 export type Message = MesiMessage<string>

@@ -2,8 +2,8 @@
  * Bugs that a host of Raft can have although its machine is right, each planted in one place. The judges of
  * the trial must find them all.
  */
-import { raftStorage } from '../../../protocol-hosts/raft/storage.ts'
-import type { RaftStorage } from '../../../protocol-hosts/raft/storage-contract.ts'
+import { raftStorage } from '../../../protocol-hosts/raft/storage/storage.ts'
+import type { RaftStorage } from '../../../protocol-hosts/raft/storage/storage-contract.ts'
 import type { RaftOutputs, RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

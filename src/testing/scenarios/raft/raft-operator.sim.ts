@@ -4,7 +4,7 @@
  */
 import { isHoldfastError } from '../../../errors.ts'
 import type { ConfigurationChange } from '../../../protocols/raft/contract.ts'
-import type { Configuration, MemberId } from '../../../protocols/raft/entry.ts'
+import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { RunningMember, Trial } from './raft-member.sim.ts'
 

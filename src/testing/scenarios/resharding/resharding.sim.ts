@@ -14,7 +14,7 @@ import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Database } from '../../../ports/transaction.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
-import type { SyncSqlite } from '../../../runtime/sqlite.ts'
+import type { SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
 import type { World } from '../../world.ts'
 import { type UserDatabase, userDatabase } from '../user-database.sim.ts'
 

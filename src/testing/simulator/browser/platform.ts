@@ -7,7 +7,7 @@
  * seed shows it. There is no SQLite unless one is given.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import type { SyncDatabase } from '../../../runtime/sqlite.ts'
+import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
 import type { Platform } from '../core.ts'
 
 export interface BrowserPlatformOptions {

@@ -5,7 +5,7 @@
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { HttpAnswer, HttpRequest, Network } from '../../../runtime/network.ts'
 import type { Core } from '../core.ts'
-import { type Incarnation, never } from '../incarnation.ts'
+import { type Incarnation, never } from '../machines/incarnation.ts'
 
 /** `undefined`: it hangs. */
 export type HttpReceiver = (request: HttpRequest) => HttpReply | undefined

@@ -3,7 +3,7 @@
  * promise that can settle has settled before the next event begins.
  */
 import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
-import { loadSqlite } from '../../../runtime/nodejs/sqlite-library.ts'
+import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Platform } from '../core.ts'
 import { enterWorld } from './nondeterminism-guard.ts'

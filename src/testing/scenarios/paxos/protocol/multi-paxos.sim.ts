@@ -15,7 +15,7 @@ import { applyRecord, newMember } from '../../../../protocols/paxos/durable.ts'
 import type { Message } from '../../../../protocols/paxos/message.ts'
 import { type PaxosState, paxos, step, take } from '../../../../protocols/paxos/paxos.ts'
 import { quorums } from '../../../../protocols/paxos/quorum.ts'
-import type { Action, Exploration } from '../../../simulator/explore.ts'
+import type { Action, Exploration } from '../../../simulator/exploration/explore.ts'
 import type { PlantedBug } from './planted-bugs.sim.ts'
 
 export interface SmallGroup {

@@ -9,7 +9,11 @@
  */
 import { type Acceptor, acceptor, acceptorStep } from '../../../../protocols/paxos/acceptor.ts'
 import { type Ballot, type NodeId, sameBallot } from '../../../../protocols/paxos/ballot.ts'
-import { type Learner, learner, learnerStep } from '../../../../protocols/paxos/learner.ts'
+import {
+  type Learner,
+  learner,
+  learnerStep,
+} from '../../../../protocols/paxos/multi-decree/learner.ts'
 import {
   type Proposer,
   prepare,
@@ -18,7 +22,7 @@ import {
 } from '../../../../protocols/paxos/proposer.ts'
 import type { Quorums } from '../../../../protocols/paxos/quorum.ts'
 import type { Acceptance, Answer, Proposal } from '../../../../protocols/paxos/single-decree.ts'
-import type { Action, Exploration } from '../../../simulator/explore.ts'
+import type { Action, Exploration } from '../../../simulator/exploration/explore.ts'
 
 export interface SmallWorld {
   readonly acceptors: readonly NodeId[]

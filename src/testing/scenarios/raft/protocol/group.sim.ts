@@ -9,13 +9,13 @@ import type {
   RaftWrite,
   RestoredState,
 } from '../../../../protocols/raft/contract.ts'
+import { type RaftInvariants, raftInvariants } from '../../../../protocols/raft/invariants.ts'
 import type {
   Configuration,
   Entry,
   MemberId,
   SnapshotMark,
-} from '../../../../protocols/raft/entry.ts'
-import { type RaftInvariants, raftInvariants } from '../../../../protocols/raft/invariants.ts'
+} from '../../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import {
   deadlineMs,

@@ -3,12 +3,13 @@
  * Each wraps the sound machine from outside and meddles with what goes in, what comes out, or the state in
  * between; nothing of this is within a user's reach.
  */
-import { advanceCommit } from '../../../../protocols/raft/commit.ts'
-import { inForce } from '../../../../protocols/raft/configurations.ts'
+
 import type { RaftOutputs } from '../../../../protocols/raft/contract.ts'
-import type { Configuration } from '../../../../protocols/raft/entry.ts'
-import { cutFrom, entryAt, lastIndexOf, termAt } from '../../../../protocols/raft/log.ts'
-import { settleChange } from '../../../../protocols/raft/membership.ts'
+import { advanceCommit } from '../../../../protocols/raft/leader/commit.ts'
+import { settleChange } from '../../../../protocols/raft/leader/membership.ts'
+import { inForce } from '../../../../protocols/raft/log/configurations.ts'
+import type { Configuration } from '../../../../protocols/raft/log/entry.ts'
+import { cutFrom, entryAt, lastIndexOf, termAt } from '../../../../protocols/raft/log/log.ts'
 import { quorumValue } from '../../../../protocols/raft/quorum.ts'
 import type { PlacedConfiguration, RaftState } from '../../../../protocols/raft/state.ts'
 import { type Core, soundCore } from './group.sim.ts'

@@ -3,9 +3,10 @@
  * this seed knows at all, so that some seeds are all crashes and others all churn. First anything may
  * happen and nothing may break; then all is healed, and the group must agree again.
  */
-import { inForce } from '../../../../protocols/raft/configurations.ts'
+
 import type { ConfigurationChange } from '../../../../protocols/raft/contract.ts'
-import type { MemberId } from '../../../../protocols/raft/entry.ts'
+import { inForce } from '../../../../protocols/raft/log/configurations.ts'
+import type { MemberId } from '../../../../protocols/raft/log/entry.ts'
 import { membersOf } from '../../../../protocols/raft/quorum.ts'
 import { chanceFrom, fractionOf, nextChance } from '../../../../protocols/raft/seeded-random.ts'
 import { Broken, type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'

@@ -7,8 +7,8 @@
  * more than a real group allows, so what holds here holds there.
  */
 import type { RaftInput } from '../../../../protocols/raft/contract.ts'
-import type { Entry, MemberId } from '../../../../protocols/raft/entry.ts'
-import { lastIndexOf, termAt } from '../../../../protocols/raft/log.ts'
+import type { Entry, MemberId } from '../../../../protocols/raft/log/entry.ts'
+import { lastIndexOf, termAt } from '../../../../protocols/raft/log/log.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import { emptyOutbox } from '../../../../protocols/raft/outbox.ts'
 import type { RaftState } from '../../../../protocols/raft/state.ts'

@@ -6,9 +6,9 @@
  * else does one thing. Times do not pass by themselves.
  */
 
-import { inForce } from '../../../../protocols/raft/configurations.ts'
 import type { RaftInput, RaftOutputs } from '../../../../protocols/raft/contract.ts'
-import type { Entry, MemberId } from '../../../../protocols/raft/entry.ts'
+import { inForce } from '../../../../protocols/raft/log/configurations.ts'
+import type { Entry, MemberId } from '../../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import { type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
 

@@ -1,0 +1,125 @@
+/**
+ * The connection of `node:sqlite`, adapted to `SyncDatabase`. The package `@photostructure/sqlite` has
+ * the same interface and two faults of its own: `all()` throws without a result code, and `close()`
+ * keeps the file open until the last statement is collected.
+ */
+import type { SqlRow, SqlValue } from '../../sql.ts'
+import {
+  SqliteFailure,
+  type SyncDatabase,
+  type SyncStatement,
+  sqliteCodes,
+} from '../../sqlite/sqlite.ts'
+import { verbOf } from '../../text/sql-text.ts'
+
+/** The part of both libraries that is used. Declared here: the types of Node 20 do not have it. */
+interface Statement {
+  setReadBigInts(on: boolean): void
+  all(...parameters: readonly SqlValue[]): SqlRow[]
+  run(...parameters: readonly SqlValue[]): { readonly changes: number | bigint }
+}
+interface Database {
+  exec(sql: string): void
+  prepare(sql: string): Statement
+  close(): void
+}
+export interface DatabaseLibrary {
+  readonly DatabaseSync: new (path: string) => Database
+}
+
+export function syncDatabase(library: DatabaseLibrary, path: string): SyncDatabase {
+  const database = translated(() => new library.DatabaseSync(path))
+  /** Prepared late, because that reads the file, and the settings of the connection come first. */
+  let counts: Statement | undefined
+  let closed = false
+
+  /** `changes()` keeps its value over statements that change nothing, hence the total beside it. */
+  function countChanges(work: () => readonly SqlRow[]): ReturnType<SyncStatement['run']> {
+    counts ??= database.prepare('SELECT total_changes() t, changes() c')
+    const before = counts.all()[0]?.t
+    const rows = work()
+    const after = counts.all()[0]
+    return { rows, changes: after?.t === before ? 0 : Number(after?.c) }
+  }
+
+  function statement(sql: string): SyncStatement {
+    const prepared = translated(() => database.prepare(sql))
+    prepared.setReadBigInts(true)
+    const run = {
+      read: (values) => ({ rows: prepared.all(...values), changes: 0 }),
+      write: (values) => ({ rows: [], changes: Number(prepared.run(...values).changes) }),
+      returning(values) {
+        const rows = prepared.all(...values)
+        return { rows, changes: rows.length }
+      },
+      other: (values) => countChanges(() => prepared.all(...values)),
+    } satisfies Record<StatementKind, SyncStatement['run']>
+    const runKind = run[kindOf(sql)]
+    return { run: (values) => translated(() => runKind(values)) }
+  }
+
+  return {
+    exec: (sql) => translated(() => database.exec(sql)),
+    prepare: statement,
+    close() {
+      if (closed) return
+      closed = true
+      rollBack(database)
+      translated(() => database.close())
+    },
+  }
+}
+
+type StatementKind = 'read' | 'write' | 'returning' | 'other'
+
+/** Counting changes costs two more statements, so it is left to those whose verb says little. */
+function kindOf(sql: string): StatementKind {
+  const verb = verbOf(sql)
+  if (verb === 'select' || verb === 'values') return 'read'
+  if (!['insert', 'update', 'delete', 'replace'].includes(verb)) return 'other'
+  return /\breturning\b/i.test(sql) ? 'returning' : 'write'
+}
+
+/** A connection that stays open behind `close()` must at least hold no lock. */
+function rollBack(database: Database): void {
+  try {
+    database.exec('ROLLBACK')
+  } catch {
+    // No transaction was open.
+  }
+}
+
+function translated<Value>(work: () => Value): Value {
+  try {
+    return work()
+  } catch (cause) {
+    const {
+      code,
+      errcode,
+      message = '',
+    } = cause as {
+      readonly code?: unknown
+      readonly errcode?: unknown
+      readonly message?: string
+    }
+    if (code !== 'ERR_SQLITE_ERROR') throw cause
+    const resultCode = typeof errcode === 'number' ? errcode : (codes[message] ?? sqliteCodes.error)
+    throw new SqliteFailure(resultCode, message, { cause })
+  }
+}
+
+/** SQLite's own words for the codes that are told apart here (`sqlite3_errstr`). */
+const codes: Readonly<Record<string, number>> = {
+  'database is locked': sqliteCodes.busy,
+  'database table is locked': sqliteCodes.locked,
+  'out of memory': sqliteCodes.noMemory,
+  // Extended: the plain one means that a read batch wrote.
+  'attempt to write a readonly database': sqliteCodes.readOnly | 0x100,
+  'disk I/O error': sqliteCodes.ioError,
+  'database disk image is malformed': sqliteCodes.corrupt,
+  'database or disk is full': sqliteCodes.full,
+  'unable to open database file': sqliteCodes.cannotOpen,
+  'locking protocol': sqliteCodes.protocol,
+  'database schema has changed': sqliteCodes.schema,
+  'file is not a database': sqliteCodes.notDatabase,
+}

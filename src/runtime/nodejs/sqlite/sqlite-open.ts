@@ -1,0 +1,241 @@
+/**
+ * Opening the file: everything that can be wrong with it is found here, before the first batch, and
+ * has a name of its own.
+ */
+
+import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { errorMessage } from '../../../errors/describe-error.ts'
+import {
+  ConfigurationError,
+  CorruptDataError,
+  FormatTooNewError,
+  StoreBusyError,
+} from '../../../errors.ts'
+import { failureKind, openFailed } from '../../sqlite/sql-failure.ts'
+import { type SyncDatabase, sqliteCodes } from '../../sqlite/sqlite.ts'
+import { monotonicMs } from '../clock.ts'
+import { refuseNetworkFileSystem } from './file-systems.ts'
+import { fileLockHolder, writeLockHolder } from './lock-holder.ts'
+import { hasWalResetBug, type SqliteLibrary, sqliteRemedy } from './sqlite-library.ts'
+
+/** Those who want to be woken by hints, see `hint-sockets.ts`. `version` is of the row's meaning. */
+const PEER_TABLE = `CREATE TABLE IF NOT EXISTS holdfast_peer (
+  address TEXT PRIMARY KEY, version INTEGER NOT NULL, pid INTEGER NOT NULL, boot TEXT NOT NULL
+) WITHOUT ROWID`
+
+/** For every connection. Waiting for locks is done by the queue, in slices, never inside SQLite. */
+const settings =
+  'PRAGMA busy_timeout = 0; PRAGMA foreign_keys = ON; PRAGMA journal_size_limit = 67108864'
+
+/**
+ * The settings of a new connection. An SQLite that loses writes only beside another connection may have
+ * the file to itself: it takes the lock of the whole file and keeps it, so that nobody can join, with
+ * whatever version or program.
+ */
+export function configure(database: SyncDatabase, version: string): void {
+  if (hasWalResetBug(version)) database.exec('PRAGMA locking_mode = EXCLUSIVE')
+  database.exec(settings)
+}
+
+/** @throws as `SqlEngine.open` says, but for migrations. */
+export async function openDatabase(
+  library: SqliteLibrary,
+  path: string,
+  busyMs: number,
+): Promise<SyncDatabase> {
+  try {
+    requireFolder(dirname(path))
+    refuseNetworkFileSystem(dirname(path))
+    checkHeader(path)
+    const database = library.open(path)
+    try {
+      await whileBusy(path, busyMs, () => {
+        configure(database, library.version)
+        allowShrinking(database)
+        enterWalMode(database, path)
+      })
+      return database
+    } catch (cause) {
+      database.close()
+      throw cause instanceof StoreBusyError ? (cannotShare(library, path) ?? cause) : cause
+    }
+  } catch (cause) {
+    throw openFailed(path, cause)
+  }
+}
+
+/** Why this process cannot join those that have the file open, if a version of SQLite is the reason. */
+function cannotShare(
+  { name, version }: SqliteLibrary,
+  path: string,
+): ConfigurationError | undefined {
+  const why =
+    'can lose writes when processes share a file (https://sqlite.org/wal.html#walresetbug)'
+  if (hasWalResetBug(version)) {
+    return new ConfigurationError(
+      `another process has "${path}" open, and SQLite ${version} of this one (${name}, ` +
+        `Node ${process.versions.node}) ${why}: ${sqliteRemedy}`,
+      { details: { path, sqlite: version, library: name } },
+    )
+  }
+  const holder = fileLockHolder(path)
+  if (holder === undefined) return undefined
+  return new ConfigurationError(
+    `process ${holder} keeps "${path}" to itself, as Holdfast does where its SQLite ${why}. ` +
+      `If it is Holdfast, then for that process: ${sqliteRemedy}`,
+    { details: { path, holder } },
+  )
+}
+
+/**
+ * Which file is behind the path? Whoever still has a file that was replaced shares it with nobody: two
+ * processes could hold one lock.
+ */
+export function fileIdentity(path: string): string {
+  const stat = statSync(path, { bigint: true, throwIfNoEntry: false })
+  return stat ? `${stat.dev}:${stat.ino}` : 'none'
+}
+
+function requireFolder(folder: string): void {
+  if (statSync(folder, { throwIfNoEntry: false })?.isDirectory()) return
+  throw new ConfigurationError(`the folder "${folder}" does not exist`, { details: { folder } })
+}
+
+/** Only a file without pages can get this setting. `wal-checkpointer.ts` gives the space back. */
+function allowShrinking(database: SyncDatabase): void {
+  const [row] = database.prepare('PRAGMA page_count').run([]).rows
+  if (Number(row?.page_count) === 0) database.exec('PRAGMA auto_vacuum = INCREMENTAL')
+}
+
+function enterWalMode(database: SyncDatabase, path: string): void {
+  const [row] = database.prepare('PRAGMA journal_mode = WAL').run([]).rows
+  if (row?.journal_mode === 'wal') return
+  throw new ConfigurationError(`"${path}" cannot use a write-ahead log here`, { details: { path } })
+}
+
+/** Brings the file to the latest migration, in one transaction. */
+export async function migrate(
+  database: SyncDatabase,
+  path: string,
+  migrations: readonly string[],
+  busyMs: number,
+): Promise<void> {
+  if (
+    readVersion(database, path, migrations.length) === migrations.length &&
+    hasPeerTable(database)
+  )
+    return
+  await whileBusy(path, busyMs, () => {
+    database.exec('PRAGMA synchronous = FULL')
+    database.exec('BEGIN IMMEDIATE')
+    try {
+      // Another process may have been faster: look again under the lock.
+      const applied = readVersion(database, path, migrations.length)
+      for (const script of migrations.slice(applied)) database.exec(script)
+      database.exec(PEER_TABLE)
+      database.exec(`PRAGMA user_version = ${migrations.length}`)
+      database.exec('COMMIT')
+    } catch (cause) {
+      rollback(database)
+      throw openFailed(path, cause)
+    }
+  })
+}
+
+/** Prepared once for each connection, because every commit asks. */
+const versionQueries = new WeakMap<SyncDatabase, ReturnType<SyncDatabase['prepare']>>()
+
+/** How many migrations the file has. @throws {FormatTooNewError} more than `known`. */
+export function readVersion(database: SyncDatabase, path: string, known: number): number {
+  const query = versionQueries.get(database) ?? database.prepare('PRAGMA user_version')
+  versionQueries.set(database, query)
+  const version = Number(query.run([]).rows[0]?.user_version)
+  if (version <= known) return version
+  throw new FormatTooNewError(
+    `"${path}" was written at migration ${version}; this process knows ${known}. ` +
+      'Upgrade it; the file was not changed',
+    { details: { path, found: version, known } },
+  )
+}
+
+function hasPeerTable(database: SyncDatabase): boolean {
+  const found = database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'holdfast_peer'").run([])
+  return found.rows.length > 0
+}
+
+export function rollback(database: SyncDatabase): void {
+  try {
+    database.exec('ROLLBACK')
+  } catch {
+    // SQLite had rolled back by itself.
+  }
+}
+
+/** Tries again while another process holds a lock, for at most `busyMs`. */
+async function whileBusy(path: string, busyMs: number, attempt: () => void): Promise<void> {
+  const untilMs = monotonicMs() + busyMs
+  for (;;) {
+    try {
+      return attempt()
+    } catch (cause) {
+      const kind = failureKind(cause) || failureKind((cause as { readonly cause?: unknown }).cause)
+      if (kind !== sqliteCodes.busy && kind !== sqliteCodes.locked) throw cause
+      if (monotonicMs() >= untilMs) throw storeBusy(path, busyMs)
+    }
+    await delay(5)
+  }
+}
+
+export function storeBusy(path: string, busyMs: number): StoreBusyError {
+  const holder = writeLockHolder(path)
+  const who = holder === undefined ? 'another process' : `process ${holder}`
+  return new StoreBusyError(`${who} kept the write lock of "${path}" for ${busyMs} ms`, {
+    details: { path, busyMs, ...(holder === undefined ? {} : { holder }) },
+  })
+}
+
+const MAGIC = 'SQLite format 3\0'
+
+/**
+ * A look at the first 100 bytes (https://sqlite.org/fileformat2.html): is it SQLite at all, and is it
+ * as long as it says? With a log beside it the length proves nothing, because a checkpoint may have
+ * been cut short; the log completes it.
+ */
+export function checkHeader(path: string): void {
+  const walBytes = statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0
+  let file: number
+  try {
+    file = openSync(path, 'r')
+  } catch (cause) {
+    if ((cause as { readonly code?: unknown }).code === 'ENOENT') return
+    throw new ConfigurationError(`"${path}" cannot be read: ${errorMessage(cause)}`, { cause })
+  }
+  try {
+    const stat = fstatSync(file)
+    if (!stat.isFile()) throw new ConfigurationError(`"${path}" is not a file`)
+    // SQLite would delete the log, and with it the last copy of what was written.
+    if (stat.size === 0 && walBytes > 0) throw damaged(path, 'it is empty, and its log is not')
+    if (stat.size === 0) return
+    const header = Buffer.alloc(100)
+    const length = readSync(file, header, 0, 100, 0)
+    if (length < 100 || header.toString('latin1', 0, 16) !== MAGIC) {
+      throw damaged(path, 'it is not an SQLite file')
+    }
+    const size = header.readUInt16BE(16)
+    const expected = header.readUInt32BE(28) * (size === 1 ? 65_536 : size)
+    if (walBytes === 0 && stat.size < expected) {
+      throw damaged(path, `it has ${stat.size} bytes of ${expected}: it was cut short`)
+    }
+  } finally {
+    closeSync(file)
+  }
+}
+
+function damaged(path: string, why: string): CorruptDataError {
+  return new CorruptDataError(
+    `"${path}" is damaged: ${why}. It was not changed; restore a copy, or move it away`,
+    { details: { path } },
+  )
+}

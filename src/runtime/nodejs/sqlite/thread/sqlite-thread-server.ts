@@ -1,0 +1,174 @@
+/**
+ * The server side of the SQLite thread: it opens the file, feeds the queue, keeps the log short,
+ * and listens for hints. It answers in bundles, one message per tick.
+ */
+import { errorMessage } from '../../../../errors/describe-error.ts'
+import { UnavailableError } from '../../../../errors.ts'
+import type { SqlOutcome, SqlStatement } from '../../../sql.ts'
+import { gated, gatePass } from '../../thread-shutdown.ts'
+import { type GroupCommit, groupCommit } from '../group-commit.ts'
+import { hintPeers } from '../hint-peers.ts'
+import { hintSockets, removeStaleAddress } from '../hint-sockets.ts'
+import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../sqlite-library.ts'
+import { configure, migrate, openDatabase, readVersion } from '../sqlite-open.ts'
+import { walCheckpointer } from '../wal-checkpointer.ts'
+import { encodeError, type Reply, type Request, type WorkerSettings } from './messages.ts'
+
+export interface SqliteThreadServer {
+  receive(requests: readonly Request[]): void
+}
+
+/** Entering the table of peers may wait long, because nobody waits for it … */
+const enterBusyMs = 60_000
+/** … but leaving is part of `close`, and a row that stays is swept by the next one who sends. */
+const leaveBusyMs = 100
+
+export function sqliteThreadServer(
+  { path, libraries, bootId, gate }: WorkerSettings,
+  send: (replies: readonly Reply[]) => void,
+  exit: () => void,
+): SqliteThreadServer {
+  let outbox: Reply[] = []
+  let opening: Promise<GroupCommit> | undefined
+  let queue: GroupCommit | undefined
+  let topics: ReadonlySet<string> = new Set()
+  /** The most that any handle of this process brought. Another process may migrate past them at any time. */
+  let migrationsKnown = 0
+  const peers = hintPeers(bootId, process.pid)
+  const wal = walCheckpointer(path, () => required(queue, path).database)
+
+  function reply(message: Reply): void {
+    if (outbox.push(message) > 1) return
+    queueMicrotask(() => {
+      const replies = outbox
+      outbox = []
+      send(replies)
+    })
+  }
+
+  function failed(id: number, error: unknown): void {
+    reply({ kind: 'failed', id, error: encodeError(error) })
+  }
+
+  const sockets = hintSockets({
+    received(heard) {
+      const wanted = heard.filter((topic) => topics.has(topic))
+      if (wanted.length > 0) reply({ kind: 'hinted', topics: wanted })
+    },
+    stale(address) {
+      removeStaleAddress(address)
+      internal(peers.removal(address), enterBusyMs)
+    },
+  })
+
+  /** A write of this layer's own, whose failure costs only hints. */
+  function internal(
+    statements: readonly SqlStatement[],
+    busyMs: number,
+    done: () => void = () => {},
+  ): void {
+    const batch = { statements, durability: 'relaxed' } as const
+    queue?.push({ batch, busyMs, done, failed: () => {} })
+  }
+
+  async function listen(wanted: readonly string[]): Promise<void> {
+    topics = new Set(wanted)
+    if (topics.size === 0 || sockets.address !== undefined) return
+    try {
+      await opening
+      const address = await sockets.listen()
+      // What was committed before the others could know of us was missed: wake everyone once.
+      internal(peers.registration(address), enterBusyMs, () => {
+        reply({ kind: 'hinted', topics: [...topics] })
+      })
+    } catch (error) {
+      // No socket, no hints: the slow poll behind them remains, and somebody should know.
+      reply({ kind: 'noted', event: 'sqlHintsOff', reason: errorMessage(error) })
+    }
+  }
+
+  async function start(busyMs: number): Promise<GroupCommit> {
+    const loaded = loadSqlite(libraries)
+    const pass = gatePass(gate)
+    const library = { ...loaded, open: (name: string) => gated(loaded.open(name), pass) }
+    const database = await openDatabase(library, path, busyMs)
+    if (hasWalResetBug(library.version)) {
+      const reason = `SQLite ${library.version} is safe in one process only: ${sqliteRemedy}`
+      reply({ kind: 'noted', event: 'sqlSharingOff', reason })
+    }
+    queue = groupCommit({
+      path,
+      database,
+      pass,
+      reopen() {
+        const fresh = library.open(path)
+        configure(fresh, library.version)
+        return fresh
+      },
+      afterBegin: (current) => void readVersion(current, path, migrationsKnown),
+      beforeCommit: (current, hinting) => peers.addresses(current, sockets.address, hinting),
+      hint: (addresses, changed) => sockets.send(addresses, changed),
+      committed: wal.grew,
+    })
+    return queue
+  }
+
+  async function open(request: Request & { readonly kind: 'open' }): Promise<void> {
+    migrationsKnown = Math.max(migrationsKnown, request.migrations.length)
+    try {
+      opening ??= start(request.busyMs).catch((error: unknown) => {
+        opening = undefined // so that the next one may try again
+        throw error
+      })
+      const { database } = await opening
+      await migrate(database, path, request.migrations, request.busyMs)
+      reply({ kind: 'done', id: request.id })
+    } catch (error) {
+      failed(request.id, error)
+    }
+  }
+
+  async function close(id: number): Promise<void> {
+    await opening?.catch(() => {})
+    if (sockets.address !== undefined) internal(peers.removal(sockets.address), leaveBusyMs)
+    await queue?.drained()
+    sockets.close()
+    wal.stop()
+    if (queue) wal.cutBack()
+    queue?.database.close()
+    reply({ kind: 'done', id })
+    setImmediate(exit)
+  }
+
+  function run({ id, batch, busyMs }: Request & { readonly kind: 'run' }): void {
+    const work = {
+      batch,
+      busyMs,
+      done: (outcome: SqlOutcome) => reply({ kind: 'done', id, outcome }),
+      failed: (error: unknown) => failed(id, error),
+    }
+    if (queue) {
+      queue.push(work)
+    } else if (opening) {
+      opening.then((opened) => opened.push(work), work.failed)
+    } else {
+      work.failed(new UnavailableError(`"${path}" is not open`))
+    }
+  }
+
+  return {
+    receive(requests) {
+      for (const request of requests) {
+        if (request.kind === 'run') run(request)
+        else if (request.kind === 'open') void open(request)
+        else if (request.kind === 'listen') void listen(request.topics)
+        else void close(request.id)
+      }
+    },
+  }
+}
+
+function required(queue: GroupCommit | undefined, path: string): GroupCommit {
+  if (queue) return queue
+  throw new UnavailableError(`"${path}" is not open`)
+}

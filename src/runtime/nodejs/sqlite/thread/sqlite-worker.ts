@@ -1,0 +1,22 @@
+/**
+ * The entry of the file's own thread. One per process and file: a sync or a wait for a lock stops this
+ * thread and no other.
+ */
+import { parentPort, workerData } from 'node:worker_threads'
+import { encodeReplies, requestDecoder, type Wire } from './encoding.ts'
+import type { Request, WorkerSettings } from './messages.ts'
+import { sqliteThreadServer } from './sqlite-thread-server.ts'
+
+const port = parentPort
+if (port) {
+  const decode = requestDecoder()
+  const service = sqliteThreadServer(
+    workerData as WorkerSettings,
+    (replies) => {
+      for (const wire of encodeReplies(replies)) port.postMessage(wire)
+    },
+    // Deno's port has no `close`; its threads end like web workers.
+    () => (typeof port.close === 'function' ? port.close() : Reflect.get(globalThis, 'close')()),
+  )
+  port.on('message', (wire: Wire<Request>) => service.receive(decode(wire)))
+}

@@ -1,0 +1,45 @@
+/**
+ * Who in this process waits for which topic.
+ */
+import { LimitExceededError } from '../../../errors.ts'
+import { topicSubscribers } from '../../notifier.ts'
+import { requireTopic } from '../../sqlite/sql-limits.ts'
+
+/** Topics listened to, of one file in one process. */
+export const topicsMax: number = 10_000
+
+export interface TopicListeners {
+  readonly topics: readonly string[]
+  /** @returns stops listening. @throws {LimitExceededError} too many topics. */
+  listen(topic: string, wake: () => void): () => void
+  wake(topics: readonly string[]): void
+}
+
+/** `changed` is called when the set of topics is another. */
+export function topicListeners(changed: () => void): TopicListeners {
+  const listeners = topicSubscribers(changed)
+  return {
+    get topics() {
+      return listeners.topics
+    },
+    listen(topic, listener) {
+      requireTopic(topic)
+      if (!listeners.has(topic) && listeners.size >= topicsMax) {
+        throw new LimitExceededError(`${topicsMax} topics are listened to already`)
+      }
+      return listeners.add(topic, () => {
+        try {
+          listener()
+        } catch (error) {
+          // A listener must not throw. It is reported as uncaught, but the others are woken.
+          queueMicrotask(() => {
+            throw error
+          })
+        }
+      })
+    },
+    wake(topics) {
+      for (const topic of topics) listeners.notify(topic)
+    },
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * The smallest synchronous SQLite we need: one connection, prepared statements, positional values.
+ * SQLite's library is adapted to it once (`nodejs/sqlite-database.ts`), so that the worker of the Node
+ * runtime and the simulator run batches by the very same code (`sql-batch.ts`).
+ *
+ * Blocking is the point here: whoever holds a `SyncDatabase` owns a thread of its own or lives in
+ * virtual time. Everyone else uses `SqlEngine`.
+ */
+import type { SqlRow, SqlValue } from '../sql.ts'
+
+export interface SyncDatabase {
+  /** Runs a script without parameters and drops what it returns. @throws {SqliteFailure} */
+  exec(sql: string): void
+  /** @throws {SqliteFailure} the SQL does not parse, or names what does not exist. */
+  prepare(sql: string): SyncStatement
+  /** Rolls back an open transaction. Safe to repeat. */
+  close(): void
+}
+
+export interface SyncStatement {
+  /**
+   * Runs to the end, so that no read transaction stays open behind it. The number of parameters must
+   * be that of the statement, and each must be a `SqlValue` (not all libraries check).
+   *
+   * Integer columns always come back as `bigint`: nothing is lost here. Of two columns with one name the
+   * last wins. Rows are those of the library: they may have no prototype, and a blob may be a `Buffer`.
+   * @throws {SqliteFailure}
+   */
+  run(parameters: readonly SqlValue[]): SyncResult
+}
+
+export interface SyncResult {
+  readonly rows: readonly SqlRow[]
+  /** Rows this statement inserted, updated or deleted itself; not those of its triggers. */
+  readonly changes: number
+}
+
+/** An error of SQLite itself, with its extended result code: the low eight bits are the kind. */
+export class SqliteFailure extends Error {
+  override readonly name = 'SqliteFailure'
+  readonly resultCode: number
+
+  constructor(resultCode: number, message: string, options?: ErrorOptions) {
+    super(message, options)
+    this.resultCode = resultCode
+  }
+}
+
+/** The result codes that are told apart here, from https://sqlite.org/rescode.html. */
+export const sqliteCodes = {
+  error: 1,
+  busy: 5,
+  locked: 6,
+  noMemory: 7,
+  readOnly: 8,
+  ioError: 10,
+  corrupt: 11,
+  full: 13,
+  cannotOpen: 14,
+  protocol: 15,
+  schema: 17,
+  tooBig: 18,
+  constraint: 19,
+  mismatch: 20,
+  misuse: 21,
+  range: 25,
+  notDatabase: 26,
+  /** Extended: a write failed part way, for another reason than a full disk. */
+  ioErrorWrite: 778,
+} as const
+
+/** A connection that the user has open: of better-sqlite3 or `node:sqlite`. */
+export interface SyncSqlite {
+  prepare(text: string): {
+    all(...values: SqlValue[]): Readonly<Record<string, unknown>>[]
+    run(...values: SqlValue[]): { readonly changes: number | bigint }
+  }
+  /** better-sqlite3 */
+  readonly inTransaction?: boolean
+  /** `node:sqlite` */
+  readonly isTransaction?: boolean
+}
+
+/** `undefined`: this version of the library does not tell. */
+export function isInTransaction(database: SyncSqlite): boolean | undefined {
+  return database.inTransaction ?? database.isTransaction
+}
+
+export function runSync(
+  database: SyncSqlite,
+  { text, values }: { readonly text: string; readonly values: readonly (SqlValue | boolean)[] },
+): { readonly rows: Readonly<Record<string, unknown>>[]; readonly changed: number } {
+  const statement = database.prepare(text)
+  const bound = values.map(whole)
+  if (returnsRows(text)) {
+    const rows = statement.all(...bound)
+    return { rows, changed: rows.length }
+  }
+  return { rows: [], changed: Number(statement.run(...bound).changes) }
+}
+
+/** better-sqlite3 refuses `all` for a statement that returns none. */
+export const returnsRows = (text: string): boolean => /^\s*select|\sreturning\s/i.test(text)
+
+/** better-sqlite3 stores the number 1 as 1.0 where a column has no type, and knows no booleans. */
+export const whole = (value: SqlValue | boolean): SqlValue => {
+  if (typeof value === 'boolean') return value ? 1n : 0n
+  return typeof value === 'number' && Number.isSafeInteger(value) ? BigInt(value) : value
+}
