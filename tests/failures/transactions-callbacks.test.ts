@@ -90,6 +90,9 @@ oddValueTests({
   'two-phase commit step': running(({ node, fail }) =>
     twoPhaseCommit(node, 't', { version }).step('a', { database: database(), run: fail }),
   ),
+  'choreography id': watching('id'),
+  'choreography end': watching('end'),
+  'choreography step': watching('step'),
   'choreography overdue': watching('overdue'),
   'idempotent work': ({ node, fail }) => idempotency(node, 'i', { ttlMs: 1_000 }).run('1', 1, fail),
   'toJSON of a request': ({ node, fail }) =>
