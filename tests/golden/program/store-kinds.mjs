@@ -16,6 +16,12 @@ const text = 'Grüße 肥皂 🐙 \\ \' "'
 const one = { concurrency: 1 }
 const secrets = ['0123456789abcdef'.repeat(4)]
 
+/** Their queues have no keys, and they are written live, so a short delay is enough. */
+const brokers = ['rabbitmq', 'nats']
+const keyed = (engine, key) => (brokers.includes(engine) ? {} : { key })
+/** Their records have no due times. */
+const withoutDue = ['etcd', 'zookeeper']
+
 /** Receives `count` messages. */
 async function receive(source, count, options = one) {
   const got = []
@@ -28,11 +34,11 @@ const messages = {
   'waiting messages': {
     needs: ['queues'],
     expected: [1, 2, 3, 4, 5].map((n) => ({ n, text })),
-    define({ node }) {
+    define({ node, engine }) {
       const orders = queue(node, 'orders')
       return {
         async write() {
-          for (let n = 1; n <= 5; n++) await orders.send({ n, text }, { key: 'customer-7' })
+          for (let n = 1; n <= 5; n++) await orders.send({ n, text }, keyed(engine, 'customer-7'))
         },
         read: () => receive(orders, 5),
       }
@@ -41,12 +47,13 @@ const messages = {
   'delayed messages': {
     needs: ['queues'],
     expected: { soon: ['soon'], later: true },
-    define({ node }) {
+    define({ node, engine }) {
+      const laterMs = brokers.includes(engine) ? 3_600_000 : 50 * yearMs
       const reminders = queue(node, 'reminders')
       return {
         async write() {
           await reminders.send('soon', { delayMs: 2_000 })
-          await reminders.send('later', { id: 'later', delayMs: 50 * yearMs })
+          await reminders.send('later', { id: 'later', delayMs: laterMs })
         },
         read: async () => ({
           soon: await receive(reminders, 1),
@@ -58,16 +65,17 @@ const messages = {
   'messages in flight': {
     needs: ['queues'],
     expected: ['first', 'second'],
-    define({ node, mode }) {
+    define({ node, mode, engine }) {
       const [shipments, handler] = [queue(node, 'shipments'), gate(mode)]
       return {
         async write() {
-          await shipments.send('first', { key: 'k' })
-          await shipments.send('second', { key: 'k' })
+          await shipments.send('first', keyed(engine, 'k'))
+          await shipments.send('second', keyed(engine, 'k'))
           shipments.consume(handler.pass, { ...one, ttlMs: 5_000 })
           await handler.reached()
         },
-        read: () => receive(shipments, 2),
+        read: () =>
+          receive(shipments, 2).then((got) => (brokers.includes(engine) ? got.sort() : got)),
       }
     },
   },
@@ -166,6 +174,7 @@ const messages = {
 const transactions = {
   sagas: {
     needs: ['records'],
+    not: withoutDue,
     expected: {
       ended: { status: 'committed', results: { reserve: 'write', pay: 'write' } },
       halfDone: { status: 'committed', results: { reserve: 'write', pay: 'read' } },
@@ -204,7 +213,7 @@ const transactions = {
   },
   'half-confirmed TCC': {
     needs: ['records'],
-    not: ['redis'],
+    not: ['redis', ...withoutDue],
     expected: { end: { status: 'committed', results: { seat: 'write' } }, confirmed: ['12a'] },
     define({ node, mode }) {
       const [confirming, confirmed] = [gate(mode), []]
@@ -224,6 +233,7 @@ const transactions = {
   },
   'idempotency answers': {
     needs: ['records'],
+    not: withoutDue,
     expected: { status: 'replayed', response: { by: 'write', text } },
     define({ node, mode }) {
       const charges = idempotency(node, 'charge', { ttlMs: 10_000 })
@@ -272,6 +282,7 @@ const coordination = {
   },
   schedules: {
     needs: ['records'],
+    not: withoutDue,
     expected: { resumes: true },
     define({ node, mode }, facts) {
       const [dues, second] = [[], gate(mode)]
