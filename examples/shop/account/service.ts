@@ -7,7 +7,7 @@ import type { SqlDatabase } from 'holdfast/ports'
 import type { Handlers } from 'holdfast/services'
 import { participant } from 'holdfast/transactions'
 import type { account, Decision } from '../shared/contracts.ts'
-import { retentionOf } from '../shared/retention.ts'
+import { noteRetention, retentionOf } from '../shared/retention.ts'
 import type { ShopContext } from '../shared/shop-node.ts'
 import { legHandlers } from '../shared/transfer-legs.ts'
 import { accounts, balance, capture, deposit, hold, release } from './ledger.ts'
@@ -21,9 +21,9 @@ export function accountHandlers(
 ): Handlers<(typeof account)['procedures']> {
   const { wallMs } = node.runtime.clock
   const retention = retentionOf(environment)
-  const holds = participant(node, 'hold', retention)
-  const captures = participant(node, 'capture', retention)
-  const deposits = participant(node, 'deposit', retention)
+  const holds = participant(node, 'hold', noteRetention(retention))
+  const captures = participant(node, 'capture', noteRetention(retention))
+  const deposits = participant(node, 'deposit', noteRetention(retention))
 
   async function read(userId: string) {
     const { results } = await database.run({ mode: 'read', statements: [balance(userId)] })

@@ -8,7 +8,7 @@ import type { Handlers } from 'holdfast/services'
 import { participant } from 'holdfast/transactions'
 import type { Decision, inventory } from '../shared/contracts.ts'
 import { isBroken, planted } from '../shared/planted-bug.ts'
-import { retentionOf } from '../shared/retention.ts'
+import { noteRetention, retentionOf } from '../shared/retention.ts'
 import type { ShopContext } from '../shared/shop-node.ts'
 import { level, release, reserve, restock, sell } from './stock.ts'
 
@@ -21,9 +21,9 @@ export function inventoryHandlers(
 ): Handlers<(typeof inventory)['procedures']> {
   const { wallMs } = node.runtime.clock
   const retention = retentionOf(environment)
-  const reservations = participant(node, 'reserve', retention)
-  const sales = participant(node, 'sell', retention)
-  const deliveries = participant(node, 'restock', retention)
+  const reservations = participant(node, 'reserve', noteRetention(retention))
+  const sales = participant(node, 'sell', noteRetention(retention))
+  const deliveries = participant(node, 'restock', noteRetention(retention))
 
   async function read(sku: string) {
     const { results } = await database.run({ mode: 'read', statements: [level(sku)] })

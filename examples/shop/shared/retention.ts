@@ -4,8 +4,10 @@
  *
  * Not promised: anything for a request that is repeated after the retention. Some services have forgotten it by then.
  */
+
 import type { HoldfastNode } from 'holdfast'
 import type { SqlDatabase } from 'holdfast/ports'
+import type { ParticipantOptions } from 'holdfast/transactions'
 import { periodic } from './periodic.ts'
 import type { ShopContext } from './shop-node.ts'
 
@@ -43,6 +45,11 @@ export function retentionOf({ SHOP_RETAIN_MS: asked }: ShopContext['environment'
   if (Number.isInteger(retainMs) && retainMs >= retainMinMs && retainMs <= retainMaxMs)
     return { retainMs }
   throw new Error(`SHOP_RETAIN_MS is "${asked}"; expected ${retainMinMs} to ${retainMaxMs}`)
+}
+
+/** For a participant. It keeps applied ids for ever unless it is told otherwise. */
+export function noteRetention({ retainMs }: Retention): ParticipantOptions {
+  return retainMs === undefined ? {} : { retainMs, appliedRetainMs: retainMs }
 }
 
 /** SQL for the sum over all purged rows, and over the present ones that meet the condition. */

@@ -8,7 +8,7 @@ import type { SqlStatement } from 'holdfast/runtime'
 import type { Handlers } from 'holdfast/services'
 import { participant } from 'holdfast/transactions'
 import type { legProcedures } from './contracts.ts'
-import { purging, type Retained, type Retention } from './retention.ts'
+import { noteRetention, purging, type Retained, type Retention } from './retention.ts'
 
 /** A table with the column `balance_cents`. */
 export interface Wallets {
@@ -38,7 +38,7 @@ export function legHandlers(
   retention: Retention,
 ): Handlers<typeof legProcedures> {
   const { table, key, opens } = wallets
-  const legs = participant(node, `${table}-leg`, retention)
+  const legs = participant(node, `${table}-leg`, noteRetention(retention))
   purging(node, database, legRows(wallets), retention)
   const nowMs = (): number => Math.round(node.runtime.clock.wallMs())
   const add = (wallet: string, cents: number): SqlStatement => ({

@@ -68,7 +68,11 @@ export function transfers(
       way === 'saga'
         ? empty.step('source', steps.source).step('target', steps.target)
         : empty.parallel(steps)
-    return booked.step('approve', { run: (transfer) => refusal(target, transfer), pivot: true })
+    return booked.step('approve', {
+      run: (transfer) => refusal(target, transfer),
+      pivot: true,
+      refusalIsFinal: true,
+    })
   }
   if (way === 'tcc') {
     return tcc<Transfer>(node, way, options)
