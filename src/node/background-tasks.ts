@@ -2,7 +2,8 @@
  * Background tasks of a node's parts. A lock that gives up waiting leaves the line after its caller has heard of it; the
  * node closes its ports only then, or the lock might stay taken by nobody.
  */
-import { type Runtime, sleep } from '../runtime/index.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { sleep } from '../runtime/sleep.ts'
 
 export interface BackgroundTasks {
   /** The same runtime, whose tasks are counted. */

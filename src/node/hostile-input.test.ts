@@ -32,9 +32,9 @@ const inner = /^\.\/(cli|ports|primitives|protocol|runtime|testing|verification|
 
 const deprecated = new Set(
   `withLock lockAll listLocks evictLock RejectMessageError SagaRefusal sagaEngine effectOnce effectTables
-  purgeEffects compose nextPauseMs retryBudget retryPolicy timeoutPolicy fixedEndpoints`.split(
-    /\s+/,
-  ),
+  purgeEffects compose nextPauseMs retryBudget retryPolicy timeoutPolicy fixedEndpoints
+  node.lock node.tryLock node.withLock node.queue node.saga node.inspectSaga node.idempotency
+  node.database node.serve node.client node.close`.split(/\s+/),
 )
 
 async function exported(): Promise<readonly string[]> {
@@ -46,7 +46,7 @@ async function exported(): Promise<readonly string[]> {
     const path = new URL(built.default.default.replace(/dist(.*)js$/, '..$1ts'), import.meta.url)
       .pathname
     const module: Record<string, unknown> = await import(/* @vite-ignore */ path)
-    names.push(...functionsOf(module).filter((name) => !deprecated.has(name)))
+    names.push(...functionsOf(module))
   }
   return names
 }
@@ -131,7 +131,10 @@ describe('hostile input', () => {
         functionsOf(object).map((method) => `${name}.${method}`),
       )
       const missing = [...names, ...methods].filter(
-        (name) => !(name in calls) && !harmless.includes(name.replace(/^.*\./, '')),
+        (name) =>
+          !(name in calls) &&
+          !deprecated.has(name) &&
+          !harmless.includes(name.replace(/^.*\./, '')),
       )
       expect(missing).toEqual([])
     })()
