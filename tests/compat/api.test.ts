@@ -179,7 +179,22 @@ describe('behaviour of 0.1', () => {
     expect([reused instanceof KeyReusedError, reused.code]).toEqual([true, 'key-reused'])
     const rejected = new RejectMessageError('no')
     expect(await failureOf(run('b', () => Promise.reject(rejected)))).toBe(rejected)
-    expect(await failureOf(run('b', async () => 1))).toMatchObject({ code: 'message-rejected' })
+    expect(await failureOf(run('b', async () => 1))).toMatchObject({
+      code: 'message-rejected',
+      outcome: 'invalid',
+    })
+  })
+
+  test('a saga turns back when its pivot fails with an error that says not-applied', async (node) => {
+    const undone = []
+    const place = node
+      .saga('place', { version: 1 })
+      .step('reserve', { run: () => {}, compensate: () => void undone.push('reserve') })
+      .step('pay', { run: () => Promise.reject(new UnavailableError('away')) })
+    await node.start()
+    const cause = { kind: 'failed', step: 'pay', error: { outcome: 'not-applied' } }
+    expect(await place.run(null)).toMatchObject({ status: 'compensated', cause })
+    expect(undone).toEqual(['reserve'])
   })
 
   test('an RPC error keeps its code', async (node) => {

@@ -37,7 +37,7 @@ it.each([
   ['holdfast/services', 0],
   ['holdfast/resilience', 6],
   ['holdfast/transactions', 9],
-  ['holdfast/drivers/cluster', 2],
+  ['holdfast/drivers/cluster', 3],
   ['holdfast/testing', 6],
 ])("import '%s' loads at most %i modules of the API of 0.1", (path, most) => {
   const loaded = loadedBy(`import '${path}'`).filter((url) => url.includes('/dist/compat/'))

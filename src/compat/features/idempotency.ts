@@ -1,7 +1,8 @@
 /**
  * Idempotency keys of 0.1 in the records of the current feature. The tenant takes the place of the current name.
  */
-import { isHoldfastError } from '../../errors.ts'
+import { innerOutcomeOf } from '../../errors/inner-outcome.ts'
+import { HoldfastError, isHoldfastError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
@@ -120,6 +121,14 @@ export function idempotency(
       if (error instanceof NotAnswered) throw error.cause
       // The first caller gets its own error, not the stored copy.
       if (isHoldfastError(error) && invalid?.message.startsWith(error.message)) throw invalid
+      // A stored error is the answer, so its outcome is certain.
+      if (
+        isHoldfastError(error) &&
+        error.outcome === 'unknown' &&
+        innerOutcomeOf(error) === 'invalid'
+      ) {
+        return rethrow(new HoldfastError(error.code, 'invalid', error.message))
+      }
       return rethrow(error)
     })
     if (answer.status === 'replayed') observer.count('idempotentReplays', { operation })

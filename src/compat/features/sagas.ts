@@ -71,6 +71,7 @@ function currentStep(observed: MisuseContext, saga: string, step: PlannedStep): 
     ...step,
     // 0.1 requires a step to give one answer for its key, and has no way to roll back a parked pivot.
     refusalIsFinal: true,
+    trustsErrorOutcome: true,
     resultValues: storedValues(observed, `the result of step "${name}" of saga "${saga}"`),
     run: (input, context) => run(input, plain(context)),
     compensate:

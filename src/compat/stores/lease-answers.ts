@@ -11,8 +11,17 @@ import type {
   LeaseStore,
   Released,
 } from '../../ports/lease-store.ts'
+import { lazyModule } from '../../runtime/lazy-module.ts'
+import { deferred } from '../dispatch.ts'
+import type { LeaseStore as FormerStore } from '../restored/ports/lease-store.ts'
+
+const code = lazyModule(() => import('./leases.ts'))
 
 export interface LeaseStoreOfBoth extends LeaseStore {
+  /** @deprecated Use `inspection.list`. */
+  readonly list: FormerStore['list']
+  /** @deprecated Use `inspection.evict`. */
+  readonly evict: FormerStore['evict']
   release(...values: Parameters<LeaseStore['release']>): Promise<Released>
   /** @deprecated Pass `answer.lease`. */
   release(answer: LeaseAnswer): Promise<Released>
@@ -36,6 +45,7 @@ export function answeringBoth(store: LeaseStore): LeaseStoreOfBoth {
   }
   return {
     ...store,
+    ...deferred(async () => (await code()).inspectionOf(store), ['list', 'evict']),
     acquire,
     release: async (lease: LeaseAnswer | Lease, next?: LeaseRequest) =>
       store.release(lease as Lease, next),

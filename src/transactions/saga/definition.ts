@@ -87,6 +87,8 @@ export interface PlannedStep extends Pick<Step, 'run'> {
   readonly timeoutMs: number
   readonly retry: Required<StepRetry>
   readonly refusalIsFinal: boolean
+  /** Only in the API of 0.1, where the outcome of a thrown error speaks for the whole step. */
+  readonly trustsErrorOutcome?: true
   readonly resultValues: StoredValues
   readonly compensate: Step['compensate']
 }

@@ -82,7 +82,7 @@ export interface StepError {
   readonly outcome: 'not-applied' | 'unknown' | 'invalid'
   /** The stack traces of the error and its causes. */
   readonly stack?: string
-  /** The input could not be prepared, so the step was not called. */
+  /** The input could not be prepared, so the step was not called; or a step of 0.1 declared that it had no effect. */
   readonly isBeforeCall?: true
 }
 

@@ -3,7 +3,7 @@
  * call: the next state, the pause before another attempt, and the event of a failure.
  */
 
-import { isHoldfastError, isRefusal } from '../../errors.ts'
+import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { parseWith } from '../../ports/schema.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -104,7 +104,15 @@ export async function performStep(
   if (ending.kind === 'failed' && !isCalled) {
     return { ...ending, error: { ...ending.error, outcome: 'not-applied', isBeforeCall: true } }
   }
-  return isRun ? withinRecord(state, ending) : ending
+  if (!isRun) return ending
+  return withinRecord(state, step.trustsErrorOutcome ? withDeclaredOutcome(ending) : ending)
+}
+
+function withDeclaredOutcome(ending: AttemptEnding): AttemptEnding {
+  if (ending.kind !== 'failed') return ending
+  const outcome = outcomeOf(ending.thrown)
+  if (outcome === 'unknown') return ending
+  return { ...ending, error: { ...ending.error, outcome, isBeforeCall: true } }
 }
 
 /** A compensation has no result, but it can fail by returning a refusal. */
