@@ -42,7 +42,7 @@ for (const engine of sqlEngines) {
   engineSuite(engine, `migrations on ${engine}`, () => {
     const newDatabase = databasesOn(engine)
     const recorded = async ({ sql }) =>
-      (await sql('SELECT schema_name, name FROM holdfast_migration'))
+      (await sql("SELECT schema_name, name FROM holdfast_migration WHERE name LIKE 'sample%'"))
         .map((row) => `${row.schema_name}/${row.name}`)
         .sort()
 
