@@ -43,7 +43,7 @@ const isPassword = (value: unknown): boolean =>
   typeof value === 'string' && value.trim() !== '' && value.length <= 1_000 && value.isWellFormed()
 
 /** An entry of a list of servers for an error message, without a login. */
-export const shownServer = (server: string): string => shownValue(server.replace(/.*@/s, '…@'))
+export const shownServer = (server: string): string => shownValue(server.replace(/^.*@/s, '…@'))
 
 /** @throws {InvalidArgumentError} */
 export function requireServers(driver: string, servers: readonly string[]): void {
