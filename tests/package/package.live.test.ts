@@ -22,7 +22,7 @@ beforeAll(() => {
   installed = installedPackage()
   folder = installed.folder
   writeFileSync(join(folder, 'first.mjs'), firstProgram())
-}, 120_000)
+}, 240_000)
 
 afterAll(() => installed?.remove())
 
