@@ -15,7 +15,7 @@ it.each(['9.4.3', '10.4.22'])('installs and runs with NestJS %s', (version) => {
   }
 })
 
-it.each(['20.11.1', '22.11.0'])('runs on Node %s, which cannot require an ES module', (version) => {
+it.each(['20.18.3', '22.11.0'])('runs on Node %s, which cannot require an ES module', (version) => {
   const app = installedPackage()
   try {
     app.write({
