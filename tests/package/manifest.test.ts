@@ -33,8 +33,7 @@ it('makes every peer optional, without an upper limit on its version', () => {
 })
 
 it('keeps npm from compiling better-sqlite3', () => {
-  // A lock file does not record `gypfile: false`, so npm would run node-gyp. With `hasInstallScript` it first reads
-  // the package's own manifest. npm drops the line when the package is upgraded: put it back.
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
-  expect(packages['node_modules/better-sqlite3'].hasInstallScript).toBe(true)
+  const { gypfile } = packages['node_modules/better-sqlite3']
+  expect(gypfile, 'npm dropped the line; run node scripts/keep-gypfile.mjs').toBe(false)
 })
