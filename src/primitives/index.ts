@@ -15,7 +15,7 @@ export type {
 export type { Begun, DecisionKind, DecisionRunner } from './decision/decision-runner.ts'
 export { decisionRunnerOf } from './decision/node-runner.ts'
 export { join } from './join/join.ts'
-export type { HeldLeaseView } from './lease/held-lease.ts'
+export type { HeldLeaseView } from './lease/contract.ts'
 export type {
   HeldLease,
   LeaseHolder,

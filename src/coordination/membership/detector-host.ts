@@ -14,9 +14,9 @@ import { type Heartbeat, PhiAccrual } from '../../protocols/phi-accrual/phi-accr
 import type { SwimMessage } from '../../protocols/swim/message.ts'
 import { Swim } from '../../protocols/swim/swim.ts'
 import { subscribers } from '../../runtime/notifier.ts'
+import type { PeerDetector } from './contract.ts'
 import type { Member } from './membership.ts'
 import { requireMetadata } from './metadata.ts'
-import type { PeerDetector } from './peer-detectors.ts'
 
 export interface HostedDetector extends Followed<readonly Member[]> {
   /** `null` withdraws the member. The process goes on watching. */

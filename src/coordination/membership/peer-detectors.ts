@@ -12,6 +12,7 @@ import type { PhiTuning } from '../../protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import type { PeerDetector } from './contract.ts'
 import type { Detector, MemberGroup } from './membership.ts'
 
 const swimNames = optionNames<SwimOptions>({ everyMs: true }, { interval: 'everyMs' })
@@ -39,10 +40,6 @@ export interface SwimOptions {
 export interface PhiAccrualOptions extends PhiTuning {
   /** The time between two heartbeats: 20 to 60_000, default 1_000. A dead member is gone after about 15 of these. */
   readonly everyMs?: number
-}
-
-export interface PeerDetector extends Detector, PhiTuning {
-  readonly everyMs: number
 }
 
 const loadHost = lazyModule(() => import('./detector-host.ts'))

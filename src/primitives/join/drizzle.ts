@@ -4,8 +4,8 @@
 import type { PartStatement } from '../../ports/transaction.ts'
 import { returnsRows, whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
+import { noTransaction, rowsOf, type StatementRunner } from './contract.ts'
 import { mysql2Answer } from './mysql2.ts'
-import { noTransaction, rowsOf, type StatementRunner } from './statement-runner.ts'
 
 interface DrizzleTransaction {
   execute(query: object): Promise<unknown>

@@ -4,7 +4,7 @@
 import type { PartValue, SqlDialect } from '../../ports/transaction.ts'
 import { whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './statement-runner.ts'
+import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './contract.ts'
 
 interface KyselyTransaction {
   readonly isTransaction: boolean

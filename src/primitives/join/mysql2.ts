@@ -2,7 +2,7 @@
  * Statements in a connection of mysql2, with promises or with callbacks.
  */
 import type { PartValue } from '../../ports/transaction.ts'
-import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './statement-runner.ts'
+import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './contract.ts'
 
 interface Mysql2Connection {
   query(text: string, values: readonly PartValue[]): Promise<readonly [unknown, ...unknown[]]>

@@ -4,7 +4,7 @@
 import type { PartValue } from '../../ports/transaction.ts'
 
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './statement-runner.ts'
+import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './contract.ts'
 
 interface PgClient {
   query(

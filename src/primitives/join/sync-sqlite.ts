@@ -2,7 +2,7 @@
  * Statements in better-sqlite3 and node:sqlite, which answer at once.
  */
 import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
-import { hasMethods, noTransaction, type SyncRunner } from './statement-runner.ts'
+import { hasMethods, noTransaction, type SyncRunner } from './contract.ts'
 
 export function isSyncSqlite(tx: unknown): tx is SyncSqlite {
   return hasMethods(tx, 'prepare', 'exec') && !hasMethods(tx, 'query')

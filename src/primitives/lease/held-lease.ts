@@ -15,30 +15,23 @@
 import { errorFields, errorReport } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
 import type { Lease } from '../../ports/lease-store.ts'
+import type { HeldLeaseView, LeaseTerms, RenewedLease } from './contract.ts'
 import { releaseLease } from './lease-attempt.ts'
-import type { HeldLease } from './lease-holder.ts'
-import type { LeaseLine, LeaseTerms } from './lease-line.ts'
 
 /** Timers fire up to this late on an idle machine, so the deadline is set this much earlier. */
 const timerGrainMs = 2
 
-/** One line of the `locks` section. */
-export interface HeldLeaseView {
-  readonly name: string
-  /** A 64-bit value as text; absent where the store has no tokens. */
-  readonly token: string | undefined
-  readonly holder: string
-  readonly remainingMs: number
-  /** Wall time at which it was taken. */
-  readonly sinceMs: number
+/** The wait queue that granted the lease. */
+interface Grantor {
+  lost(): void
+  release(lease: Lease): Promise<boolean>
 }
 
-export class KeptLease implements HeldLease {
+export class KeptLease implements RenewedLease {
   readonly terms: LeaseTerms
-  /** Neighbours in the list of `LeaseRenewals`. */
-  before: KeptLease | undefined
-  after: KeptLease | undefined
-  private readonly line: LeaseLine
+  before: RenewedLease | undefined
+  after: RenewedLease | undefined
+  private readonly line: Grantor
   private readonly takenMs: number
   /** For events and for people. */
   private readonly facts: Pick<HeldLeaseView, 'name' | 'token' | 'holder'>
@@ -48,7 +41,7 @@ export class KeptLease implements HeldLease {
   private controller: AbortController | undefined
   private released: Promise<boolean> | undefined
 
-  constructor(terms: LeaseTerms, line: LeaseLine, lease: Lease, nowMs: number) {
+  constructor(terms: LeaseTerms, line: Grantor, lease: Lease, nowMs: number) {
     this.terms = terms
     this.line = line
     this.lease = lease

@@ -25,12 +25,14 @@ import { requireInteger, requireLength, requireNumber, requireText } from '../..
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
-import type { KeptLease } from './held-lease.ts'
+import type { HeldLease, LeaseTerms, RenewedLease } from './contract.ts'
 import { isTransient } from './lease-attempt.ts'
-import { LeaseLine, type LeaseTerms } from './lease-line.ts'
+import { LeaseLine } from './lease-line.ts'
 import { renewalsOf } from './lease-renewals.ts'
 import { LeaseWaiter } from './lease-waiter.ts'
 import { publishWaiters } from './published-waiters.ts'
+
+export type { HeldLease } from './contract.ts'
 
 export interface LeaseHolderOptions {
   /**
@@ -85,37 +87,6 @@ export interface TryAcquireOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-export interface HeldLease {
-  readonly name: string
-  /**
-   * Grows with every lease of this name. Send it with each write that the lease protects. Absent where the store's
-   * `fencing` is `none`.
-   */
-  readonly token: bigint | undefined
-  /**
-   * Aborts when the right is over: a `LeaseLostError` if the deadline passed, renewal was refused or `holdMaxMs`
-   * ended; a `ClosedError` after `release`. Made when first looked at. A blocked event loop delays it, as it delays
-   * everything; `isHeld` is not fooled.
-   */
-  readonly signal: AbortSignal
-  /** How long the right surely lasts if no renewal succeeds any more. 0 when it is over. */
-  remainingMs(): number
-  /** Reads the clock: true only while nobody else can have the name. */
-  isHeld(): boolean
-  /** @throws {LeaseLostError} it is not held any more; after `release`, a `ClosedError`. */
-  assertHeld(): void
-  /**
-   * Ends the right at once and frees the name, or passes it to who waits for it in this process. Safe to repeat: later
-   * calls give the first one's answer. Keeps asking a store that is out of reach for one `ttlMs`, at most 5 seconds;
-   * then the name frees itself when the lease expires.
-   * @returns `false` if the lease was already gone: the protected work may have overlapped.
-   * @throws {UnavailableError | StoreBusyError | OutcomeUnknownError} the store did not answer.
-   */
-  release(): Promise<boolean>
-  /** `release`, but a store out of reach is only reported (`leaseReleaseFailed`): expiry will do it. */
-  [Symbol.asyncDispose](): Promise<void>
-}
-
 /** Calls of one holder that may wait at the same time, over all names. */
 const waitersMax = 10_000
 
@@ -157,7 +128,7 @@ export function leaseHolder(
     waiting -= 1
   }
 
-  const mine = (): readonly KeptLease[] =>
+  const mine = (): readonly RenewedLease[] =>
     terms.renewals.all().filter((lease) => lease.terms === terms)
 
   function join(

@@ -6,38 +6,13 @@
  * The order is first come, first served within the process, and between processes as the store keeps it.
  */
 
-import { type LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
-import type { Lease, LeaseAnswer, LeaseRequest, LeaseStore } from '../../ports/lease-store.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import type { Lease, LeaseAnswer, LeaseRequest } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import type { Runtime } from '../../runtime/index.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
+import type { LeaseTerms } from './contract.ts'
 import { KeptLease } from './held-lease.ts'
 import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
-import type { LeaseRenewals } from './lease-renewals.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
-
-/** What all leases of one holder have in common. */
-export interface LeaseTerms {
-  readonly runtime: Runtime
-  readonly store: LeaseStore
-  readonly observer: Observer
-  readonly renewals: LeaseRenewals
-  /** Of the store, as acquisitions and renewals find it. */
-  readonly outage: Outage
-  readonly ttlMs: number
-  /** `Infinity`: no such limit. */
-  readonly holdMaxMs: number
-  readonly holder: string
-  readonly fair: boolean
-  /** Absent: one holds the name, alone. */
-  readonly sharing: Pick<LeaseRequest, 'capacity' | 'shared'> | undefined
-  readonly lost: (name: string, reason: LeaseLostError) => void
-  /** Releases on their way, also of leases that were lost before. */
-  readonly releases: Set<Promise<unknown>>
-  /** The holder has let go of the store. */
-  isClosed: boolean
-}
 
 /** An unfair name stays in one process for so long, if others wait there; then other processes get a chance. */
 const passMsMax = 100

@@ -5,17 +5,7 @@
 import type { Observer } from '../../observability/observer.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
-import type { HeldLeaseView, KeptLease } from './held-lease.ts'
-
-export interface LeaseRenewals {
-  /** Held, or released and not yet free at the store. */
-  all(): readonly KeptLease[]
-  /** Looks after it from now on, first at `atMs` of the monotonic clock. */
-  keep(lease: KeptLease, atMs: number): void
-  forget(lease: KeptLease): void
-  /** Something is due earlier than was thought. */
-  lookBy(atMs: number): void
-}
+import type { HeldLeaseView, LeaseRenewals, RenewedLease } from './contract.ts'
 
 /** Lines shown at most; the rest is only counted. */
 const shownMax = 1_000
@@ -36,7 +26,7 @@ function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRen
    * A linked list. With a Set, each of a hundred thousand locks a second would leave garbage that outlives the next
    * collection.
    */
-  let first: KeptLease | undefined
+  let first: RenewedLease | undefined
   let timer: Timer | undefined
   let timerAtMs = Number.POSITIVE_INFINITY
   let withdrawView: (() => void) | undefined
@@ -50,8 +40,8 @@ function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRen
     timer = timers.schedule(delayMs, look, { background: true })
   }
 
-  function all(): readonly KeptLease[] {
-    const found: KeptLease[] = []
+  function all(): readonly RenewedLease[] {
+    const found: RenewedLease[] = []
     for (let lease = first; lease !== undefined; lease = lease.after) found.push(lease)
     return found
   }

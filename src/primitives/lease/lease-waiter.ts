@@ -3,19 +3,19 @@
  * A class, because ten thousand of them may wait.
  */
 import type { Timer } from '../../runtime/index.ts'
-import type { KeptLease } from './held-lease.ts'
+import type { HeldLease } from './contract.ts'
 
 export class LeaseWaiter {
   /** Its time to wait is over: the next answer of the store is its answer. */
   isLate = false
   timer: Timer | undefined
-  private readonly resolve: (lease: KeptLease | undefined) => void
+  private readonly resolve: (lease: HeldLease | undefined) => void
   private readonly reject: (error: unknown) => void
   private readonly settled: () => void
   private stopListening: (() => void) | undefined
 
   constructor(
-    resolve: (lease: KeptLease | undefined) => void,
+    resolve: (lease: HeldLease | undefined) => void,
     reject: (error: unknown) => void,
     settled: () => void,
   ) {
@@ -30,7 +30,7 @@ export class LeaseWaiter {
   }
 
   /** `undefined`: somebody else has it. */
-  give(lease: KeptLease | undefined): void {
+  give(lease: HeldLease | undefined): void {
     this.end()
     this.resolve(lease)
   }

@@ -5,7 +5,8 @@
 
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import type { LeaseLine, LeaseTerms } from './lease-line.ts'
+import type { LeaseTerms } from './contract.ts'
+import type { LeaseLine } from './lease-line.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
 
 type Lines = ReadonlyMap<string, LeaseLine>
