@@ -17,13 +17,13 @@ export interface Executor {
   execute<T>(work: (context: Attempt) => Promise<T>, options?: ExecuteOptions): Promise<T>
 }
 
-/** What one attempt knows about its place in the world. Read its fields; do not spread it. */
+/** The context of one attempt. Its fields are getters, so destructure it instead of spreading it. */
 export interface Attempt {
-  /** Aborts when the answer is no longer wanted. The reason is the error of whoever gave up. */
+  /** Aborts when the result is no longer wanted: after a timeout, a cancellation or a faster hedged attempt. */
   readonly signal: AbortSignal
   /** 1 for the first attempt. Send it along with the request, so that only one layer retries. */
   readonly attempt: number
-  /** Milliseconds left before everybody above has given up; `undefined` if nobody set a limit. */
+  /** Returns the time until the nearest deadline, or `undefined` if there is none. */
   readonly remainingMs: () => number | undefined
 }
 
@@ -31,8 +31,8 @@ export interface Attempt {
 export type ExecuteOptions = Partial<Attempt>
 
 /**
- * A rule of a policy, as a value: `timeout({ timeoutMs: 2_000 })`. It takes no node, and the policy that uses it gives it
- * time and chance.
+ * A rule of a policy, such as `timeout({ timeoutMs: 2_000 })`. It is a plain value; each policy creates its own state
+ * for it.
  */
 export interface Rule {
   /** For messages: `timeout`. */

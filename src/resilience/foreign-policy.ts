@@ -8,7 +8,7 @@ import { AttemptScope } from './attempt-scope.ts'
 import type { Executor } from './executor.ts'
 
 /**
- * It keeps its own clock and its own rules: its retry does not ask whether an outcome is unknown, and the errors that it makes
+ * A policy of another library, such as cockatiel. It uses its own clock, its retries ignore outcomes, and its errors
  * count as `unknown`.
  */
 export interface ForeignPolicy {

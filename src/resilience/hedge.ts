@@ -15,13 +15,19 @@ import { type RetryBudget, retryBudget } from './retry-budget.ts'
 const names = optionNames<HedgeOptions>({ delayMs: true, budgetShare: true })
 
 export interface HedgeOptions {
-  /** Asks again after this long, 1 to 86_400_000: take the time within which 95 of 100 answers come. */
+  /** The time after which a second attempt starts. Use the 95th percentile of the latency. 1 to 86_400_000. */
   readonly delayMs: number
-  /** Second requests for each first one, 0 to 1. Default 0.1: when all is slow, it does not get slower. */
+  /**
+   * Second attempts as a share of all calls, which bounds the extra load. 0 to 1.
+   * @defaultValue 0.1
+   */
   readonly budgetShare?: number
 }
 
-/** The work runs a second time while the first still does, so it must be idempotent. The loser's signal aborts. */
+/**
+ * A hedging rule for `policy`: it starts a second attempt if the first is slow, returns the first success, and aborts
+ * the other. The work must be idempotent.
+ */
 export function hedge(options: HedgeOptions): Rule {
   requireGiven('options of hedge', options)
   requireInteger('delayMs', options.delayMs, 1, 86_400_000)

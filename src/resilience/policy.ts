@@ -49,15 +49,31 @@ export interface Policy {
 
 export interface RunOptions<Result> extends Waiting {
   /**
-   * Answers when the policy gives up. Not after a refusal, after `invalid` or when you aborted: another try elsewhere
-   * would hide those. The work may have happened nevertheless: `outcomeOf(error)` says so.
+   * Supplies the result when the call fails. It is not used after a refusal, an `invalid` error or your own abort. The
+   * work may still have taken effect; check `outcomeOf(error)`.
    */
   readonly fallback?: (error: unknown) => Result | Promise<Result>
-  /** The work is one Holdfast call and does nothing else, so the outcome of that call is its own. Default `false`. */
+  /**
+   * Declares that the work is one Holdfast call and nothing else, so that the outcome of that call is kept.
+   * @defaultValue false
+   */
   readonly singleCall?: boolean
 }
 
-/** @param rules the first is the outermost. 1 to 20. Policies of cockatiel can stand among them. */
+/**
+ * Defines a resilience policy: timeouts, retries, a circuit breaker and other rules around a call that may fail.
+ *
+ * All callers in this process share the state of the rules. A call that a rule rejects was not made.
+ * @param rules 1 to 20 rules, outermost first. Policies of cockatiel are accepted too.
+ *
+ * @example
+ * const bank = policy(node, 'bank', [
+ *   timeout({ timeoutMs: 2_000 }),
+ *   retry({ attemptsMax: 3, idempotent: true }),
+ *   circuitBreaker({ failureShareMax: 0.5, openMs: 10_000 }),
+ * ])
+ * await bank.run(() => charge(order, order.id))
+ */
 export function policy(
   node: HoldfastNode,
   name: string,

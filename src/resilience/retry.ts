@@ -61,18 +61,28 @@ export interface RetryExecutorOptions {
   readonly observer?: Observer
 }
 
+/** Options of `retry`. */
 export interface RetryOptions {
-  /** The first attempt included, 1 to 100. */
+  /** The largest number of attempts, including the first. 1 to 100. */
   readonly attemptsMax: number
-  /** The whole function is safe to repeat, so it is also retried when its outcome is unknown. Default `false`. */
+  /**
+   * Declares the whole function safe to repeat, so that it is also retried after an unknown outcome, such as a plain
+   * `Error`.
+   * @defaultValue false
+   */
   readonly idempotent?: boolean
-  /** Retries for each run of the policy, 0 to 1. Default 0.1: at most a tenth more load when everything fails. */
+  /**
+   * The retry budget, as a share of the policy's calls. One retry a second and a reserve of 10 are added. 0 to 1.
+   * @defaultValue 0.1
+   */
   readonly budgetShare?: number
 }
 
 /**
- * Tries again after failures that allow it, with pauses that grow. Never after `invalid` or a refusal, and after an
- * unknown outcome only if `idempotent`. A budget that all runs of the policy share bounds the extra load.
+ * A retry rule for `policy`, with exponential backoff (50 ms to 1 s) and full jitter.
+ *
+ * It retries `not-applied` errors, and unknown outcomes only if `idempotent` is set. It never retries a refusal or an
+ * `invalid` error. A retry budget bounds the extra load.
  */
 export function retry(options: RetryOptions): Rule {
   requireOptions('options of retry', options)

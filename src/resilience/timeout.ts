@@ -16,13 +16,14 @@ import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 const names = optionNames<TimeoutOptions>({ timeoutMs: true })
 
 export interface TimeoutOptions {
-  /** 1 to 86_400_000. Shortened to what the rules outside leave. */
+  /** The time limit, 1 to 86_400_000. An earlier deadline of an outer rule takes precedence. */
   readonly timeoutMs: number
 }
 
 /**
- * Stops waiting after `timeoutMs`: outside a `retry` for all attempts together, inside it for each. The work is told by its
- * signal, and what it did is unknown.
+ * A timeout rule for `policy`. Before `retry` in the list it limits all attempts together, and after it each attempt.
+ *
+ * It aborts the work's `signal` and throws `deadline-exceeded` with the outcome `unknown`. It cannot stop the work.
  */
 export function timeout(options: TimeoutOptions): Rule {
   requireInteger('timeoutMs', options?.timeoutMs, 1, 86_400_000)

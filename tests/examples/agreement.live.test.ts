@@ -56,7 +56,7 @@ engineSuite('redis', 'several Redis servers', () => {
     for (const master of masters) onTestFinished(master.stop)
     const engine = `redlock:${masters.map(({ url }) => url)}`
     expectSame('permit', engine)
-    expectRefused('lock', engine, 'say fence: false')
+    expectRefused('lock', engine, 'set fence: false')
   })
 })
 
@@ -64,7 +64,7 @@ engineSuite('memcached', 'memcached', () => {
   it('S06; a lock with a token and S08 are refused', async () => {
     await using server = await kit.memcachedServer()
     expectSame('permit', server.url)
-    expectRefused('lock', server.url, 'say fence: false')
+    expectRefused('lock', server.url, 'set fence: false')
     expectRefused('semaphore', server.url, 'capacityMax')
   })
 })

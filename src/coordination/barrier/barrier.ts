@@ -27,16 +27,21 @@ import { awaitRecord, changeRecord } from './meeting-record.ts'
 const names = optionNames<BarrierOptions>({ parties: true, ttlMs: true }, { count: 'parties' })
 
 export interface BarrierOptions {
-  /** How many must come before all go on? 1 to 100. */
+  /** The number of calls of `enter` that complete a round. All processes must use the same value. 1 to 100. */
   readonly parties: number
-  /** How long after the death of a party do the others hear of it? From what the engine can keep, to 3_600_000. */
+  /**
+   * How long after a waiting party crashes its lease expires, which fails the round. From the engine's minimum to
+   * 3_600_000.
+   */
   readonly ttlMs: number
 }
 
+/** A reusable barrier. Each key has its own rounds. */
 export interface Barrier {
   /**
-   * Returns when all have come. Who gives up before, by `signal`, is taken back.
-   * @throws {LeaseLostError} a party died before all had come, or this one was paused for too long.
+   * Resolves when all parties have entered. Aborting `signal` withdraws this party, and the others keep waiting.
+   * @param key 1 to 200 characters.
+   * @throws {LeaseLostError} a waiting party crashed, or this one was paused for longer than `ttlMs`.
    */
   enter(key: string, options?: Waiting): Promise<void>
 }
@@ -57,7 +62,15 @@ const space = 'barrier'
 const roundsMax = 4
 const retainMs = 604_800_000
 
-/** Defines a barrier; the key says for what. Opens nothing. */
+/**
+ * Defines a distributed barrier: each caller of `enter` waits until `parties` callers have entered the same key.
+ *
+ * If a waiting party crashes, the others get `lease-lost` instead of waiting indefinitely.
+ *
+ * @example
+ * const stocktake = barrier(node, 'stocktake', { parties: 3, ttlMs: 10_000 })
+ * await stocktake.enter('2026')
+ */
 export function barrier(node: HoldfastNode, name: string, options: BarrierOptions): Barrier {
   requireNode(node)
   requireText('name of the barrier', name, 100)
@@ -127,7 +140,9 @@ function barrierPart(
       throw error
     }
     if (end?.state === 'complete') return
-    throw new LeaseLostError(`a party of "${key}" died before all had come; enter again`)
+    throw new LeaseLostError(
+      `a party of the barrier key "${key}" crashed before all had arrived; enter again`,
+    )
   }
 
   return {

@@ -26,16 +26,20 @@ const names = optionNames<LatchOptions>(
 const countNames = optionNames<Parameters<Latch['countDown']>[1]>({ id: true })
 
 export interface LatchOptions {
-  /** How many must come before all go on? 1 to 1_000. */
+  /** The number of distinct ids that must count down before the latch opens. 1 to 1_000. */
   readonly parties: number
-  /** How long after the last count is the latch remembered? 1_000 to 31_536_000_000. Default 7 days. */
+  /**
+   * How long the latch is stored after its last count. Then it is closed again. 1_000 to 31_536_000_000.
+   * @defaultValue 604_800_000 (7 days)
+   */
   readonly retainMs?: number
 }
 
+/** A countdown latch. Each key, of 1 to 200 characters, opens once. */
 export interface Latch {
-  /** @param options `id` names the party: twice is as good as once. 1 to 100 characters. */
+  /** Counts one party. It is idempotent for each `id`, which has 1 to 100 characters. */
   countDown(key: string, options: { readonly id: string }): Promise<void>
-  /** Returns when all have counted down. */
+  /** Resolves when all parties have counted down, or at once if they already have. */
   wait(key: string, options?: Waiting): Promise<void>
 }
 
@@ -50,7 +54,16 @@ const weekMs = 604_800_000
 /** A change notification can get lost: this is how long somebody can then wait too long. */
 const pollMs = 5_000
 
-/** Defines a latch; the key says for what. Opens nothing. */
+/**
+ * Defines a distributed countdown latch: it opens when `parties` distinct ids have counted down, and stays open for
+ * `retainMs`, also across restarts.
+ *
+ * @example
+ * const imported = latch(node, 'imported', { parties: 2 })
+ * await imported.countDown('monday', { id: 'products' })
+ * await imported.countDown('monday', { id: 'prices' })
+ * await imported.wait('monday')
+ */
 export function latch(node: HoldfastNode, name: string, options: LatchOptions): Latch {
   requireNode(node)
   requireText('name of the latch', name, 100)

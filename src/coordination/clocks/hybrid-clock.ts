@@ -27,16 +27,23 @@ const names = optionNames<HybridClockOptions>(
 
 export interface HybridClock {
   /**
-   * Text that sorts: `2026-01-31T12:00:00.000Z-0000`. After a quick restart it waits for up to three seconds.
-   * @throws `unavailable`: the bound cannot be stored, or the wall clock went back by more than five seconds.
+   * Returns a timestamp that sorts as a string: `2026-01-31T12:00:00.000Z-0000`. After a quick restart it waits for up
+   * to three seconds.
+   * @throws `unavailable`: the upper bound cannot be stored, or the wall clock went back by more than five seconds.
    */
   now(): Promise<string>
-  /** @throws `invalid-argument`: the time is more than `skewMaxMs` ahead. The clock stays as it is. */
+  /**
+   * Advances the clock past a timestamp from another process.
+   * @throws `invalid-argument`: the timestamp is malformed or more than `skewMaxMs` ahead. The clock is unchanged.
+   */
   receive(time: string): void
 }
 
 export interface HybridClockOptions {
-  /** How far the clocks of two machines may differ. 1 to 86_400_000. Default 500. */
+  /**
+   * The largest accepted difference between the clocks of two machines. 1 to 86_400_000.
+   * @defaultValue 500
+   */
   readonly skewMaxMs?: number
 }
 
@@ -47,7 +54,15 @@ const countMax = 9_999
 /** Of the bound of a process that is gone. */
 const retainMs = 2_592_000_000
 
-/** Defines a clock. Opens nothing. */
+/**
+ * Defines a hybrid logical clock (HLC), whose timestamps stay close to wall time and order causes before effects.
+ *
+ * It never goes back, even across a restart under the same `process` name. Two processes can issue the same timestamp.
+ *
+ * @example
+ * const clock = hybridClock(node, 'orders')
+ * const event = { order, at: await clock.now() }
+ */
 export function hybridClock(
   node: HoldfastNode,
   name: string,

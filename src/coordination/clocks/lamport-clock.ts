@@ -4,16 +4,27 @@
 import { requireBigint, requireInteger, requireOptions } from '../../ports/arguments.ts'
 
 export interface LamportClock {
+  /** Advances the clock for a local event, and returns its time. */
   tick(): bigint
-  /** @returns the time of the receipt. After a restart, pass the last time that you have stored. */
+  /**
+   * Advances the clock past `time`, and returns the time of the receipt. After a restart, pass the last time that you
+   * stored.
+   */
   receive(time: bigint): bigint
 }
 
 export interface LamportClockOptions {
-  /** 0 to 1_023. It becomes the lowest ten bits of each time, so clocks with different numbers never give the same. */
+  /**
+   * The lowest ten bits of each time. Clocks with different values never issue the same time. 0 to 1_023.
+   * @defaultValue none
+   */
   readonly tiebreak?: number
 }
 
+/**
+ * Creates a Lamport clock in memory. A cause has a smaller time than its effect, but a smaller time does not prove a
+ * cause.
+ */
 export function lamportClock(options?: LamportClockOptions): LamportClock {
   requireOptions('options of the Lamport clock', options)
   const { tiebreak } = options ?? {}

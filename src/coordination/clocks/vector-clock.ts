@@ -34,7 +34,10 @@ const replicasMax = 1_000
 const textLengthMax = 232_000
 const known = processWide('vector-clock.known', () => new WeakMap<VectorClock, Counters>())
 
-/** @param text as `String(clock)` gives it: `till-7:3,till-9:1`. */
+/**
+ * Creates an immutable vector clock, which tells whether two changes are ordered or concurrent.
+ * @param text the form that `String(clock)` gives, such as `till-7:3,till-9:1`. Empty by default.
+ */
 export function vectorClock(text = ''): VectorClock {
   const refusal = () =>
     new InvalidArgumentError(
@@ -51,8 +54,9 @@ export function vectorClock(text = ''): VectorClock {
 }
 
 /**
- * The version of a value that a client writes through a server: one event, and all that its writer had seen.
- * @param stored the merged clocks of the siblings that the server has. Without it, two clients that have seen the same get
+ * Creates a dotted version vector for a value that a client writes through the server `replica`.
+ * @param seen the clock that the client had read.
+ * @param stored the merged clocks of the server's siblings. Without it, two clients that have read the same clock get
  * the same version.
  */
 export function dottedVersion(

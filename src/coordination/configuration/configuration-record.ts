@@ -79,7 +79,9 @@ export async function replaceConfiguration(
     if (found?.version === before?.version) continue
     const isWhole = (found?.writes.length ?? 0) < writesMax
     if (isWhole || found?.writes.includes(before?.writes[0] ?? '')) return undefined
-    throw new OutcomeUnknownError(`"${name}" was changed so often that this change cannot be found`)
+    throw new OutcomeUnknownError(
+      `the reply to an update of the configuration "${name}" was lost, and too many updates have followed to tell whether it was applied`,
+    )
   }
 }
 

@@ -39,20 +39,19 @@ const names = optionNames<ConfigurationOptions<unknown>>(
 )
 
 export interface ConfigurationOptions<Value> extends VersionedOptions<Value> {
-  /** Holds until somebody changes it. JSON, unless there is a `codec`. */
+  /** The value until the first `update`. It must be JSON, unless there is a `codec`. */
   readonly initial: Value
 }
 
 /**
- * Promised: of two changes at once, neither overwrites the other; a change that returned is there for all who read the
- * store. Not promised: that all processes have it at the same moment. They hear of it at once as a rule, and after five
- * seconds at the latest. Each reader gets a copy of its own.
+ * A shared value. Each reader gets its own copy. Processes see a change at different moments: usually at once, and
+ * within five seconds while the engine is available.
  */
 export interface Configuration<Value> extends Observed<Value> {
   /**
-   * Reads, changes, writes; again if somebody was faster, so `change` may be called several times. It gets a copy of
-   * its own.
-   * @returns the value as it is now in the store.
+   * Changes the value by compare-and-set. `change` gets a copy, must be synchronous, and is called again after a
+   * conflict.
+   * @returns the stored value.
    */
   update(change: (present: Value) => Value): Promise<Value>
 }
@@ -82,7 +81,15 @@ export function seenValuesOf(part: object): readonly SeenValue[] {
   return seenValues.get(part) ?? []
 }
 
-/** Defines a configuration whose type JSON changes: after the first update, a `Date` is a string. Use `codec` to keep it. */
+/**
+ * Defines a shared configuration whose type JSON changes: after the first update, a `Date` is a string. Use `codec` to
+ * keep it.
+ *
+ * @example
+ * const sale = configuration(node, 'sale', { initial: { endsAt: new Date(0) } })
+ * await node.start()
+ * const endsAt = new Date(sale.current().endsAt)
+ */
 export function configuration<Value>(
   node: HoldfastNode,
   name: IfJsonChanges<NoInfer<Value>, string>,
@@ -91,7 +98,17 @@ export function configuration<Value>(
     readonly codec?: undefined
   },
 ): Configuration<Value | AsJson<Value>>
-/** Defines a configuration. Opens nothing. */
+/**
+ * Defines a shared configuration, such as settings or feature flags, which every process reads from memory.
+ *
+ * The value is durable, and concurrent updates do not overwrite each other. `current()` returns `initial` until the
+ * stored value has been read, so define the configuration before `node.start()`.
+ *
+ * @example
+ * const flags = configuration(node, 'flags', { initial: { newCheckout: false } })
+ * await node.start()
+ * await flags.update((current) => ({ ...current, newCheckout: true }))
+ */
 export function configuration<Value>(
   node: HoldfastNode,
   name: string,
@@ -198,7 +215,7 @@ function configurationPart<Value>(
         throw withUnknownOutcome(error) // it is written
       }
     }
-    throw new StoreBusyError(`${subject} is changed too often by others`)
+    throw new StoreBusyError(`${subject} is changed too often by other processes; try again`)
   }
 
   const part: Configuration<Value> & Part = {

@@ -141,7 +141,7 @@ describe.each([
       await founders[0].run(1)
       await expect(founders[1].changeMembers(['x', 'y'])).rejects.toThrow('x, y must be running')
       const [d, e] = await Promise.all([start('d'), start('e')])
-      await fails(d.run(1), 'unavailable', 'is no member')
+      await fails(d.run(1), 'unavailable', 'is not a member')
       await founders[1].changeMembers(['d', 'e'])
       await pass(5_000)
       expect(founders.map(({ signal }) => signal.aborted)).toEqual([true, true, true])

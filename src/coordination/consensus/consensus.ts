@@ -28,25 +28,42 @@ const names = optionNames<ConsensusOptions<unknown>>({
 })
 
 export interface ConsensusOptions<Value, Input = Value> extends Versioned<Value, Input> {
+  /** `raft(…)` or `paxos(…)`, with the founding members. */
   readonly protocol: Protocol
 }
 
 export interface Consensus<Value, Input = Value> extends Group {
   /**
+   * Proposes a value for a key. The first proposal that commits wins.
    * @param key 1 to 512 characters.
-   * @returns what was chosen, perhaps somebody else's value.
-   * @throws {OutcomeUnknownError | UnavailableError} there is no majority: propose again.
+   * @returns the chosen value, which may be another process's.
+   * @throws {OutcomeUnknownError | UnavailableError} there is no majority. It is safe to propose again.
    */
   propose(key: string, value: Input, options?: Waiting): Promise<Value>
 }
 
-/** Defines a consensus whose type JSON changes: a `Date` that is proposed comes back as a string. */
+/**
+ * Defines a consensus whose type JSON changes: a proposed `Date` is returned as a string.
+ *
+ * @example
+ * const starts = consensus<Date>(node, 'starts', { protocol: raft({ members: ['a', 'b', 'c'] }) })
+ * const chosen = new Date(await starts.propose('sale', new Date()))
+ */
 export function consensus<Value>(
   node: HoldfastNode,
   name: IfJsonChanges<NoInfer<Value>, string>,
   options: ConsensusOptions<Value> & { readonly schema?: undefined },
 ): Consensus<AsJson<Value>, Value>
-/** Defines a consensus. The process takes part from `node.start()` or its first call on. */
+/**
+ * Defines a consensus group that chooses one value for each key, permanently. All proposers of a key get the same
+ * value.
+ *
+ * It needs a majority of the members. The process takes part from `node.start()` or its first call.
+ *
+ * @example
+ * const winners = consensus<string>(node, 'winners', { protocol: raft({ members: ['a', 'b', 'c'] }) })
+ * const winner = await winners.propose('auction-7', 'ann')
+ */
 export function consensus<Value, Input = Value>(
   node: HoldfastNode,
   name: string,
@@ -94,7 +111,7 @@ export function consensus<Value>(
           })
         }
         throw new LimitExceededError(
-          `${subject} has ${keysMax} keys or ${sizeMax} characters; go on under another name`,
+          `${subject} has ${keysMax} keys or ${sizeMax} characters, which is its limit; use a group with another name`,
         )
       },
     }

@@ -17,12 +17,12 @@ import type { Answer, Definition, Replica } from './member/replica.ts'
 import { type Call, PendingCalls, type PendingCallsOptions } from './pending-calls.ts'
 import { entryBytesMax, requireMembers } from './protocol.ts'
 
-/** Its `signal` also aborts when this process was removed from the group, or cannot go on. */
+/** A member of a consensus group. Its `signal` also aborts when this process is removed from the group, or fails. */
 export interface Group extends Running {
   /**
-   * Makes these processes the members. New ones must be running, and a name that was removed never comes back. Any member
-   * may call it, one change at a time.
-   * @throws {OutcomeUnknownError} call it again.
+   * Replaces the list of members. New members must be running, and a removed name cannot be added again. Any member may
+   * call it, one change at a time.
+   * @throws {OutcomeUnknownError} it is safe to call it again.
    */
   changeMembers(members: readonly string[]): Promise<void>
 }
@@ -110,11 +110,14 @@ function resultOf(subject: string, answer: Answer): unknown {
   if (answer[0] === 'done') return answer[1]
   if (answer[0] === 'refused') throw refuse(answer[1], answer[2])
   if (answer[0] === 'reused')
-    throw new KeyReusedError(`${subject} has had this id with another command`)
+    throw new KeyReusedError(`${subject} has already run this id with another command`)
   if (answer[0] === 'forgotten') {
-    throw new OutcomeUnknownError(`${subject} has run this id, and no longer has its long answer`, {
-      details: { applied: true },
-    })
+    throw new OutcomeUnknownError(
+      `${subject} has run this id, and no longer has its result, which was too large to keep`,
+      {
+        details: { applied: true },
+      },
+    )
   }
   throw new OutcomeUnknownError(
     `apply of ${subject} failed, and what it had changed stays: ${answer[1]}`,

@@ -20,13 +20,19 @@ const names = optionNames<ProtocolOptions>(
 
 export interface ProtocolOptions {
   /**
-   * The names of the 1 to 15 processes that found the group. This list never changes: a process that `changeMembers` adds
-   * later has the same one, without its own name.
+   * The process names of the 1 to 15 founding members. Never edit this list: a process that `changeMembers` adds later
+   * is started with the same one.
    */
   readonly members: readonly string[]
-  /** Each member keeps its log below it, on a disk that outlives the process. Default `.holdfast`. */
+  /**
+   * The folder for the log, on a disk that outlives the process.
+   * @defaultValue '.holdfast'
+   */
   readonly folder?: string
-  /** How long a call may take, all attempts together. 100 to 600_000. Default 10_000. */
+  /**
+   * The time limit of a call, including its retries. 100 to 600_000.
+   * @defaultValue 10_000
+   */
   readonly timeoutMs?: number
 }
 
@@ -34,12 +40,15 @@ export interface Protocol extends Required<ProtocolOptions> {
   readonly protocol: 'raft' | 'paxos'
 }
 
-/** Raft. A command has at most 256 KiB, and a leader that stops hands over at once. */
+/**
+ * Selects Raft for `stateMachine` or `consensus`. A command has at most 256 KiB, and a stopping leader transfers
+ * leadership.
+ */
 export function raft(options: ProtocolOptions): Protocol {
   return keepUnknownOptions('raft()', options, names, protocolOf('raft', options))
 }
 
-/** Multi-Paxos. A command has at most 10 KiB. */
+/** Selects Multi-Paxos for `stateMachine` or `consensus`. A command has at most 10 KiB. */
 export function paxos(options: ProtocolOptions): Protocol {
   return keepUnknownOptions('paxos()', options, names, protocolOf('paxos', options))
 }

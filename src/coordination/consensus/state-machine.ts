@@ -41,32 +41,45 @@ const readNames = optionNames<
 >({ consistency: true, signal: true })
 
 export interface StateMachineOptions<State, Command, Result> {
+  /** `raft(…)` or `paxos(…)`, with the founding members. */
   readonly protocol: Protocol
   /**
-   * Raise it when `apply` learns a new command; old commands must keep their effect. Commands of a new version wait
-   * until a majority runs it. Then a member with an older one stops. 1 to 1_000_000. Default 1.
+   * Increase it when `apply` gains a command; old commands must keep their effect. A new version can write once a
+   * majority runs it, and older members then stop. 1 to 1_000_000.
+   * @defaultValue 1
    */
   readonly version?: number
-  /** JSON, as are all later states, commands and results. It never changes once the group has run. */
+  /**
+   * The first state. It must be JSON, as must all later states, commands and results. Never change it once the group
+   * has run.
+   */
   readonly initial: State
-  /** The same everywhere: no clock, no chance, no I/O. May change the state; what it returns is the answer. Refuse before changing it: nothing is rolled back. */
+  /**
+   * Applies a command by mutating the state, and returns the result. It must be deterministic: no clock, randomness or
+   * I/O. Nothing is rolled back, so refuse before you change the state.
+   */
   readonly apply: (state: State, command: Command) => Result | Refusal
   /**
-   * So many ids are remembered; the oldest goes first. Of answers above 100 characters, the latest 8 Mi characters are
-   * kept. 1 to 1_000_000. Default 100_000.
+   * How many command ids are remembered; the oldest is dropped first. Of results above about 100 characters, the latest
+   * 8 Mi characters are kept. 1 to 1_000_000.
+   * @defaultValue 100_000
    */
   readonly idsMax?: number
 }
 
 export interface StateMachine<State, Command, Result> extends Group {
   /**
-   * @param options `id` has 1 to 200 characters. Sent again, through any member, it gets the first answer.
-   * @throws {Refusal} `apply` has refused. @throws {OutcomeUnknownError} run it again with the same id.
+   * Commits a command and returns its result.
+   * @param options `id` is an idempotency key of 1 to 200 characters. A repeat, through any member, gets the first
+   * result.
+   * @throws {Refusal} `apply` refused the command.
+   * @throws {OutcomeUnknownError} run it again with the same id.
    */
   run(command: Command, options?: { readonly id?: string } & Waiting): Promise<Result>
   /**
-   * @param look cannot change the state: if it tries, or throws, it is called again with a copy. The caller gets a copy of what it returns.
-   * @param options `eventual` asks nobody, and may see any earlier state.
+   * Reads the state, linearizably by default.
+   * @param look selects from the state. If it tries to mutate the state, or throws, it is called again with a copy.
+   * @param options `consistency: 'eventual'` reads the local replica, which may be stale.
    */
   read<Seen>(
     look: (state: State) => Seen,
@@ -74,7 +87,20 @@ export interface StateMachine<State, Command, Result> extends Group {
   ): Promise<Seen>
 }
 
-/** Defines a state machine. The process takes part from `node.start()` or its first call on. */
+/**
+ * Defines a replicated state machine on Raft or Paxos: every member applies the same commands in the same order.
+ *
+ * Commands and reads are linearizable, and a command that has returned is on the disks of a majority. The process takes
+ * part from `node.start()` or its first call.
+ *
+ * @example
+ * const tickets = stateMachine(node, 'tickets', {
+ *   protocol: raft({ members: ['a', 'b', 'c'] }),
+ *   initial: { sold: 0 },
+ *   apply: (state, count: number) => (state.sold += count),
+ * })
+ * await tickets.run(2, { id: order.id })
+ */
 export function stateMachine<State, Command, Result>(
   node: HoldfastNode,
   name: string,

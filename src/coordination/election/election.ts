@@ -30,8 +30,8 @@ const names = optionNames<ElectionOptions>({ ttlMs: true }, { leaseDuration: 'tt
 
 export interface ElectionOptions {
   /**
-   * How long after the death of the leader may another take over? 100 to 3_600_000, and no less than the engines can
-   * keep. No default: only you know how long a pause can be.
+   * How long after the leader's last heartbeat another process can be elected. A lower value fails over sooner, but a
+   * pause is more easily mistaken for a crash. 100 to 3_600_000; an engine may need more than 100.
    */
   readonly ttlMs: number
 }
@@ -39,21 +39,40 @@ export interface ElectionOptions {
 export interface Leader {
   /** The leader's machine and process. */
   readonly holder: string
-  /** Grows with every leader. */
+  /** The fencing token, which increases with every leader. */
   readonly token: bigint
 }
 
-/** `undefined`: nobody leads, as far as is known. What is known can be old; never use it as a lock. */
+/**
+ * `current()` and `watch()` give the leader, or `undefined` if none is known. They can be stale, so do not use them as
+ * a lock.
+ */
 export interface Election extends Observed<Leader | undefined> {
   /**
-   * Runs `work` whenever this process leads, from `node.start()` on. When the work ends, or fails, the process resigns
-   * and stands for election again. Its right's `signal` aborts when the process leads no longer; it does not stand again
-   * before the work has ended. `stop()` resigns, and the next takes over at once.
+   * Runs `work` whenever this process is the leader, from `node.start()` on. When `work` returns or throws, the process
+   * resigns and becomes a candidate again. The `signal` of the lease aborts when leadership ends. `stop()` resigns, so
+   * that another process takes over without waiting for `ttlMs`.
    */
   lead(work: (right: Held) => unknown): Running
 }
 
-/** Defines an election. Opens nothing. */
+/**
+ * Defines a leader election: of all processes that call `lead`, one runs its function at a time.
+ *
+ * Each leader has a larger fencing token than the previous one. A paused leader can overlap with its successor, so
+ * protect writes with `fence(tx)`.
+ *
+ * @example
+ * import { setTimeout as sleep } from 'node:timers/promises'
+ *
+ * election(node, 'reports', { ttlMs: 10_000 }).lead(async ({ signal }) => {
+ *   while (!signal.aborted) {
+ *     await sendReport()
+ *     await sleep(60_000, undefined, { signal })
+ *   }
+ * })
+ * await node.start()
+ */
 export function election(node: HoldfastNode, name: string, options: ElectionOptions): Election {
   requireNode(node)
   requireText('name of the election', name, 100)

@@ -21,7 +21,10 @@ import { leasedRights, type Permit, permitOf, requireRights } from '../lock/righ
 const names = optionNames<HttpFenceOptions>({ ttlMs: true })
 
 export interface HttpFenceOptions {
-  /** How long after the death of a process inside a handler may the next request for its key begin? */
+  /**
+   * The TTL of the lock under which a handler runs, and how long a request waits for that lock before it gets 503. From
+   * the engine's minimum to 86_400_000.
+   */
   readonly ttlMs: number
 }
 
@@ -32,9 +35,9 @@ export interface FencedRequest {
 
 export interface HttpFence {
   /**
-   * Middleware: calls `next` if the request's token passes, and returns what it returns. Otherwise it returns the refusal
-   * for you to send: 428 no token; 400 a malformed one; 412 a newer holder has been here; 503 try again.
-   * @param next must have ended its writes when it returns. Its signal aborts when its turn is lost.
+   * Calls `next` if the request's token is not stale, and returns its result. Otherwise it returns a `Response` for you
+   * to send: 428 (no token), 400 (malformed token), 412 (stale token) or 503 (try again).
+   * @param next must finish its writes before it returns. Its signal aborts if the key's lock is lost.
    */
   handle<Answer>(
     key: string,
@@ -49,14 +52,23 @@ export interface HttpFence {
 const header = 'fencing-token'
 const space = 'http-fence'
 
-/** For `fetch(url, { headers: fenceHeaders(held) })`. */
+/** Returns the `Fencing-Token` header that `httpFence` checks: `fetch(url, { headers: fenceHeaders(held) })`. */
 export function fenceHeaders(held: { readonly token: bigint }): Record<string, string> {
-  requireGiven('what is held', held)
+  requireGiven('the held lock', held)
   requireBigint('token', held.token, 1n)
   return { [header]: String(held.token) }
 }
 
-/** Defines a fence for the tokens of one lock. One record stays for each key. Opens nothing. */
+/**
+ * Defines an HTTP fence, which rejects requests whose fencing token is smaller than the largest seen for their key.
+ *
+ * Requests for one key run one at a time. One record is kept for each key. A token is not a credential, so authenticate
+ * the request first.
+ *
+ * @example
+ * const reports = httpFence(node, 'report', { ttlMs: 10_000 })
+ * const put = (request: Request) => reports.handle('2026', request, () => new Response('saved'))
+ */
 export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOptions): HttpFence {
   requireRights('fence', node, name, options, names)
   const { ttlMs } = options
@@ -77,9 +89,9 @@ export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOp
         const records = await lastingRecords(node, title)
         turn = await turns.tryAcquire(key, { waitMs: ttlMs })
         if (turn && !(await passes(records, keyBelow(name, key), token))) {
-          return refusal(412, `a newer holder has been here, so token ${token} is refused`)
+          return refusal(412, `fencing token ${token} is stale: a newer holder has used this key`)
         }
-        if (!turn?.isHeld()) return refusal(503, 'another request for this key is under way')
+        if (!turn?.isHeld()) return refusal(503, 'another request for this key is in progress')
         hasBegun = true
         return await next({ token, signal: turn.signal })
       } catch (error) {
@@ -111,7 +123,7 @@ async function passes(records: RecordStore, key: string, token: bigint): Promise
   if (token <= seen) return token === seen
   const expected = found?.version ?? 'absent'
   if ((await records.put({ space, key, expected, value: String(token) })) !== undefined) return true
-  throw new StoreBusyError('a process that had lost its turn wrote the token first')
+  throw new StoreBusyError('a process that had lost the lock of this key wrote the token first')
 }
 
 /** Problem details, RFC 9457. */

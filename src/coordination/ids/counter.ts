@@ -22,33 +22,42 @@ const tryAddNames = optionNames<TryAddOptions>(
 )
 
 export interface CounterOptions {
-  /** How long is an `id` remembered? 1 to 604_800_000 (7 days). Default 86_400_000 (one day). */
+  /**
+   * How long the `id` of a change is remembered. 1 to 604_800_000 (7 days).
+   * @defaultValue 86_400_000 (one day)
+   */
   readonly retainMs?: number
 }
 
 export interface AddOptions {
   /**
-   * Takes effect once for this key: a repeat changes nothing and gets the first answer. 1 to 200 characters. Without
-   * it an `outcome-unknown` cannot be repeated.
+   * An idempotency key of 1 to 200 characters. A repeat on the same key changes nothing and returns the first result,
+   * even if its amount differs. Without an id, a call that ends in `outcome-unknown` is not safe to retry.
    */
   readonly id?: string
 }
 
 export interface TryAddOptions extends AddOptions {
-  /** The new number must lie between these, both included. */
+  /** The smallest value that the change may produce, inclusive. A safe integer. */
   readonly min?: number
+  /** The largest value that the change may produce, inclusive. A safe integer. */
   readonly max?: number
 }
 
-/**
- * Promised: exact, as long as the engine remembers what it has written (`forgets` in its capabilities). A key never
- * changed is at 0. Keys are 1 to 200 characters.
- */
+/** Atomic counters by key. Keys have 1 to 200 characters and start at 0. */
 export interface Counter {
-  /** @returns the new number. @throws `limit-exceeded`: it would pass 2^63. */
+  /**
+   * Adds `by`, which may be negative.
+   * @returns the new value.
+   * @throws `limit-exceeded`: the value would not fit in 64 bits.
+   */
   add(key: string, by: number, options?: AddOptions): Promise<bigint>
-  /** `undefined`: it would leave the range, so nothing changed, and no `id` is remembered. */
+  /**
+   * Adds `by` if the result lies between `min` and `max`.
+   * @returns the new value, or `undefined` if nothing changed. The `id` is then not remembered.
+   */
   tryAdd(key: string, by: number, options?: TryAddOptions): Promise<bigint | undefined>
+  /** Reads the current value from the engine. */
   get(key: string): Promise<bigint>
 }
 
@@ -56,7 +65,15 @@ const space = 'counter'
 const triesMax = 5
 const { MAX_SAFE_INTEGER: most, MIN_SAFE_INTEGER: least } = Number
 
-/** Defines counters; the key says which one. Opens nothing. */
+/**
+ * Defines atomic counters that all processes share. Each change is one step on the engine, so concurrent changes are
+ * not lost and cannot cross a bound.
+ *
+ * @example
+ * const stock = counter(node, 'stock')
+ * const left = await stock.tryAdd(order.sku, -1, { min: 0, id: order.id })
+ * if (left === undefined) console.log('sold out')
+ */
 export function counter(node: HoldfastNode, name: string, options: CounterOptions = {}): Counter {
   requireNode(node)
   requireText('name of the counter', name, 100)

@@ -15,7 +15,7 @@ import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { tool } from './tool.ts'
 
 export interface GaplessSequence {
-  /** The next number, from 1 on, if your transaction commits. */
+  /** Takes the next number, starting at 1. If `tx` rolls back, the next caller gets the same number. */
   next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint>
 }
 
@@ -40,7 +40,15 @@ CREATE TABLE IF NOT EXISTS holdfast_sequence (
 )`
 }
 
-/** Defines a sequence of your database. Opens nothing. */
+/**
+ * Defines a sequence without gaps in your own SQL database, for example for invoice numbers.
+ *
+ * Other callers wait from `next` until your transaction ends, so take the number last.
+ *
+ * @example
+ * const invoiceNumbers = gaplessSequence(node, 'invoice')
+ * const number = await invoiceNumbers.next(tx)
+ */
 export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequence {
   requireNode(node)
   requireText('name of the gapless sequence', name, 100)

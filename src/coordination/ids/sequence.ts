@@ -13,25 +13,30 @@ const names = optionNames<SequenceOptions>({ step: true }, { cache: 'step', bloc
 
 export interface SequenceOptions {
   /**
-   * How many numbers a process takes at a time, 1 to 1_000_000. More: fewer calls of the store, and larger gaps when
-   * the process ends. Default 100.
+   * How many numbers a process reserves at a time. A larger value means fewer calls to the engine and larger gaps when
+   * a process exits. 1 to 1_000_000.
+   * @defaultValue 100
    */
   readonly step?: number
 }
 
-/**
- * Promised: no number comes twice, and those of one process grow. Not promised: an order between processes, or that
- * there are no gaps: what a process had left when it ended is lost (`gaplessSequence` has none).
- */
+/** Unique numbers that increase within each process. They have gaps, and no order between processes. */
 export interface Sequence {
-  /** From 1 on. */
+  /** Returns the next number, starting at 1. */
   next(): Promise<bigint>
 }
 
 const space = 'sequence'
 const triesMax = 5
 
-/** Defines a sequence. Opens nothing. */
+/**
+ * Defines a sequence of unique numbers. Each process reserves a block of `step` numbers at a time (the hi-lo
+ * algorithm), and its unused numbers are lost when it exits.
+ *
+ * @example
+ * const customerIds = sequence(node, 'customer')
+ * const id = await customerIds.next()
+ */
 export function sequence(
   node: HoldfastNode,
   name: string,
@@ -57,7 +62,7 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
     for (let tries = 1; ; tries += 1) {
       try {
         const last = await records.add(space, keyBelow(name, ''), { by: step })
-        if (last === undefined) throw new LimitExceededError(`the ${title} is at its end, 2^63`)
+        if (last === undefined) throw new LimitExceededError(`the ${title} is exhausted at 2^63`)
         segments.push({ next: last - BigInt(step) + 1n, last })
         return prefetch.recovered()
       } catch (error) {

@@ -16,13 +16,13 @@ import { keyBelow, lastingRecords, tool } from './tool.ts'
 import { type WorkerTime, workerTimes } from './worker-time.ts'
 
 /**
- * Promised: no id comes twice, whatever clocks do and however long a process was paused; those of one process grow.
- * Between processes they are in order of time as well as their clocks agree.
+ * Unique 64-bit ids that increase within each process. Between processes, they are ordered as well as the clocks agree.
  */
 export interface Snowflake {
   /**
-   * @throws `unavailable`: the clock went back by more than a minute since the last id, or a new reservation is needed
-   * and the store is out of reach.
+   * Returns the next id. Send it as a string, because a JSON number loses digits.
+   * @throws `unavailable`: the clock went back by more than a minute, or a new reservation is needed and the engine is
+   * unavailable.
    */
   next(): Promise<bigint>
 }
@@ -35,7 +35,15 @@ const aheadMaxMs = 60_000
 /** The store may be out of reach for half of it, and nobody notices. */
 const reserveMsDefault = 60_000
 
-/** Defines ids for one kind of thing. Opens nothing. */
+/**
+ * Defines a generator of snowflake ids: 64-bit ids that sort by time and need no round trip for each id.
+ *
+ * Worker numbers are assigned automatically. Ids stay unique when clocks jump or a process is paused.
+ *
+ * @example
+ * const orderIds = snowflake(node, 'order')
+ * const id = String(await orderIds.next())
+ */
 export function snowflake(node: HoldfastNode, name: string): Snowflake {
   requireNode(node)
   requireText('name of the snowflake', name, 100)

@@ -31,7 +31,7 @@ export async function lastingRecords(node: HoldfastNode, title: string): Promise
   const { forgets, notes } = records.capabilities
   if (forgets === 'never') return records
   throw new CapabilityMissingError(
-    `the ${title} needs records that are never forgotten, or a number could come twice; these forget ${forgets}. Name another engine under \`records\`. ${notes}`,
+    `the ${title} needs records that are never forgotten, or a number could be issued twice; this engine can lose writes (forgets: ${forgets}). Name another engine under \`records\`. ${notes}`,
   )
 }
 

@@ -26,7 +26,10 @@ import { join } from '../../primitives/join/join.ts'
 import type { SqlStatement } from '../../runtime/index.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 
-/** Run it once in the database to be protected; repeating it does no harm. One row stays per name. */
+/**
+ * The DDL of the table `holdfast_fence` for Postgres and SQLite. It is idempotent. The table keeps one row for each
+ * name.
+ */
 export const fenceTable: string = `
 CREATE TABLE IF NOT EXISTS holdfast_fence (
   space TEXT NOT NULL,
@@ -35,7 +38,7 @@ CREATE TABLE IF NOT EXISTS holdfast_fence (
   PRIMARY KEY (space, name)
 )`
 
-/** The same table in each dialect. MariaDB compares text loosely, so names are bytes there. */
+/** The DDL of the table `holdfast_fence` for each SQL dialect. */
 export const fenceTables: PartTables = {
   postgres: [fenceTable],
   sqlite: [fenceTable],
@@ -53,25 +56,28 @@ CREATE TABLE IF NOT EXISTS holdfast_fence (
 export const fenceSchema: SqlSchema = { name: 'fence', baseline: fenceTables, migrations: [] }
 
 export interface Fenced {
-  /** Whose tokens these are, 1 to 100 characters: tokens of two stores cannot be compared. */
+  /**
+   * The source of the tokens, usually the namespace. Tokens from different engines are not comparable. 1 to 100
+   * characters.
+   */
   readonly space: string
-  /** What is protected, 1 to 512 characters; usually the lock's name. */
+  /** The protected resource, usually the name of the lock. 1 to 512 characters. */
   readonly name: string
-  /** Of the lock, 1 to 2^63 - 1. */
+  /** The fencing token, 1 to 2^63 - 1. */
   readonly token: bigint
 }
 
 /**
- * Lets the transaction go on if no larger token has been seen for the names, and remembers these until it is
- * rolled back. Equal tokens pass. The rows of the names stay locked until your transaction ends.
- * @throws {LeaseLostError} a newer holder has been here: roll back.
+ * Checks fencing tokens in your SQL transaction, and records them when it commits. A token passes unless a larger one
+ * has been recorded for its name. Call it first; the rows of the names stay locked until the transaction ends.
+ * @throws {LeaseLostError} a token is stale. Roll back.
  */
 export function fence<Tx extends Transaction>(
   tx: Tx,
   ...all: readonly [Fenced, ...Fenced[]]
 ): Joined<Tx, void> {
   for (const fenced of all) {
-    requireGiven('what is fenced', fenced)
+    requireGiven('the fence', fenced)
     const { space, name, token } = fenced
     requireText('space', space, 100)
     requireText('name', name, 512)
@@ -83,7 +89,7 @@ export function fence<Tx extends Transaction>(
       if (passes) continue
       const { name, token } = fenced
       throw new LeaseLostError(
-        `a newer holder of "${name}" has been here, so token ${token} is refused; roll back`,
+        `fencing token ${token} is stale: a newer holder of "${name}" has used this database; roll back`,
         { details: { name, token: String(token) } },
       )
     }
@@ -118,13 +124,11 @@ function* passInMysql({ space, name, token }: Fenced): TransactionPart<boolean> 
 }
 
 /**
- * Lets the batch through if no larger token has been seen for the name, and remembers this one. Equal
- * tokens pass: a holder writes as often as it likes. Otherwise the whole batch is undone and `refusedAt`
- * is the index of this statement.
- *
- * @param space whose tokens these are, 1 to 100 characters: tokens of two stores cannot be compared.
- * @param name what is protected, 1 to 512 characters; usually the lock's name.
- * @param token of the lock, 1 to 2^63 - 1.
+ * Returns a statement that checks a fencing token in a batch of `sqliteDatabase`. If a larger token has been recorded
+ * for the name, the batch is rolled back and `refusedAt` is the index of this statement.
+ * @param space the source of the tokens, usually the namespace. 1 to 100 characters.
+ * @param name the protected resource, 1 to 512 characters.
+ * @param token the fencing token, 1 to 2^63 - 1.
  */
 export function acceptFence(space: string, name: string, token: bigint): SqlStatement {
   requireText('space', space, 100)

@@ -9,10 +9,11 @@ import { type Fenced, fence } from './fence.ts'
 import type { Held } from './held.ts'
 import type { Permit } from './rights.ts'
 
+/** The locks that `acquireAll` acquired. `signal` aborts when any of them ends. */
 export interface HeldTogether extends Permit {
-  /** By key, in the order taken. */
+  /** The locks by key, in the order of acquisition. */
   readonly held: ReadonlyMap<string, Held>
-  /** First in your transaction: throws `lease-lost` if a newer holder of any of them has been here. */
+  /** Checks all fencing tokens. Call it first in your transaction, and roll back if it throws `lease-lost`. */
   fence<Tx extends Transaction>(tx: Tx): Joined<Tx, void>
 }
 
@@ -31,7 +32,8 @@ export async function acquireTogether(
     for (const key of Array.from(new Set(keys)).sort()) held.set(key, await acquire(key))
     // While we waited for the last, the first may have run out.
     for (const one of held.values()) {
-      if (!one.isHeld()) throw new LeaseLostError(`"${one.key}" ran out before all were taken`)
+      if (!one.isHeld())
+        throw new LeaseLostError(`the lock on "${one.key}" expired before all keys were acquired`)
     }
     isComplete = true
     return together(held, fencedOf)

@@ -8,15 +8,15 @@ import type { HeldLease } from '../../primitives/lease/lease-holder.ts'
 import { fence } from './fence.ts'
 import type { Permit } from './rights.ts'
 
-/** A right that the protected resource can check. */
+/** A held lock with a fencing token, which the protected resource can check. */
 export interface Held extends Permit {
-  /** Grows with every holder of this key. Send it with each write that the lock protects. */
+  /** The fencing token, which increases with every holder of this key. Send it with each protected write. */
   readonly token: bigint
-  /** First in your transaction: throws `lease-lost` if a newer holder has been here, and you roll back. */
+  /** Checks the fencing token. Call it first in your transaction, and roll back if it throws `lease-lost`. */
   fence<Tx extends Transaction>(tx: Tx): Joined<Tx, void>
   /**
-   * Enters again in the same flow: same key, same token. Each entry is released once.
-   * @throws {LeaseLostError | ClosedError} it is not held any more.
+   * Acquires the lock again, with the same token. The key is free when every entry has been released.
+   * @throws {LeaseLostError | ClosedError} the lock is no longer held.
    */
   reenter(): Held
 }

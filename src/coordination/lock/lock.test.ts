@@ -272,7 +272,7 @@ describe('an engine that cannot promise it', () => {
       expect(await refusal(none, (node) => lock(node, 'a', unfenced))).toBe('started')
       expect(
         await refusal({ line: 'none' }, (node) => lock(node, 'a', { ttlMs, fair: true })),
-      ).toContain('leave fair out')
+      ).toContain('remove the option fair')
       expect(await refusal({ ttlMinMs: 5_000 }, (node) => lock(node, 'a', { ttlMs }))).toContain(
         'ttlMs of the lock "a" is 3000',
       )

@@ -24,17 +24,39 @@ import {
   requireRights,
 } from './rights.ts'
 
+/** A distributed lock with fencing tokens. Each key is locked separately. */
 export interface Lock extends Rights<Held> {
-  /** Always in the same order, so that no two callers wait for each other. All or none. 1 to 100 keys. */
+  /** Acquires 1 to 100 keys, all or none. Keys are taken in sorted order, so two such calls cannot deadlock. */
   acquireAll(keys: readonly string[], options?: Waiting): Promise<HeldTogether>
 }
 
-/** Defines a lock; the key says what is locked. Opens nothing. */
+/**
+ * Defines a distributed lock without fencing tokens, for work in which a brief overlap of two holders is harmless.
+ * Engines without tokens, such as Redlock and memcached, need this form.
+ *
+ * @example
+ * const refresh = lock(node, 'refresh', { ttlMs: 10_000, fence: false })
+ * await refresh.run('report', () => sendReport())
+ */
 export function lock(
   node: HoldfastNode,
   name: string,
   options: LockOptions & { readonly fence: false },
 ): Rights<Permit>
+/**
+ * Defines a distributed lock (mutex): each key has at most one holder across all processes.
+ *
+ * The lock is renewed automatically, and expires `ttlMs` after its holder crashes. A paused holder can overlap with its
+ * successor, so protect writes with the fencing token.
+ *
+ * @example
+ * const orderLock = lock(node, 'order', { ttlMs: 10_000 })
+ * await orderLock.run(order.id, async (held) => {
+ *   await held.fence(tx)
+ *   await tx.query('UPDATE orders SET paid = true WHERE id = $1', [order.id])
+ *   await tx.query('COMMIT')
+ * })
+ */
 export function lock(node: HoldfastNode, name: string, options: LockOptions): Lock
 export function lock(
   node: HoldfastNode,

@@ -47,50 +47,72 @@ const tryNames = optionNames<WaitMs>(
 
 export interface LockOptions {
   /**
-   * How long after my death may somebody else take over? From what the engine can keep, often 10, to 86_400_000. No
-   * default: only you know how long a pause can be. Shorter: faster takeover, more renewals.
+   * The TTL: how long after the holder's last renewal another process can acquire the key. Renewal is automatic, so
+   * work may take longer. A lower value recovers from a crash sooner, but tolerates shorter pauses. From the engine's
+   * minimum (10 on most) to 86_400_000.
    */
   readonly ttlMs: number
-  /** A right ends after this time, however alive its holder is. 1 to 31_536_000_000. Default: none. */
+  /**
+   * The lease ends this long after it was acquired, even if its holder is alive. 1 to 31_536_000_000.
+   * @defaultValue no limit
+   */
   readonly holdMaxMs?: number
-  /** First come, first served, on any engine that keeps a line. Default `false`: faster. */
+  /**
+   * Serves waiting processes in FIFO order, which is slower. The engine must have a wait queue.
+   * @defaultValue false
+   */
   readonly fair?: boolean
-  /** `false`: two holders at once do no harm. Needed on engines without tokens. Default `true`. */
+  /**
+   * Requires fencing tokens. Engines without tokens need `false`, which accepts that two holders may overlap.
+   * @defaultValue true
+   */
   readonly fence?: boolean
 }
 
-/** A right that somebody else may get when you lose it. */
+/** A held lock or semaphore permit. It is a lease, so it can expire before you release it. */
 export interface Permit extends AsyncDisposable {
   readonly key: string
-  /** Aborts when the right is over. */
+  /** Aborts when the lease is lost or released. */
   readonly signal: AbortSignal
-  /** Reads the clock: true only while nobody else can have it. */
+  /** Checks the local clock: `true` only while the lease cannot have expired on the engine. */
   isHeld(): boolean
+  /** How long the lease lasts if no further renewal succeeds. */
   remainingMs(): number
-  /** `false`: it was gone already, so your work may have overlapped with somebody else's. */
+  /**
+   * Releases the lease. It is idempotent.
+   * @returns `false` if the lease was already lost, so your work may have overlapped with another holder's.
+   */
   release(): Promise<boolean>
 }
 
 export interface WaitMs extends Waiting {
-  /** How long do I wait for the right? 0, the default, asks once. */
+  /**
+   * How long to wait for the key. 0 tries once. 0 to 86_400_000.
+   * @defaultValue 0
+   */
   readonly waitMs?: number
 }
 
 export interface RightHolder {
   readonly key: string
+  /** The holder's machine and process. */
   readonly holder: string
-  /** Absent where only the holder's own session knows. */
+  /** The time until the lease expires. Absent on engines that tie leases to a session. */
   readonly remainingMs?: number
 }
 
+/** The methods that locks, semaphores and read-write locks share. Keys have 1 to 200 characters. */
 export interface Rights<Right extends Permit> {
-  /** Waits until `signal` aborts. An engine that is out of reach for 10 seconds is an error. */
+  /** Waits for the key until `signal` aborts. It throws if the engine fails for 10 seconds. */
   acquire(key: string, options?: Waiting): Promise<Right>
-  /** `undefined`: somebody had it for all of `waitMs`. */
+  /**
+   * Waits for the key for at most `waitMs`.
+   * @returns `undefined` if the key stayed taken.
+   */
   tryAcquire(key: string, options?: WaitMs): Promise<Right | undefined>
   /**
-   * Releases it whatever happens. A Holdfast error that escapes from `work` keeps its code and gets the outcome `unknown`,
-   * because `work` may have done something before. A refusal is passed on as it is.
+   * Acquires the key, runs `work`, and releases the key even if `work` throws. A Holdfast error that escapes from
+   * `work` keeps its code and gets the outcome `unknown`. A refusal is passed on unchanged.
    */
   run<Result>(
     key: string,
@@ -98,13 +120,15 @@ export interface Rights<Right extends Permit> {
     options?: Waiting,
   ): Promise<Result>
   /**
-   * For operators: who holds what, in no order; a key whose holder changes meanwhile can come twice.
-   * `capability-missing` where the engine cannot be inspected.
+   * Lists the holders, in no order. A key whose holder changes meanwhile can appear twice.
+   * @throws `capability-missing` if the engine cannot list leases.
    */
   list(): AsyncIterable<RightHolder>
   /**
-   * For operators: takes it from all its holders, who learn of it after a third of `ttlMs` at the latest; until then
-   * only the fence stops them. `false` if nobody had it. Refused as `list` is.
+   * Force-releases a key from all its holders. They notice within a third of `ttlMs`; until then only fencing stops
+   * them.
+   * @returns `false` if the key was free.
+   * @throws `capability-missing` if the engine cannot list leases.
    */
   evict(key: string): Promise<boolean>
 }
@@ -193,7 +217,7 @@ export function leasedRights<Right extends Permit>(
     const { inspection } = store
     if (inspection !== undefined) return { ...store, inspection }
     throw new CapabilityMissingError(
-      `the ${kind} "${name}" cannot be listed or evicted: this engine cannot look over all names (inspection); ask the engine itself`,
+      `the ${kind} "${name}" cannot be listed or evicted: this engine cannot list its leases (inspection); use the engine's own tools`,
     )
   }
 
@@ -273,19 +297,19 @@ function requirePromises(definition: RightsDefinition, engine: LeaseCapabilities
   requireInteger(`ttlMs of the ${kind} "${name}"`, ttlMs, engine.ttlMinMs, 86_400_000)
   if (fence && engine.fencing === 'none') {
     throw refuse(
-      'needs tokens, and this engine has none (fencing: none); say fence: false if two holders at once do no harm, or choose another engine for leases',
+      'needs tokens, and this engine has none (fencing: none); set fence: false if two holders at once do no harm, or choose another engine for leases',
     )
   }
   if (fair && engine.line === 'none') {
-    throw refuse('is fair, and this engine keeps no line (line: none); leave fair out')
+    throw refuse('is fair, and this engine has no wait queue (line: none); remove the option fair')
   }
   if (capacity > engine.capacityMax) {
-    const most = `at most ${engine.capacityMax} can hold a name of this engine (capacityMax)`
+    const most = `this engine allows at most ${engine.capacityMax} holders of a key (capacityMax)`
     throw refuse(`has ${capacity} permits, but ${most}; choose another engine for leases`)
   }
   if (shared !== undefined && !engine.shared) {
     throw refuse(
-      'has readers, and this engine has none (shared: false); choose another engine for leases',
+      'needs shared leases, and this engine has none (shared: false); choose another engine for leases',
     )
   }
 }

@@ -25,8 +25,8 @@ const names = optionNames<LeasedOptions>({ ttlMs: true })
 
 export interface LeasedOptions {
   /**
-   * How long after its death is a member still listed? 100 to 3_600_000. No default: only you know how long a pause can
-   * be. Shorter: deaths are noticed sooner, and pauses taken for them.
+   * How long a crashed member stays listed. A lower value detects crashes sooner, but a pause is more easily mistaken
+   * for one. 100 to 3_600_000; an engine may need more than 100.
    */
   readonly ttlMs: number
 }
@@ -34,6 +34,10 @@ export interface LeasedOptions {
 /** Bumped when an older reader could misread what a newer writer wrote; extra fields do not count. */
 const formatVersion = 1
 
+/**
+ * A failure detector for `membership`: a member is alive while its session in the registry is, so all processes
+ * converge on one list.
+ */
 export function leased(options: LeasedOptions): Detector {
   requireGiven('options of leased()', options)
   const { ttlMs } = options

@@ -16,44 +16,56 @@ import { requireMetadata } from './metadata.ts'
 const names = optionNames<MembershipOptions>({ detector: true })
 
 export interface Member {
-  /** The name of the process, stable over restarts. */
+  /** The `process` option of the member's node. */
   readonly process: string
-  /** `suspect`: nobody can say at present, because the member or the registry is out of reach. */
+  /** `suspect` means that the member or the registry is not responding. */
   readonly state: 'alive' | 'suspect'
   readonly metadata: Readonly<Record<string, string>>
 }
 
-/** The members by name. Who leaves or dies is no longer on the list. */
+/** The members, sorted by process name. A member that leaves or crashes is removed. */
 export interface Membership extends Observed<readonly Member[]> {
   /**
-   * Makes this process a member, until it is stopped or dies. With `leased` it resolves when the others can see it,
-   * with the other detectors when the news is on its way.
-   * @param metadata for the others: at most 32 pairs, 4_096 characters together.
+   * Adds this process to the group until it stops or crashes. With `leased` it resolves when the registry has the
+   * member; with the other detectors, when the announcement has begun.
+   * @param metadata for the other processes: at most 32 pairs of strings, 4_096 characters in total.
    */
   join(metadata?: Readonly<Record<string, string>>): Promise<Running>
 }
 
-/** How the living are told from the dead: `leased({ ttlMs })`, `swim()` or `phiAccrual()`. */
+/** A failure detector: `leased({ ttlMs })`, `swim()` or `phiAccrual()`. */
 export interface Detector {
-  /** For people. */
+  /** The detector's name, for display. */
   readonly detector: string
   group(node: HoldfastNode, name: string): MemberGroup
 }
 
-/** A detector at work for one group. */
+/** A failure detector that runs for one group. */
 export interface MemberGroup {
   join(metadata: Member['metadata']): Promise<Running>
-  /** Begins to follow who is there. */
+  /** Starts watching the list of members. */
   follow(): Promise<Followed<readonly Member[]>>
-  /** This process leaves. */
+  /** Removes this process from the group. */
   leave(drainMs: number): Promise<void>
 }
 
 export interface MembershipOptions {
+  /** Decides which members are alive. All processes of a group need the same kind. */
   readonly detector: Detector
 }
 
-/** Defines the group; `join` makes this process a part of it. Others may only look. */
+/**
+ * Defines a group membership, which lists the processes that have joined and are alive. A process can watch without
+ * joining.
+ *
+ * The list can be stale, so do not use it as a lock.
+ *
+ * @example
+ * const workers = membership(node, 'workers', { detector: leased({ ttlMs: 10_000 }) })
+ * await node.start()
+ * await workers.join({ zone: 'eu-1' })
+ * for await (const members of workers.watch()) console.log(members.length)
+ */
 export function membership(
   node: HoldfastNode,
   name: string,

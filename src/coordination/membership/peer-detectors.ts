@@ -31,25 +31,35 @@ const phiNames = optionNames<PhiAccrualOptions>(
 
 export interface SwimOptions {
   /**
-   * The time between two probes: 20 to 60_000, default 1_000. Take at least five round trips. A dead member is suspect
-   * after about 2 of these, and gone after about 7 with 10 members, 17 with 1_000.
+   * The probe interval, which should be at least five round trips. A crashed member is suspect after about 2 intervals,
+   * and removed after about 7 with 10 members, or 17 with 1_000. 20 to 60_000.
+   * @defaultValue 1_000
    */
   readonly everyMs?: number
 }
 
 export interface PhiAccrualOptions extends PhiTuning {
-  /** The time between two heartbeats: 20 to 60_000, default 1_000. A dead member is gone after about 15 of these. */
+  /**
+   * The heartbeat interval. A crashed member is removed after about 15 intervals. 20 to 60_000.
+   * @defaultValue 1_000
+   */
   readonly everyMs?: number
 }
 
 const loadHost = lazyModule(() => import('./detector-host.ts'))
 
-/** Members probe each other over UDP, with Lifeguard. The load on a member does not grow with the group. */
+/**
+ * The SWIM failure detector with Lifeguard, for `membership`. Members probe each other over UDP, and the load on each
+ * does not grow with the group.
+ */
 export function swim(options: SwimOptions = {}): Detector {
   return keepUnknownOptions('swim()', options, swimNames, peerDetector('swim', options))
 }
 
-/** All send heartbeats to all, and judge them by how regular they were. For groups of up to about a hundred. */
+/**
+ * The phi accrual failure detector, for `membership`. It adapts to the observed heartbeat intervals. Every member sends
+ * to every other, so use it for up to about 100 members.
+ */
 export function phiAccrual(options: PhiAccrualOptions = {}): Detector {
   const detector = peerDetector('phiAccrual', options)
   const check = (name: keyof PhiTuning, min: number, max: number, require = requireInteger) => {

@@ -18,13 +18,21 @@ import {
   requireRights,
 } from '../lock/rights.ts'
 
-/** `list` and `evict` of either mean all holders, readers and writer. */
+/** The two sides of a read-write lock. `list` and `evict` of either side cover readers and the writer. */
 export interface ReadWriteLock {
   readonly read: Rights<Permit>
   readonly write: Rights<Held>
 }
 
-/** Defines a read-write lock; the key says what is locked. Opens nothing. */
+/**
+ * Defines a distributed read-write lock: each key has many readers, or one writer with a fencing token.
+ *
+ * Readers cannot starve a writer. The lock is not reentrant, and a reader cannot upgrade to a writer.
+ *
+ * @example
+ * const prices = readWriteLock(node, 'prices', { ttlMs: 10_000 })
+ * const product = await prices.read.run('eu', () => loadProduct('soap'))
+ */
 export function readWriteLock(
   node: HoldfastNode,
   name: string,

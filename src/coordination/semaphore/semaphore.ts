@@ -27,11 +27,19 @@ const names = optionNames<SemaphoreOptions>(
 )
 
 export interface SemaphoreOptions extends Omit<LockOptions, 'fence'> {
-  /** How many at a time in all processes? 1 to 1_000; engines may have less. */
+  /** The number of holders of each key across all processes. 1 to 1_000; an engine may allow fewer. */
   readonly permits: number
 }
 
-/** Defines a semaphore; the key says what is limited. Opens nothing. */
+/**
+ * Defines a distributed semaphore, which limits concurrency across all processes to `permits` for each key.
+ *
+ * Each permit is a lease that is renewed automatically and expires `ttlMs` after its holder crashes.
+ *
+ * @example
+ * const bank = semaphore(node, 'bank', { permits: 5, ttlMs: 10_000 })
+ * await bank.run('acme', () => charge(order))
+ */
 export function semaphore(
   node: HoldfastNode,
   name: string,

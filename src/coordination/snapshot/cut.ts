@@ -9,10 +9,14 @@ import { checkJson } from '../../ports/values/stored-values.ts'
 import type { GlobalSnapshot } from '../../protocols/chandy-lamport/messages.ts'
 import { localCharactersMax } from '../../protocols/chandy-lamport/snapshot-machine.ts'
 
+/** A consistent global state. `JSON.stringify` drops the `Map`, so store `[...cut.states]` instead. */
 export interface Cut<State, Message = unknown> {
-  /** By process. */
+  /** The state of each member, by process name. */
   readonly states: ReadonlyMap<string, State>
-  /** Sent before the sender's state and received after the receiver's; of each channel in order. */
+  /**
+   * Messages sent before the sender's state was recorded and received after the receiver's, in the order of each
+   * channel.
+   */
   readonly inFlight: readonly {
     readonly from: string
     readonly to: string

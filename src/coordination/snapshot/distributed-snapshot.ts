@@ -32,7 +32,22 @@ const names = optionNames<DistributedSnapshotOptions<unknown, unknown>>({
 
 const membersMax = 64
 
-/** Every member defines it, and starts its node. */
+/**
+ * Defines a Chandy–Lamport snapshot: a fixed group of processes exchange messages, and `take` records a consistent
+ * global state while they keep running.
+ *
+ * It covers only messages that go through `send`. Every member must define it and start its node.
+ *
+ * @example
+ * let balance = 100
+ * const money = distributedSnapshot(node, 'money', {
+ *   members: ['ann', 'bob'],
+ *   record: () => balance,
+ *   receive: (cents: number) => void (balance += cents),
+ * })
+ * await node.start()
+ * const cut = await money.take({ timeoutMs: 30_000 })
+ */
 export function distributedSnapshot<State, Message = unknown>(
   node: HoldfastNode,
   name: string,

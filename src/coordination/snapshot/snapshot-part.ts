@@ -44,13 +44,13 @@ const requestNames = optionNames<Parameters<DistributedSnapshot<unknown>['take']
 
 /** The three functions are synchronous: a snapshot may be recorded at any `await`. */
 export interface DistributedSnapshotOptions<State, Message> {
-  /** Names of 1 to 64 processes, this one among them. The same in all. */
+  /** The names of 1 to 64 processes, including this one. All members need the same list. */
   readonly members: readonly string[]
-  /** This process's state as JSON. It is copied at once. */
+  /** Returns this process's state as JSON. It is copied at once. */
   readonly record: () => State
-  /** Takes a message into the state. It may `send`. */
+  /** Applies a message to the state. It may call `send`. */
   readonly receive: (message: Message, from: string) => void
-  /** Takes a recorded state back. It must not `send`. */
+  /** Replaces the state with a recorded one. It must not call `send`. */
   readonly restore?: (state: State) => void
 }
 
@@ -61,12 +61,16 @@ export interface DistributedSnapshot<State, Message = unknown> extends Running {
    * @throws {LimitExceededError} 10_000 messages or 16 million characters wait for that member.
    */
   send(to: string, message: Message): void
-  /** @throws {DeadlineExceededError} `not-applied`; it names who did not answer. */
+  /**
+   * Records a consistent cut. `timeoutMs` is 1 to 3_600_000.
+   * @throws {DeadlineExceededError} `not-applied`; the message names the members that did not answer.
+   */
   take(options: { readonly timeoutMs: number } & Waiting): Promise<Cut<State, Message>>
   /**
-   * Every member takes its state back, and receives what was in flight to it. Later messages are dropped.
+   * Resets every member to the cut, and delivers the messages that were in flight. Later messages are dropped.
    * @param options `timeoutMs` is 30_000 by default.
-   * @throws {DeadlineExceededError} `unknown`: some may have gone back. No cut completes until it is repeated.
+   * @throws {DeadlineExceededError} `unknown`: some members may have been reset. No cut completes until you repeat the
+   * call.
    */
   restore(
     cut: Cut<State, Message>,
@@ -156,10 +160,10 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
     const { run } = await opened()
     const subject = `the ${cut ? 'restore' : 'snapshot'} of "${name}"`
     const ends = AbortSignal.any(signal ? [signal, life.signal] : [life.signal])
-    const cancelled = () => new CancelledError(`${subject} was given up`, { cause: ends.reason })
+    const cancelled = () => new CancelledError(`${subject} was cancelled`, { cause: ends.reason })
     if (ends.aborted) throw cancelled()
     if (answers.size >= requestsMax)
-      throw new LimitExceededError(`${subject} was refused: ${requestsMax} are under way`)
+      throw new LimitExceededError(`${subject} was refused: ${requestsMax} are in progress`)
     const number = ++requests
     const done = notifier(timers)
     let answer: GlobalSnapshot | undefined

@@ -4,7 +4,7 @@
 import { debug, error, info, type Section, warn } from './description.ts'
 
 export const leases: Section = {
-  leaseAcquired: debug('{name}: lease taken[ by {holder}][ for {ttlMs}][, token {token}]'),
+  leaseAcquired: debug('{name}: lease acquired[ by {holder}][ for {ttlMs}][, token {token}]'),
   leaseReleased: debug('{name}: lease released[ by {holder}][, token {token}]'),
   leaseReleaseFailed: warn(
     '{name}: lease could not be released[: {error}]; others get it when it expires',
@@ -12,11 +12,13 @@ export const leases: Section = {
   leaseLost: warn(
     '{name}: lease lost[ by {holder}][: {error}]; its signal aborts, and its token is refused from now on',
   ),
-  leaseEvicted: warn('{name}: an operator took the lease away; its holder will find it lost'),
-  leaderElected: info('{name}: this process leads now[, token {token}]'),
-  leaderResigned: info('{name}: this process leads no longer[, token {token}]; another may'),
+  leaseEvicted: warn(
+    '{name}: an operator evicted the lease; its holder notices at the next renewal',
+  ),
+  leaderElected: info('{name}: this process is now the leader[, token {token}]'),
+  leaderResigned: info('{name}: this process is no longer the leader[, token {token}]'),
   leaderFailed: error(
-    '{name}: the work of the leader failed[: {error}]; it stands for election again',
+    '{name}: the function of the leader failed[: {error}]; the process resigns and becomes a candidate again',
   ),
   scheduledRunEnded: debug('{name}: the run of {due} ended'),
   scheduledRunRepeated: warn(
@@ -35,5 +37,5 @@ export const leases: Section = {
   scheduleDelayed: warn(
     '{name}: the schedule could not be read or written[: {error}]; tried again soon',
   ),
-  candidacyFailed: warn('{name}: could not stand for election[: {error}]; tried again'),
+  candidacyFailed: warn('{name}: could not take part in the election[: {error}]; retrying'),
 }

@@ -26,7 +26,7 @@ export const node: Section = {
   retriesStopped: warn(
     '[{policy}: ]gave up after {attempts} attempts[ ({stoppedBy})][: {error}]; the caller gets the error',
   ),
-  fallbackUsed: warn('[{policy}: ]the call failed[: {error}]; its fallback answers'),
+  fallbackUsed: warn('[{policy}: ]the call failed[: {error}]; using its fallback'),
   fallbackFailed: warn(
     '[{policy}: ]the fallback failed, too[: {error}]; the caller gets the error of the call',
   ),
@@ -41,11 +41,13 @@ export const node: Section = {
   ),
   searchCopyRecovered: recovery('{index}: copy {copy} of shard {shard} has caught up'),
   ratesLost: warn(
-    'the store of limits does not answer[: {error}]; until it does, each limiter answers by its outage option',
+    'the rate limit store is unavailable[: {error}]; until it recovers, each limiter follows its outage option',
   ),
-  ratesFound: recovery('the store of limits answers again; limits are counted in all processes'),
+  ratesFound: recovery(
+    'the rate limit store has recovered; limits are counted across all processes again',
+  ),
   configurationUnread: warn(
-    '{name}: the configuration could not be read[: {error}]; the last known one holds, and it is tried again',
+    '{name}: the configuration could not be read[: {error}]; keeping the last known value and retrying',
   ),
 }
 

@@ -20,7 +20,7 @@ const raft: Section = {
 }
 
 const peers: Section = {
-  peerReachable: recovery('{group}: {address} can be reached again'),
+  peerReachable: recovery('{group}: {address} is reachable again'),
   peerUnreachable: {
     ...debug('{group}: no connection to {address}[: {error}]; its messages are dropped'),
     except: { field: 'cause', value: 'tls', level: 'warn' },
@@ -28,14 +28,14 @@ const peers: Section = {
   peerMessageRefused: warn('{group}: a message from {remote} was refused[: {error}]'),
   peerMessageTooLarge: error('{group}: a message of {bytes} bytes is too large and was not sent'),
   snapshotChannelBroken: warn(
-    '{name}: {member} or this process has restarted; nothing passes between them until a cut is restored',
+    '{name}: {member} or this process has restarted; no messages pass between them until a cut is restored',
   ),
   snapshotCallbackFailed: error('{name}: your {callback} threw[: {error}]'),
 }
 
 const consensus: Section = {
   consensusMemberFailed: error(
-    '{name}: this member stops[: {error}]; restart the process when that is repaired',
+    '{name}: this member has stopped[: {error}]; fix the cause and restart the process',
   ),
   cacheDirectoryBegan: info('{cache}: this process is the directory now, and the cache is empty'),
   cacheDirectoryNotElected: warn('{cache}: cannot stand for the directory[: {error}]; tried again'),
@@ -46,14 +46,14 @@ const consensus: Section = {
 
 const gossip: Section = {
   memberJoined: debug('{name}: {member} has joined'),
-  memberSuspected: debug('{name}: {member} does not answer, and is suspect'),
+  memberSuspected: debug('{name}: {member} is not responding and is suspect'),
   memberLeft: debug('{name}: {member} has left'),
-  memberFailed: info('{name}: {member} stayed silent, and is taken for dead'),
+  memberFailed: info('{name}: {member} did not respond and is considered dead'),
   memberNameTaken: warn(
-    '{name}: the process at {address} has the name of this one, and counts instead of it while it lives',
+    '{name}: the process at {address} has the same name as this one and replaces it in the list; give each process its own name',
   ),
   detectorPaused: debug(
-    '{name}: this process stood still for {forMs}; that time counts against nobody',
+    '{name}: this process was paused for {forMs}; other members are not suspected for that time',
   ),
   gossipStateFull: error(
     '{name}: no room for the entries of {peer}; the replicas differ until you delete some',

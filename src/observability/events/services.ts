@@ -31,7 +31,7 @@ export const services: Section = {
   ),
   registryRegained: recovery('{service}: the registry is back'),
   membersUnknown: warn(
-    '{name}: the registry is out of reach[: {error}]; all members are suspect until it is back',
+    '{name}: the registry is unavailable[: {error}]; all members are suspect until it recovers',
   ),
   endpointEjected: warn(
     '{service}: {instance} failed {failures} calls in a row; it gets none for {forMs}',

@@ -35,10 +35,9 @@ export interface Checkpoints {
    */
   open(name: string): Promise<Checkpoint>
   /**
-   * Takes the checkpoint over: nobody who opened or claimed it before can move it any more.
-   * @param owner for people, 1 to 200 characters.
-   * @throws {OutcomeUnknownError} it may have been taken over by us. Claim again: a wasted generation
-   * does no harm.
+   * Takes ownership, so that earlier owners can no longer move the checkpoint.
+   * @param owner a name for display, 1 to 200 characters.
+   * @throws {OutcomeUnknownError} the claim may have succeeded. It is safe to claim again.
    */
   claim(name: string, owner: string): Promise<Checkpoint>
 }
@@ -47,7 +46,7 @@ export interface Checkpoint {
   readonly name: string
   /** All items up to and including this one are done. 0 to 2^63 - 1; as last read or moved. */
   readonly value: bigint
-  /** Grows with each claim and each rewind. 0 while nobody ever claimed it. */
+  /** Increases with each claim and each rewind. 0 until the first. */
   readonly generation: bigint
   /**
    * Moves the checkpoint to `to`, once everything up to `to` is durable. A checkpoint already there or
@@ -81,6 +80,12 @@ const formatVersion = 1
 /** Writes by others that one call may meet before it gives up: each means that somebody else got on. */
 const conflictsMax = 100
 
+/**
+ * Durable positions (offsets) of readers in an ordered history.
+ *
+ * Advance a checkpoint only after the effects are durable: a crash then repeats effects and never skips one. A claim
+ * stops the previous owner from advancing it, but does not stop its work.
+ */
 export function checkpoints(records: RecordStore, options: CheckpointOptions = {}): Checkpoints {
   const { space = 'position' } = options
   requireText('space', space, 100)

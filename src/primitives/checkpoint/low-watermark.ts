@@ -71,6 +71,10 @@ const watermarkNames = optionNames<LowWatermarkOptions>({
   observer: true,
 })
 
+/**
+ * Advances a checkpoint for items that start in order and finish in any order. It stays before the oldest unfinished
+ * item, and is written in batches. A crash repeats at most `flushEvery` plus `windowMax` items.
+ */
 export function lowWatermark(
   runtime: Runtime,
   checkpoint: Checkpoint,
@@ -122,7 +126,7 @@ export function lowWatermark(
   function begin(item: bigint, signal: AbortSignal | undefined): Promise<void> {
     const last = waiters.size === 0 ? begun : (Array.from(waiters).at(-1)?.item ?? begun)
     if (item <= last) {
-      throw new InvalidArgumentError(`item ${item} came after ${last}; expected growing items`)
+      throw new InvalidArgumentError(`item ${item} came after ${last}; expected increasing items`)
     }
     // Nobody waits while there is room: `pass` lets them in before it returns.
     if (window.size < windowMax) {
@@ -130,7 +134,7 @@ export function lowWatermark(
       return Promise.resolve()
     }
     if (waiters.size >= windowMax) {
-      throw new LimitExceededError(`${windowMax} items already wait for room in the window`)
+      throw new LimitExceededError(`${windowMax} items already wait for a slot in the window`)
     }
     return waitForRoom(waiters, item, signal)
   }
@@ -226,7 +230,11 @@ function waitForRoom(
   return new Promise((resolve, reject) => {
     const cancel = (): void => {
       waiters.delete(waiter)
-      reject(new CancelledError('waiting for room was aborted', { cause: signal?.reason }))
+      reject(
+        new CancelledError('the wait for a slot in the window was aborted', {
+          cause: signal?.reason,
+        }),
+      )
     }
     const waiter: Waiter = {
       item,

@@ -8,18 +8,17 @@ import type { StoredRequest } from './decision-document.ts'
 export type { StoredRequest } from './decision-document.ts'
 
 /**
- * A decision goes through three states: *open* (somebody owns it and its state moves on), *resolved* (the outcome is
- * fixed for ever; work that follows from it is still owned and due) and *settled* (a tombstone, kept for `retainMs`).
+ * A store of decisions. A decision is *open* (its owner advances its state), then *resolved* (the outcome is final, and
+ * follow-up work remains), then *settled* (a tombstone, kept for `retainMs`).
  *
- * Guaranteed: a key has at most one outcome while its tombstone is kept; each owner has a higher epoch than all before;
- * after a takeover no write of an older epoch is accepted; what returned is durable as the store's
- * `capabilities.forgets` says.
- * Not guaranteed: that an owner notices the loss before acting. Calls to others may still leave between the loss and
- * the next write, so send a stable id with them. And nothing is remembered after `retainMs` by the store's clock: let
- * it exceed by far the time for which messages can be late.
+ * A key has at most one outcome while its tombstone is kept. Each owner has a higher epoch than all before, and after a
+ * takeover no write of an older epoch is accepted. Writes are as durable as the store's `capabilities.forgets` says.
  *
- * States, outcomes and requests are JSON. Errors as in `RecordStore`; an unknown outcome of a write was settled by
- * reading back, where the store could be reached.
+ * An owner can still call other systems between losing ownership and its next write, so send a stable id with such
+ * calls. Keep `retainMs` far above the longest delay of a message.
+ *
+ * States, outcomes and requests are JSON. Errors are those of `RecordStore`; a write with an unknown outcome is
+ * resolved by reading it back, if the store is available.
  */
 export interface Decisions {
   /** `undefined`: never opened, or forgotten. */
@@ -32,8 +31,9 @@ export interface Decisions {
    */
   request(key: string, request: StoredRequest): Promise<'stored' | 'full' | 'absent' | 'settled'>
   /**
-   * Decides whoever owns it, also a key that was never opened: a later opening then finds it decided. The first outcome
-   * wins, and is returned. `undefined`: `when` did not agree to what is there.
+   * Sets the outcome regardless of the owner, even for a key that was never opened. The first outcome wins and is
+   * returned.
+   * @returns `undefined` if `when` returned `false`.
    */
   decide<State, Outcome>(
     key: string,
@@ -76,9 +76,9 @@ export interface Decided<Outcome> {
 }
 
 /**
- * The right to move one decision on, until somebody with a higher epoch takes over. Methods that write throw
- * `LeaseLostError` when that happened or, but for `resolve` and `settle`, when it was decided by somebody else; after
- * any other error the right may still be there.
+ * Permission to advance one decision, until an owner with a higher epoch takes over. Methods that write throw
+ * `LeaseLostError` after a takeover and, except for `resolve` and `settle`, after another caller has decided. After any
+ * other error, the ownership may still be valid.
  */
 export interface Ownership<State, Outcome> {
   readonly key: string
@@ -89,17 +89,17 @@ export interface Ownership<State, Outcome> {
   readonly outcome: Outcome | undefined
   /** Requests known since the last write. */
   readonly requests: readonly StoredRequest[]
-  /** Why work on it must stop: the right is lost or ran out, or the process closes. */
+  /** Why the work must stop: the ownership was lost or has expired, or the process is stopping. */
   readonly stopped: Error | undefined
-  /** Calls back when `requests` or `stopped` have changed. One at a time; `undefined`: nobody listens. */
+  /** Sets the one listener that is called when `requests` or `stopped` change. `undefined` removes it. */
   heed(listener: (() => void) | undefined): void
   /** Moves the state. `answered`: ids of requests that are thereby dealt with. */
   save(state: State, answered?: readonly string[]): Promise<void>
-  /** Fixes the outcome and keeps the right, for the work that follows. */
+  /** Makes the outcome final and keeps the ownership for follow-up work. */
   resolve(outcome: Outcome, state: State): Promise<Decided<Outcome>>
   /** Ends it, with this outcome if it has none yet. */
   settle(outcome: Outcome, state: State): Promise<Decided<Outcome>>
-  /** Gives up the right, and leaves the decision to others when it is due. */
+  /** Releases the ownership. Any process can take the decision over when it is due. */
   giveUp(until: OwnedUntil<State>): Promise<void>
 }
 

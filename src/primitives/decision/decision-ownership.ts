@@ -107,7 +107,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
 
   reached(nowMs: number): void {
     const { ttlMs } = this.#start
-    if (nowMs >= this.#validUntilMs) this.#lose(`ran out after ${ttlMs} ms`)
+    if (nowMs >= this.#validUntilMs) this.#lose(`expired after ${ttlMs} ms`)
     if (this.#isOver) {
       this.atMs = nowMs + ttlMs
       return
@@ -192,7 +192,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     if (!(await this.#write(change, termsOf))) throw this.stopped
   }
 
-  /** @returns `false` if it was decided by somebody else. */
+  /** @returns `false` if it was decided by another caller. */
   #write(change: Change, termsOf: (next: DecisionDocument) => WriteTerms): Promise<boolean> {
     return this.#inTurn(async () => {
       const stamp = this.#start.stamp()
@@ -224,7 +224,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
       for (let race = 0; race < racesMax; race += 1) {
         if (await attempt()) return !this.#isOver
       }
-      throw this.#lose('met more rivals than there can be')
+      throw this.#lose('met too many conflicting writes')
     } finally {
       this.#isWriting = false
       this.#queue?.shift()?.()
@@ -245,7 +245,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     this.atMs = sentAtMs + ttlMs / 3
   }
 
-  /** Takes over what a request from outside has changed. @returns `false` if it was decided by somebody else. */
+  /** Takes over what a request from outside has changed. @returns `false` if it was decided by another caller. */
   async #adopt(): Promise<boolean> {
     const { runtime, records } = this.#site
     const stored = await persist(runtime, () => records.get(decisionSpace, this.key))
@@ -253,7 +253,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     const found = decodeDocument(this.key, stored.value)
     if (found.status !== 'open' && this.#document.status === 'open') {
       this.#document = found
-      this.#lose('ended: it was decided by somebody else')
+      this.#lose('ended: it was decided by another caller')
       return false
     }
     if (found.epoch !== this.epoch || found.owner === undefined) {

@@ -59,14 +59,15 @@ export interface DecisionRunner {
   readonly isDraining: boolean
   /** Makes a kind known, in place of an earlier one with this prefix. */
   add<State, Outcome>(kind: DecisionKind<State, Outcome>): void
-  /** Tells what is due look after look under this prefix, and can be done by nobody here. */
+  /** Reports decisions under this prefix that stay due across polls and that this process cannot run. */
   hearOfForeign(prefix: string, listener: ForeignListener): void
   /** Begins to take up what is due. */
   start(): void
   /**
-   * Opens a decision, or tells what is there: safe to repeat. With a free slot this process owns it from the start.
-   * @param stateOf what to store; `isOwned`: the work begins at once.
-   * @param dueInMs nobody works on it before.
+   * Opens a decision, or returns the existing one. It is idempotent. If a slot is free, this process owns it from the
+   * start.
+   * @param stateOf gives the state to store; `isOwned` says that the work begins at once.
+   * @param dueInMs the delay before any process works on it.
    */
   open<State, Outcome>(
     kind: DecisionKind<State, Outcome>,
@@ -255,7 +256,8 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     ): Promise<Begun<State, Outcome>> {
       const key = prefix + id
       const entry = known.get(prefix)
-      if (entry === undefined || draining) throw new ClosedError('the runner takes nothing new')
+      if (entry === undefined || draining)
+        throw new ClosedError('the runner is stopping and accepts no new work')
       for (;;) {
         const isOwned = dueInMs === 0 && looks.isStarted() && isFree(entry)
         const fresh = { format: 2, status: 'open', requests: [], stamp: stamp() } as const
@@ -312,7 +314,7 @@ function tellForeign(
 /** @throws {CapabilityMissingError} names the feature, what the engine lacks, and what to do. */
 export function requireDueTimes(
   { capabilities }: RecordStore,
-  feature = 'sagas and other lasting decisions',
+  feature = 'sagas and other long-running operations',
 ): void {
   if (capabilities.due) return
   throw new CapabilityMissingError(

@@ -2,7 +2,7 @@
  * The decision primitive as outsiders use it: to look, to ask the owner for something, and to decide over the owner's
  * head. See `decision-contract.ts` for what it promises. One record holds everything (owner, epoch, state, requests,
  * outcome), so each change is one write by version and no two stores can disagree about who owns what.
- * (docs/decisions/0003)
+ * (docs/internals/design/coordination.md)
  */
 import { OutcomeUnknownError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
@@ -23,6 +23,10 @@ interface Found {
   readonly document: DecisionDocument
 }
 
+/**
+ * Reads and decides durable decisions in a record store. A decision is the primitive below sagas and TCC: each key gets
+ * at most one outcome.
+ */
 export function decisions(
   runtime: Runtime,
   records: RecordStore,

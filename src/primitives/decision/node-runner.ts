@@ -15,6 +15,10 @@ export interface NodeRunner extends Part {
   runner(): Promise<DecisionRunner>
 }
 
+/**
+ * Returns the node's one runner of decisions, which polls for due work and takes over from crashed processes. Sagas,
+ * TCC and other long-running operations share it.
+ */
 export function decisionRunnerOf(node: HoldfastNode): NodeRunner {
   return node.part('decisions', 'decisions', {}, () => runnerPart(node))
 }

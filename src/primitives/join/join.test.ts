@@ -51,7 +51,9 @@ describe.each(libraries)('join in %s', (_, open) => {
     database.exec('rollback')
     database.exec('begin immediate')
     fence(database, fenced(8n))
-    expect(() => fence(database, fenced(7n))).toThrow('a newer holder of "invoice" has been here')
+    expect(() => fence(database, fenced(7n))).toThrow(
+      'a newer holder of "invoice" has used this database',
+    )
     database.exec('rollback')
   })
 

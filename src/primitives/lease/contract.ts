@@ -7,6 +7,7 @@ import type { LeaseRequest, LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 
+/** A lease that this process holds. It is renewed automatically. */
 export interface HeldLease {
   readonly name: string
   /**
@@ -15,26 +16,24 @@ export interface HeldLease {
    */
   readonly token: bigint | undefined
   /**
-   * Aborts when the right is over: a `LeaseLostError` if the deadline passed, renewal was refused or `holdMaxMs`
-   * ended; a `ClosedError` after `release`. Made when first looked at. A blocked event loop delays it, as it delays
-   * everything; `isHeld` is not fooled.
+   * Aborts with a `LeaseLostError` when the lease expires, is refused renewal or reaches `holdMaxMs`, and with a
+   * `ClosedError` after `release`. A blocked event loop delays the signal, but not `isHeld`.
    */
   readonly signal: AbortSignal
-  /** How long the right surely lasts if no renewal succeeds any more. 0 when it is over. */
+  /** How long the lease lasts if no further renewal succeeds. 0 once it has ended. */
   remainingMs(): number
-  /** Reads the clock: true only while nobody else can have the name. */
+  /** Checks the local clock: `true` only while the lease cannot have expired in the store. */
   isHeld(): boolean
   /** @throws {LeaseLostError} it is not held any more; after `release`, a `ClosedError`. */
   assertHeld(): void
   /**
-   * Ends the right at once and frees the name, or passes it to who waits for it in this process. Safe to repeat: later
-   * calls give the first one's answer. Keeps asking a store that is out of reach for one `ttlMs`, at most 5 seconds;
-   * then the name frees itself when the lease expires.
-   * @returns `false` if the lease was already gone: the protected work may have overlapped.
+   * Ends the lease, and frees the name or passes it to the next waiter in this process. It is idempotent. If the store
+   * is unavailable, it retries for `ttlMs` or 5 seconds, whichever is shorter; the lease then expires by itself.
+   * @returns `false` if the lease was already lost, so the protected work may have overlapped.
    * @throws {UnavailableError | StoreBusyError | OutcomeUnknownError} the store did not answer.
    */
   release(): Promise<boolean>
-  /** `release`, but a store out of reach is only reported (`leaseReleaseFailed`): expiry will do it. */
+  /** Like `release`, but a failure is only reported as `leaseReleaseFailed`. */
   [Symbol.asyncDispose](): Promise<void>
 }
 

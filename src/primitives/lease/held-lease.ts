@@ -136,7 +136,7 @@ export class KeptLease implements RenewedLease {
     this.lose(
       nowMs - this.takenMs >= holdMaxMs
         ? `was held for longer than its holdMaxMs of ${holdMaxMs}`
-        : 'ran out before a renewal succeeded',
+        : 'expired before a renewal succeeded',
     )
     // There it would live as long as this process.
     if (store.capabilities.ttlScope === 'session') {

@@ -36,44 +36,53 @@ export type { HeldLease } from './contract.ts'
 
 export interface LeaseHolderOptions {
   /**
-   * How long after its owner's last sign of life a name goes to somebody else: from the store's `ttlMinMs` to
-   * 86_400_000. Shorter: faster takeover, more renewals, less patience with pauses.
+   * How long after the last renewal another process can acquire the name. From the store's `ttlMinMs` to 86_400_000.
    */
   readonly ttlMs: number
   /**
-   * A right ends this long after it was taken, however alive its owner: 1 to 31_536_000_000 (a year). Absent: no such
-   * limit. Set it where a hung section must not keep the name for ever.
+   * A lease ends this long after it was acquired, even if its holder is alive. 1 to 31_536_000_000.
+   * @defaultValue no limit
    */
   readonly holdMaxMs?: number | undefined
-  /** `true`: nobody who comes later gets a name first. Default `false`: faster, and enough for most. */
+  /**
+   * Serves waiting processes in FIFO order, which is slower.
+   * @defaultValue false
+   */
   readonly fair?: boolean | undefined
-  /** How many may hold a name at once, 1 (the default) to the store's `capacityMax`. */
+  /**
+   * How many can hold a name at once, from 1 to the store's `capacityMax`.
+   * @defaultValue 1
+   */
   readonly capacity?: number | undefined
   /** `true`: a reader among readers. `false`: a writer, alone. Needs `capacity` absent. */
   readonly shared?: boolean | undefined
-  /** Who holds it, for people; at most 200 characters. Default `machine/process`. */
+  /**
+   * The holder's name, for display. At most 200 characters.
+   * @defaultValue `machine/process`
+   */
   readonly holder?: string
   readonly observer?: Observer
   /** What the leases are for, in reports of an outage: `the lock "invoice"`. */
   readonly subject?: string
-  /** Hears of each lease that ended before it was released. */
+  /** Called for each lease that ends before it is released. */
   readonly lost?: (name: string, reason: LeaseLostError) => void
 }
 
 export interface LeaseHolder {
   /**
-   * Waits until the name is had.
-   * @throws {CancelledError} the signal aborted. What the store may still give is handed back in the background; at
-   * worst it stays for one `ttlMs`, owned by nobody.
-   * @throws {UnavailableError | StoreBusyError} the store has been out of reach for 10 seconds.
-   * @throws {OutcomeUnknownError} the same, and it did not say whether we got it; cleaned up like a cancelled one.
-   * @throws {LimitExceededError} 10_000 calls of this holder already wait, or the store's line is full.
+   * Waits until the name is acquired.
+   * @throws {CancelledError} the signal aborted. A late grant is released in the background, or expires after `ttlMs`.
+   * @throws {UnavailableError | StoreBusyError} the store has failed for 10 seconds.
+   * @throws {OutcomeUnknownError} the same, and the lease may have been granted. It is cleaned up as after a
+   * cancellation.
+   * @throws {LimitExceededError} 10_000 calls of this holder are already waiting, or the store's wait queue is full.
    * @throws {ClosedError | InvalidArgumentError}
    */
   acquire(name: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<HeldLease>
   /**
-   * @param options `waitMs`: how long to wait for the name. Default 0: asks once.
-   * @returns `undefined` if somebody else had it all the time. Errors as above, at the latest when `waitMs` is over.
+   * Like `acquire`, with a time limit.
+   * @param options `waitMs` is the longest wait. The default, 0, tries once.
+   * @returns `undefined` if the name stayed taken.
    */
   tryAcquire(name: string, options?: TryAcquireOptions): Promise<HeldLease | undefined>
   /** The name may have been taken away: asks the store now, not at the next renewal. */
@@ -91,8 +100,10 @@ export interface TryAcquireOptions {
 const waitersMax = 10_000
 
 /**
- * Takes and keeps leases of one kind in a store. Names belong to one holder of a process: two of them do not know of
- * each other, and would stand in line twice. The renewals of a store have the runtime and the observer of its first.
+ * Acquires, renews and releases leases in a store. It is the primitive below locks, semaphores and elections.
+ *
+ * Use one holder for each name in a process, because two would each join the store's wait queue. All holders of a store
+ * share one renewal timer, which has the runtime and observer of the first.
  * @throws {InvalidArgumentError}
  */
 export function leaseHolder(

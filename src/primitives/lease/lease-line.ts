@@ -241,7 +241,10 @@ const refuse = (waiter: LeaseWaiter): void => waiter.give(undefined)
 
 function verdict(attempt: LeaseAttempt, error: unknown): unknown {
   if (attempt.doubtSinceMs === undefined || outcomeOf(error) === 'unknown') return error
-  return new OutcomeUnknownError('the store took the request, then could not be asked about it', {
-    cause: error,
-  })
+  return new OutcomeUnknownError(
+    'the lease request may have reached the store, which then became unavailable',
+    {
+      cause: error,
+    },
+  )
 }

@@ -22,7 +22,7 @@ export function requireAdvertised({ listen, advertise }: HoldfastNode['endpoint'
   const named = parts(advertise ?? listen)
   if (!everywhere.has(named.host)) return
   throw new ConfigurationError(
-    `services listen at "${listen}", and nobody can call "${advertise ?? listen}"; name the address that others reach: holdfast({ listen: '${listen}', advertise: '10.0.0.5:7000' })`,
+    `services listen at "${listen}", and other processes cannot connect to "${advertise ?? listen}"; name the address that others reach: holdfast({ listen: '${listen}', advertise: '10.0.0.5:7000' })`,
   )
 }
 

@@ -32,27 +32,49 @@ const names = optionNames<CircuitBreakerOptions>(
 )
 
 export interface CircuitBreakerOptions {
-  /** Opens when a larger share of the calls fails, 0 to 1. Refusals, mistakes and cancelled calls do not count. */
+  /**
+   * The circuit opens when a larger share of the calls in the window fails. Refusals, `invalid` errors and cancelled
+   * calls are not counted. 0 to 1.
+   */
   readonly failureShareMax: number
   /**
-   * How long it refuses before it probes, 1 to 86_400_000. Doubled each time that the probes fail, up to eight times,
-   * and up to a tenth longer, so that many processes do not probe together.
+   * How long the circuit stays open before it admits probes. It doubles after each failed probe, up to 8 times the
+   * value, and has up to 10% of jitter. 1 to 86_400_000.
    */
   readonly openMs: number
-  /** It looks at the last calls: so many, 1 to 10_000. Default 100. */
+  /**
+   * The size of the sliding window, in calls. 1 to 10_000.
+   * @defaultValue 100
+   */
   readonly count?: number
-  /** It looks at the calls of this time instead, 10 to 86_400_000. */
+  /** The size of the sliding window, as a duration. It replaces `count`. 10 to 86_400_000. */
   readonly everyMs?: number
-  /** Fewer calls than this say nothing, 1 to 10_000. Default 10. */
+  /**
+   * The circuit stays closed while the window has fewer calls. 1 to 10_000.
+   * @defaultValue 10
+   */
   readonly callsMin?: number
-  /** A call that takes longer is slow, 1 to 86_400_000. Default: none is. */
+  /**
+   * A call that takes longer counts as slow. 1 to 86_400_000.
+   * @defaultValue no call is slow
+   */
   readonly slowMs?: number
-  /** Opens when a larger share of the calls is slow, 0 to 1. Default 0.5. */
+  /**
+   * The circuit opens when a larger share of the calls in the window is slow. 0 to 1.
+   * @defaultValue 0.5
+   */
   readonly slowShareMax?: number
-  /** So many calls are let in to probe, 1 to 1_000. The circuit closes when so many have succeeded, however slowly. Default 3. */
+  /**
+   * How many calls the half-open circuit admits. It closes when that many have succeeded. 1 to 1_000.
+   * @defaultValue 3
+   */
   readonly probes?: number
 }
 
+/**
+ * A circuit breaker rule for `policy`. When too many recent calls have failed or were slow, it rejects calls with
+ * `circuit-open` for `openMs`, and then admits a few probes. Its state is local to the process.
+ */
 export function circuitBreaker(options: CircuitBreakerOptions): Rule {
   requireGiven('options of circuitBreaker', options)
   const { failureShareMax, openMs, count, everyMs, callsMin, slowMs, slowShareMax, probes } =

@@ -17,14 +17,27 @@ const names = optionNames<AdaptiveLimitOptions>({
 })
 
 export interface AdaptiveLimitOptions {
-  /** 1 to 100_000. Default 200. */
+  /**
+   * The upper bound of the limit. 1 to 100_000.
+   * @defaultValue 200
+   */
   readonly concurrencyMax?: number
-  /** 1 to `concurrencyMax`. Default 1. */
+  /**
+   * The lower bound of the limit. 1 to `concurrencyMax`.
+   * @defaultValue 1
+   */
   readonly concurrencyMin?: number
-  /** How long does a call wait for room? 0 to 86_400_000. Default 0: it is refused at once. */
+  /**
+   * How long a call waits for a free slot. 0 rejects it at once. 0 to 86_400_000.
+   * @defaultValue 0
+   */
   readonly waitMs?: number
 }
 
+/**
+ * An adaptive concurrency limit for `policy`. The limit starts at 20, grows while latency stays low, and falls when
+ * latency rises or most calls fail. Calls above it are rejected with `limit-exceeded`.
+ */
 export function adaptiveLimit(options: AdaptiveLimitOptions = {}): Rule {
   requireOptions('options of adaptiveLimit', options)
   const { concurrencyMax = 200, concurrencyMin = 1, waitMs = 0 } = options

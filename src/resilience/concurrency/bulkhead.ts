@@ -15,15 +15,20 @@ const names = optionNames<BulkheadOptions>(
 )
 
 export interface BulkheadOptions {
-  /** How many at a time in this process? 1 to 100_000. */
+  /** The number of calls in flight in this process. 1 to 100_000. */
   readonly concurrency: number
-  /** How long does a call wait for room? 0 to 86_400_000. Default 0: it is refused at once. */
+  /**
+   * How long a call waits for a free slot. 0 rejects it at once. 0 to 86_400_000.
+   * @defaultValue 0
+   */
   readonly waitMs?: number
 }
 
 /**
- * A call that has no room is refused with `limit-exceeded`. A slot is free when the work has ended, not when a timeout
- * outside has stopped waiting for it. A call inside a call of the same bulkhead needs a slot of its own: do not nest.
+ * A bulkhead rule for `policy`: it limits the calls in flight in this process, and rejects others with
+ * `limit-exceeded`.
+ *
+ * A slot is freed when the work ends, not when an outer timeout stops waiting. A nested call needs a slot of its own.
  */
 export function bulkhead(options: BulkheadOptions): Rule {
   requireGiven('options of bulkhead', options)

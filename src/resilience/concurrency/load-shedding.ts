@@ -16,11 +16,14 @@ const names = optionNames<LoadSheddingOptions>(
 )
 
 export interface LoadSheddingOptions {
-  /** Refuses while the event loop is later than this, 1 to 60_000. A busy but healthy process stays below 50. */
+  /** Calls are rejected while the event loop delay exceeds this. 1 to 60_000. */
   readonly delayMsMax: number
 }
 
-/** Refuses with `limit-exceeded` when the process is behind, and with `deadline-exceeded` when there is too little time. */
+/**
+ * A load shedding rule for `policy`. It rejects calls with `limit-exceeded` while the event loop lags, and with
+ * `deadline-exceeded` when less time is left than a call usually takes.
+ */
 export function loadShedding(options: LoadSheddingOptions): Rule {
   requireGiven('options of loadShedding', options)
   requireInteger('delayMsMax', options.delayMsMax, 1, 60_000)
@@ -55,7 +58,7 @@ class LoadShedding implements Gate<number> {
     this.#look(nowMs)
     if (this.#delayMs > this.#delayMsMax && nowMs - this.#measuredMs < freshMs) {
       throw new LimitExceededError(
-        `this process is ${Math.round(this.#delayMs)} ms behind; the call was not made`,
+        `the event loop of this process is ${Math.round(this.#delayMs)} ms behind; the call was not made`,
         { details: { retryAfterMs: freshMs } },
       )
     }

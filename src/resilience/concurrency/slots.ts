@@ -37,7 +37,9 @@ export class Slots {
     }
     if (this.#waitMs === 0) throw full(this.limit, 0)
     if (this.#waiters.size >= waitersMax) {
-      throw new LimitExceededError(`${waitersMax} calls wait already; this one was not made`)
+      throw new LimitExceededError(
+        `${waitersMax} calls are already waiting for a slot; this one was not made`,
+      )
     }
     if (isAborted(attempt)) throw cancelled(attempt.signal)
     return this.#wait(attempt)
@@ -97,9 +99,9 @@ function full(limit: number, waitMs: number): LimitExceededError {
 }
 
 function late(): DeadlineExceededError {
-  return new DeadlineExceededError('not-applied', 'the time ended before there was room')
+  return new DeadlineExceededError('not-applied', 'the deadline passed before a slot was free')
 }
 
 function cancelled(signal: AbortSignal): CancelledError {
-  return new CancelledError('aborted before there was room', { cause: signal.reason })
+  return new CancelledError('aborted before a slot was free', { cause: signal.reason })
 }

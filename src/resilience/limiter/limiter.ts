@@ -37,45 +37,67 @@ const waitNames = optionNames<WaitOptions>(
 )
 
 export interface LimiterOptions {
+  /** The algorithm and its limit: `tokenBucket`, `leakyBucket`, `slidingWindow` or `fixedWindow`. */
   readonly rate: Rate
-  /** What to answer while the store is out of reach: `allow`, `refuse` or `localShare(…)`. No default: both can do harm. */
+  /**
+   * What happens while the engine is unavailable: `'allow'` (fail open), `'refuse'` (fail closed) or `localShare(…)`.
+   */
   readonly outage: Outage
 }
 
 export interface Allowance {
-  /** `false`: nothing was taken. */
+  /** Whether the call is within the limit. A rejected call consumes nothing. */
   readonly allowed: boolean
-  /** So many could be taken now. Of several limits, the least. */
+  /** How much could be taken now. For several limits, the smallest value. */
   readonly remaining: number
-  /** When the same would be given, if nobody else takes it. 0: now. */
+  /** The time until the same cost would be allowed, if no other caller takes it first. 0 if it was allowed. */
   readonly retryAfterMs: number
-  /** `false`: the store is out of reach, and `outage` has answered. */
+  /** `false` if the engine was unavailable and `outage` decided. */
   readonly counted: boolean
 }
 
 export interface TakeOptions {
-  /** 0 to what the limit gives at once. 0 only looks. Default 1. */
+  /**
+   * How much the call consumes, from 0 to `burst` (or `count` for windows). 0 reads without consuming.
+   * @defaultValue 1
+   */
   readonly cost?: number
 }
 
 export interface WaitOptions extends TakeOptions, Waiting {
-  /** How long do I wait for my turn? 0 to 86_400_000. Default: until `signal` aborts. */
+  /**
+   * The longest wait. 0 to 86_400_000.
+   * @defaultValue until `signal` aborts
+   */
   readonly waitMs?: number
 }
 
 export interface Limiter {
   readonly name: string
   readonly rate: Rate
-  /** @param key 1 to 200 characters: who is limited. */
+  /**
+   * Consumes from the limit if it allows the cost, without waiting.
+   * @param key identifies who is limited, such as a user id. 1 to 200 characters.
+   */
   take(key: string, options?: TakeOptions): Promise<Allowance>
   /**
-   * Waits for its turn. Within a process those who wait for a key go in order.
-   * @throws `limit-exceeded`: `waitMs` would not be enough, or 10_000 wait already.
+   * Waits until the limit allows the cost, and consumes it. Callers of one key in one process are served in FIFO order.
+   * @throws `limit-exceeded`: `waitMs` would not be enough, or 10_000 calls are already waiting.
    */
   wait(key: string, options?: WaitOptions): Promise<void>
 }
 
-/** Defines a limiter. Opens nothing. @param name 1 to 60 characters. */
+/**
+ * Defines a distributed rate limiter, which counts each key across all processes by the engine's clock.
+ * @param name 1 to 60 characters.
+ *
+ * @example
+ * const perUser = limiter(node, 'checkout', {
+ *   rate: tokenBucket({ count: 60, everyMs: 60_000, burst: 10 }),
+ *   outage: 'allow',
+ * })
+ * const { allowed, retryAfterMs } = await perUser.take(order.customerId)
+ */
 export function limiter(node: HoldfastNode, name: string, options: LimiterOptions): Limiter {
   requireNode(node)
   requireText('name of the limiter', name, 60)
@@ -150,9 +172,9 @@ function limiterPart(
 }
 
 /**
- * Takes from all these limits, or from none: the user's and the tenant's.
+ * Consumes from several rate limits atomically, such as a user's and a tenant's: from all of them, or from none.
  * @param asks 1 to 20 limiters of one node, each with its key.
- * @param options `cost`: taken from each.
+ * @param options `cost` is taken from each.
  */
 export async function takeAll(
   asks: readonly (readonly [Limiter, key: string])[],

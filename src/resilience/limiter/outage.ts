@@ -11,8 +11,8 @@ import { capacityOf, type Rate } from './rate.ts'
 const names = optionNames<Pick<LocalShare, 'processes'>>({ processes: true })
 
 /**
- * `allow`: the limit protects from overuse, and an outage must not stop anybody. `refuse`: what it protects must never get
- * more. `localShare({ processes })`: between the two.
+ * What a limiter does while its engine is unavailable: `allow` fails open, `refuse` fails closed, and `localShare`
+ * counts in memory.
  */
 export type Outage = 'allow' | 'refuse' | LocalShare
 
@@ -22,8 +22,9 @@ export interface LocalShare {
 }
 
 /**
- * Each process counts by itself and gives its part of the rate, at least one at once.
- * @param options `processes`: how many there are, 1 to 10_000. With more than that, more is given in all.
+ * An `outage` mode in which each process counts in memory and allows its share of the rate, with a burst of at least 1.
+ * @param options `processes` is the expected number of processes, 1 to 10_000. If more are running, the total exceeds
+ * the rate.
  */
 export function localShare(options: { readonly processes: number }): LocalShare {
   requireGiven('options of localShare', options)

@@ -6,7 +6,10 @@ import { requireBoolean, requireGiven, requireText } from '../../ports/arguments
 import type { Allowance, Limiter } from './limiter.ts'
 import { requireRate } from './rate.ts'
 
-/** Times are whole seconds, rounded up. While the store is out of reach, it says nothing about what is left. */
+/**
+ * Returns the HTTP headers `RateLimit-Policy`, `RateLimit` and, for a rejected call, `Retry-After`. Times are in
+ * seconds, rounded up. `RateLimit` is omitted while the engine is unavailable.
+ */
 export function rateLimitHeaders(
   limiter: Pick<Limiter, 'name' | 'rate'>,
   allowance: Allowance,

@@ -23,9 +23,9 @@ const bucketNames = optionNames<Parameters<typeof tokenBucket>[0]>(
 )
 
 export interface RateOptions {
-  /** So many per `everyMs`, 1 to 1_000_000. */
+  /** The number of calls allowed per `everyMs`. 1 to 1_000_000. */
   readonly count: number
-  /** The time that `count` is for, 1 to 2_592_000_000 (30 days). */
+  /** The period of `count`. 1 to 2_592_000_000 (30 days). */
   readonly everyMs: number
 }
 
@@ -36,8 +36,8 @@ export interface Rate {
 }
 
 /**
- * Refilled steadily; who has rested may take `burst` at once. Over any time of length `t` it gives at most
- * `burst + count · t / everyMs`.
+ * A token bucket for `limiter`. It refills steadily and holds up to `burst` tokens (1 to 1_000_000, default `count`).
+ * In any interval `t` it allows at most `burst + count · t / everyMs`.
  */
 export function tokenBucket(options: RateOptions & { readonly burst?: number }): Rate {
   const { count, everyMs } = checked('tokenBucket', options)
@@ -49,7 +49,7 @@ export function tokenBucket(options: RateOptions & { readonly burst?: number }):
   })
 }
 
-/** One at a time, evenly spaced: never less than `everyMs / count` between two. */
+/** A leaky bucket for `limiter`: calls are evenly spaced, at least `everyMs / count` apart. */
 export function leakyBucket(options: RateOptions): Rate {
   const { count, everyMs } = checked('leakyBucket', options)
   return keepUnknownOptions<Rate>('leakyBucket()', options, names, {
@@ -58,7 +58,10 @@ export function leakyBucket(options: RateOptions): Rate {
   })
 }
 
-/** `count` in each stretch of `everyMs`. Around the border of two, twice as many can pass within a moment. */
+/**
+ * A fixed window for `limiter`: `count` calls in each window. Up to twice as many can pass around the boundary of two
+ * windows.
+ */
 export function fixedWindow(options: RateOptions): Rate {
   return keepUnknownOptions<Rate>('fixedWindow()', options, names, {
     rate: 'fixedWindow',
@@ -66,7 +69,10 @@ export function fixedWindow(options: RateOptions): Rate {
   })
 }
 
-/** `count` in the last `everyMs`, about: it assumes that what came before the present stretch was spread evenly. */
+/**
+ * A sliding window for `limiter`: about `count` calls in the last `everyMs`. It assumes that the previous window's
+ * calls were evenly spread.
+ */
 export function slidingWindow(options: RateOptions): Rate {
   return keepUnknownOptions<Rate>('slidingWindow()', options, names, {
     rate: 'slidingWindow',

@@ -26,7 +26,7 @@ export function turnsByKey(runtime: Pick<Runtime, 'clock' | 'timers'>, over: Abo
 
   function join(key: string): { readonly line: Set<Notifier>; readonly turn: Notifier } {
     if (waiting >= waitersMax) {
-      throw new LimitExceededError(`${waitersMax} wait for this limiter already`)
+      throw new LimitExceededError(`${waitersMax} calls are already waiting for this limiter`)
     }
     const line = lines.get(key) ?? new Set()
     const turn = notifier(timers)
@@ -77,7 +77,10 @@ export function turnsByKey(runtime: Pick<Runtime, 'clock' | 'timers'>, over: Abo
 
 function tooLong(key: string, retryAfterMs: number): LimitExceededError {
   const shown = key.length > 60 ? `${key.slice(0, 60)}…` : key
-  return new LimitExceededError(`the limit of "${shown}" gives nothing within waitMs`, {
-    details: { retryAfterMs },
-  })
+  return new LimitExceededError(
+    `the rate limit of "${shown}" does not allow this call within waitMs`,
+    {
+      details: { retryAfterMs },
+    },
+  )
 }

@@ -86,7 +86,7 @@ function callsOf(options: LogOptions, log: ReplicatedLog, version: number): Omit
     hasJoined ||= log.status().members.includes(process)
     if (hasJoined) return
     throw new UnavailableError(
-      `the process "${process}" is no member; name it by holdfast({ process }), or add it by changeMembers`,
+      `the process "${process}" is not a member; set its name with holdfast({ process }), or add it with changeMembers`,
     )
   }
 
@@ -111,7 +111,9 @@ function callsOf(options: LogOptions, log: ReplicatedLog, version: number): Omit
       replica.awaited = awaited
       await log.append(replica.entryOf(awaited.tag, commands))
       if (awaited.answers) return awaited.answers
-      throw new OutcomeUnknownError('the command came back within a snapshot, without its answer')
+      throw new OutcomeUnknownError(
+        'the command was applied through a snapshot, so its result is not known here',
+      )
     },
   }
 }

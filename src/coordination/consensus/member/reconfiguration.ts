@@ -40,7 +40,7 @@ export async function leadChange(
 ): Promise<void> {
   function isNeeded(): boolean {
     const now = log.status()
-    if (now.isChanging) throw new UnavailableError('a change of members is under way')
+    if (now.isChanging) throw new UnavailableError('a change of members is in progress')
     if (areSame(now.members, members)) return false
     const retired = members.find((member) => now.retired.includes(member))
     if (retired !== undefined) {

@@ -1,7 +1,7 @@
 /**
  * The decision kernel over a `RecordStore`: see `decision-contract.ts` for what it promises. One record
  * per instance holds everything (owner, epoch, state, requests, outcome), so each change is one write by
- * version and no two stores can disagree about who owns what. (docs/decisions/0003)
+ * version and no two stores can disagree about who owns what. (docs/internals/design/coordination.md)
  */
 import { OutcomeUnknownError, outcomeOf } from '../../../../errors.ts'
 import { requireInteger, requireText } from '../../../../ports/arguments.ts'
