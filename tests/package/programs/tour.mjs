@@ -67,7 +67,7 @@ export async function tour() {
     while (letters.length === 0) {
       for await (const letter of failing.deadLetters()) letters.push(letter)
     }
-    seen.deadLetter = /ENOENT.*\n\s+at /.test(letters[0].reason)
+    seen.deadLetter = /ENOENT.*\n\s+at /s.test(letters[0].reason)
   } finally {
     await node.stop()
   }
