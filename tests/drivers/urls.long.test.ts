@@ -4,6 +4,7 @@ import { createServer as createTcpServer } from 'node:net'
 import mysql from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { lock } from '../../src/coordination/index.ts'
+import { zookeeper } from '../../src/drivers/zookeeper/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import * as engines from '../../src/testing/engines/index.ts'
@@ -115,7 +116,8 @@ engine(
   { port: 'leases', user: 'app' },
   async () => {
     const started = loggedIn(await engines.zookeeperServer(), 'app')
-    await runScript({ driver: 'zookeeper', url: started.url, port: 'leases' })
+    await using node = holdfast({ namespace: 'shop', leases: zookeeper(started.url) })
+    await (await backgroundWork.leases(node)).release()
     return started
   },
   'records',
