@@ -207,7 +207,7 @@ export const packagesOf = {
   'src/compat/data/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/runtime/dns/': /^dns-packet$/,
-  'src/messaging/webhook/': /^standardwebhooks$/, // docs/decisions/0021-webhooks-ask-an-address-not-a-name.md
+  'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/decisions/0054-profiles-and-the-inspector-are-commands.md

@@ -64,16 +64,11 @@ export function versionedValues<Value, Input = Value>(
   subject: string,
   options: VersionedOptions<Value, Input>,
 ): VersionedValues<Value, Input>
-/** @deprecated Pass the node: without it, a value that JSON loses is not reported. */
-export function versionedValues<Value>(
-  subject: string,
-  options: Versioned<Value>,
-): VersionedValues<Value>
 export function versionedValues(
-  ...given: [MisuseContext, string, VersionedOptions<unknown>] | [string, Versioned<unknown>]
+  context: MisuseContext,
+  subject: string,
+  options: VersionedOptions<unknown>,
 ): VersionedValues<unknown> {
-  const [context, subject, options]: [MisuseContext, string, VersionedOptions<unknown>] =
-    given.length === 3 ? given : [{ observer: { event() {} } }, ...given]
   const { schema, codec, version: present = 1, upgrade = {} } = options
   const values = storedValues(context, subject, codec)
   const encode = checkedEncoder(context, subject, options)

@@ -16,7 +16,15 @@ export interface CronCoordinator {
 /** A claim outlasts its run, so a replica whose clock is behind by less than this does not run it again. */
 const retainMsMin = 3_600_000
 
-/** For node-cron's `setRunCoordinator`, or the option `runCoordinator` of a task with `distributed: true`. */
+/**
+ * Lets at most one replica run each due time of a node-cron task. A run is lost if its replica crashes; `schedule` repeats
+ * it.
+ *
+ * Pass it to node-cron's `setRunCoordinator`, or as `runCoordinator` of a task with `distributed: true`.
+ *
+ * @example
+ * const taskOptions = { name: 'report', distributed: true, runCoordinator: cronCoordinator(node) }
+ */
 export function cronCoordinator(node: HoldfastNode): CronCoordinator {
   requireNode(node)
   return {

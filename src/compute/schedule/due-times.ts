@@ -101,7 +101,7 @@ function parsed(cron: string, timeZone: string, nowMs: number, subject: string):
       error,
     )
   }
-  if (first === undefined) throw refused('this time never comes')
+  if (first === undefined) throw refused('it matches no future time')
   return next
 }
 

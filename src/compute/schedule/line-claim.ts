@@ -3,8 +3,8 @@
  * deployed. While processes with different lines run side by side, each runs its own due times and claims the record back.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { ScheduleDefinition } from './contract.ts'
 import { countsAfterMs, isSameLine } from './cron-line.ts'
-import type { ScheduleDefinition } from './schedule-part.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
 
 export interface LineClaim {

@@ -9,7 +9,7 @@ import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
-import type { ScheduleDefinition } from './schedule-part.ts'
+import type { ScheduleDefinition } from './contract.ts'
 import type { OpenRun, ScheduleRecord, ScheduleState } from './schedule-record.ts'
 
 export interface RunsHere {
@@ -148,7 +148,9 @@ export function runsHere(
       launch(mine, lease)
     },
     replace({ dueMs }) {
-      running.get(dueMs)?.replaced.abort(new ClosedError('the next run is due, and replaces this'))
+      running
+        .get(dueMs)
+        ?.replaced.abort(new ClosedError('the next run is due and replaces this one'))
     },
     allEnded: () => Promise.all(Array.from(running.values(), ({ ended }) => ended)),
     async abort(reason) {

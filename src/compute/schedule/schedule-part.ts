@@ -11,25 +11,11 @@ import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { CronLine } from './cron-line.ts'
-import type { DueTimes } from './due-times.ts'
+import type { ScheduleDefinition } from './contract.ts'
 import { type LineClaim, lineClaim } from './line-claim.ts'
 import { nextDue } from './next-due.ts'
 import { type RunsHere, runsHere } from './runs-here.ts'
-import type { ScheduledRun } from './schedule.ts'
 import { type OpenRun, type ScheduleState, scheduleRecord } from './schedule-record.ts'
-
-export interface ScheduleDefinition {
-  readonly name: string
-  readonly line: CronLine
-  readonly times: DueTimes
-  readonly crashesMax: number
-  readonly run: (run: ScheduledRun) => unknown
-  readonly missed: 'skip' | 'once' | 'all'
-  readonly overlap: 'allow' | 'forbid' | 'replace'
-  readonly timeoutMs: number | undefined
-  readonly ttlMs: number
-}
 
 /** A wall clock that was set is noticed after this time at the latest. */
 const lookMsMax = 60_000

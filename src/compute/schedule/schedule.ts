@@ -17,40 +17,46 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import type { ScheduledRun } from './contract.ts'
 import { dueTimes } from './due-times.ts'
 import { schedulePart } from './schedule-part.ts'
 
-export interface ScheduledRun {
-  /** When it was to run. Take dates from here, not from the clock. */
-  readonly due: Date
-  /** The same when it runs again after a process has died: 1 to 140 characters. */
-  readonly id: string
-  /** Aborts when the node stops, the time is over, the next run replaces this one, or somebody else may have taken over. */
-  readonly signal: AbortSignal
-}
+export type { ScheduledRun } from './contract.ts'
 
 export interface ScheduleOptions {
-  /** Minute, hour, day, month and day of the week; with seconds in front, if there are six. `0 3 * * *`: at three. */
+  /** A cron expression: minute, hour, day, month and day of the week. With six fields, the first is the second. */
   readonly cron: string
-  /** An IANA name: `Europe/Berlin`. No default: that of the machine changes with the machine. */
+  /** An IANA name such as `Europe/Berlin`. It is required, because machines differ in their local zone. */
   readonly timeZone: string
-  /** What throws has failed, and is not tried again: the next due time is its own. */
+  /** The job. A run that throws is reported and is not retried. */
   readonly run: (run: ScheduledRun) => unknown
   /**
-   * For due times that passed while no process could run them, because none was there or the last run took too long. `once`,
-   * the default: only the last of them; `skip`: none that is over a minute late; `all`: one after the other.
+   * What to do with due times that passed during downtime or a long run. `once` runs the latest, `all` runs each in order,
+   * and `skip` runs the latest only if it is at most a minute late.
+   * @defaultValue 'once'
    */
   readonly missed?: 'skip' | 'once' | 'all'
   /**
-   * If a run is not over when the next is due. `forbid`, the default: the next waits, and counts as missed if another comes;
-   * `replace`: the signal of the old one aborts, and the next begins when it has ended; `allow`: up to 100 at a time.
+   * What to do when a run is due and the previous one has not ended. `forbid` waits for it, `replace` aborts its signal
+   * and then waits, and `allow` runs up to 100 at a time.
+   * @defaultValue 'forbid'
    */
   readonly overlap?: 'allow' | 'forbid' | 'replace'
-  /** How long may a run take? 1 to 86_400_000. Default: as long as it likes. */
+  /**
+   * A run that takes longer has failed, and its signal aborts. 1 to 86_400_000.
+   * @defaultValue no limit
+   */
   readonly timeoutMs?: number
-  /** How long after the death of its process may another run it again? 100 to 3_600_000. Default 30_000. */
+  /**
+   * The TTL of a run's lease: how long after a crash another process can repeat the run. It is renewed automatically. 100
+   * to 3_600_000; an engine may need more than 100.
+   * @defaultValue 30_000
+   */
   readonly ttlMs?: number
-  /** A run is given up when this many processes have crashed or lost their lease during it. 1 to 1_000. Default 5. */
+  /**
+   * A run is given up when this many processes have crashed or lost their lease during it. 1 to 1_000.
+   * @defaultValue 5
+   */
   readonly crashesMax?: number
 }
 
@@ -79,7 +85,15 @@ const scheduleNames = optionNames<ScheduleOptions>(
   },
 )
 
-/** Runs from `node.start()` on. @param name 1 to 100 characters. */
+/**
+ * Defines a distributed cron job: one of the processes that define it runs each due time, from `node.start()` on.
+ *
+ * If that process crashes, another repeats the run with the same `id`, so the job must be idempotent.
+ * @param name 1 to 100 characters.
+ *
+ * @example
+ * schedule(node, 'nightly-report', { cron: '0 3 * * *', timeZone: 'Europe/Berlin', run: sendReport })
+ */
 export function schedule(node: HoldfastNode, name: string, options: ScheduleOptions): Running {
   requireNode(node)
   requireText('name of the schedule', name, 100)

@@ -86,7 +86,8 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
     const found = await records.get(space, key)
     const note = found && (JSON.parse(found.value) as Note)
     const known = note ? [...note.copies, ...note.dropped] : []
-    if (!copies.every((copy) => known.includes(copy))) throw new Error('its note expired meanwhile')
+    if (!copies.every((copy) => known.includes(copy)))
+      throw new Error('the deduplication record of the message expired while it was being sent')
   }
 
   return {
@@ -160,7 +161,7 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
       if (!isCancelled || last === undefined) return false
       await bury(key, last).catch((cause: unknown) => {
         throw new OutcomeUnknownError(
-          `the message is perhaps not cancelled: ${errorMessage(cause)}`,
+          `the message may not have been cancelled: ${errorMessage(cause)}`,
           { cause },
         )
       })

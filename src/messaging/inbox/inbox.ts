@@ -28,22 +28,24 @@ import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 
 export interface InboxOptions {
   /**
-   * How long is an id remembered? Longer than a message can come again, a redrive by an operator included. 60_000 to
-   * 31_536_000_000 (a year). Default 604_800_000 (7 days).
+   * How long an id is remembered. It must exceed the latest possible redelivery, including a redrive. 60_000 to
+   * 31_536_000_000 (a year).
+   * @defaultValue 604_800_000 (7 days)
    */
   readonly retainMs?: number
 }
 
 export interface Inbox {
   /**
-   * Is this the first time? Notes the id in your transaction: write the effect in the same one. A transaction that
-   * notes the same id at the same time makes this one wait until it has ended.
-   * @param id 1 to 200 characters, as the delivery has it.
+   * Records the id in your transaction, and returns `true` if it is new. Write the effect in the same transaction. If
+   * another open transaction has recorded the id, this call waits for it to end.
+   * @param id the message's id, 1 to 200 characters.
    */
   first<Tx extends Transaction>(tx: Tx, id: string): Joined<Tx, boolean>
 }
 
-/** Names and ids are compared exactly, so they are bytes in MariaDB. `at` is a wall clock, for forgetting only. */
+// Names and ids are compared exactly, so they are bytes in MariaDB. `at` is a wall clock, used only for cleanup.
+/** The `CREATE` statements of the inbox for each SQL dialect. `holdfast migrate` applies them. */
 export const inboxTables: PartTables = {
   postgres: [
     `
@@ -88,7 +90,17 @@ const weekMs = 604_800_000
 /** Deleted in one statement: small enough to hold up nobody. */
 const forgottenMax = 1_000
 
-/** Defines an inbox: a name for whoever must not repeat, such as `billing`. Opens nothing. */
+/**
+ * Defines an inbox, which makes a consumer idempotent by recording message ids in the transaction of their effect.
+ *
+ * For one id, `first` is `true` in at most one committed transaction within `retainMs`. Effects outside that transaction
+ * are not covered.
+ *
+ * @example
+ * const billed = inbox(node, 'billing')
+ * if (await billed.first(tx, order.id)) await tx.query('INSERT INTO invoices (id) VALUES ($1)', [order.id])
+ * await tx.query('COMMIT')
+ */
 export function inbox(node: HoldfastNode, name: string, options: InboxOptions = {}): Inbox {
   requireNode(node)
   requireText('name of the inbox', name, 100)

@@ -20,5 +20,7 @@ export async function identityOf(database: DatabaseStore, fresh: string): Promis
   })
   const id = rows[0]?.id
   if (typeof id === 'string') return id
-  throw new CorruptDataError('table holdfast_database lost its row while it was read')
+  throw new CorruptDataError(
+    'the row of table holdfast_database was deleted while it was being read',
+  )
 }

@@ -14,7 +14,7 @@ export interface Destination<Payload, Options extends EntryOptions = SendOptions
   send(payload: Payload, options?: Options): Promise<{ readonly id: string }>
 }
 
-/** Without the sender's own wait. */
+/** The destination's send options without `waitMs` and `signal`, because the message is sent in the background. */
 export type SentLater<Options extends EntryOptions = SendOptions> = Omit<
   Options,
   'waitMs' | 'signal'

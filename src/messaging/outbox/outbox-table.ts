@@ -17,11 +17,9 @@ CREATE TABLE IF NOT EXISTS holdfast_database (
   id VARCHAR(100) NOT NULL
 )`
 
-/**
- * `seq` grows in the order of sending wherever one transaction waits for the other. Numbers are never used again, so
- * that a late relay cannot delete a message it has not seen. `at` is the sender's wall clock. A dead letter lies under
- * `NAME.dead`, out of the way of the others.
- */
+// `seq` grows in the order of sending wherever one transaction waits for the other. Numbers are never reused, so a late
+// relay cannot delete a message it has not seen. `at` is the sender's wall clock. Dead letters are rows of `NAME.dead`.
+/** The `CREATE` statements of the outbox for each SQL dialect. `holdfast migrate` applies them. */
 export const outboxTables: PartTables = {
   postgres: [
     `

@@ -51,9 +51,10 @@ import { checkLaterOptions, prepareMessage } from './stored-message.ts'
 
 export interface Outbox {
   /**
-   * Writes the message in your transaction: it is sent if and only if you commit. What is not given in `options` is as
-   * in `send` of the queue or topic; a delay counts from here. The payload is validated with the destination's schema and
-   * encoded with its codec. A synchronous transaction cannot wait for an asynchronous schema: there, a mismatch becomes a dead letter.
+   * Writes the message in your transaction, so it is sent if and only if you commit. The options are those of the
+   * destination's `send`, and a delay counts from this call. The payload is validated with the destination's schema and
+   * encoded with its codec. A synchronous transaction cannot await an asynchronous schema, so there a mismatch becomes a
+   * dead letter.
    */
   send<Tx extends Transaction, Payload, Options extends EntryOptions>(
     tx: Tx,
@@ -61,31 +62,46 @@ export interface Outbox {
     payload: Payload,
     options?: SentLater<Options>,
   ): Joined<Tx, void>
-  /** Runs the statements and writes the message as one batch of the option `database`. A refused batch sends nothing. */
+  /**
+   * Runs the statements and writes the message in one atomic batch on the outbox's `database`. A batch that fails sends
+   * nothing.
+   */
   sendWith<Payload, Options extends EntryOptions>(
     statements: readonly SqlStatement[],
     to: Destination<Payload, Options>,
     payload: Payload,
     options?: SentLater<Options>,
   ): Promise<SqlOutcome>
-  /** What its queue or topic will never take: a payload that the relay's schema rejects, for example. */
+  /** Lists messages that their queue or topic rejected permanently, for example because of its schema. */
   deadLetters(page?: Page): AsyncIterable<OutboxDeadLetter>
-  /** Sends dead letters again. @returns how many there were. */
+  /**
+   * Sends dead letters again.
+   * @returns how many were moved.
+   */
   redrive(ids: readonly string[] | 'all'): Promise<number>
 }
 
 export interface OutboxOptions {
-  /** `logicalDecoding(pool)`: the database reports commits. Absent: senders wake the relay, and it searches the table. */
+  /**
+   * `logicalDecoding(pool)` makes the relay follow commits in the Postgres WAL.
+   * @defaultValue senders wake the relay, and it polls the table
+   */
   readonly from?: CommitStream
-  /** A `sqliteDatabase`, for `sendWith`. Default: the database of the node. */
+  /**
+   * A `sqliteDatabase` that holds the outbox table. `sendWith` needs it.
+   * @defaultValue the node's `database`
+   */
   readonly database?: SqlDatabase
-  /** The pause after a round that was not full. Longer: larger batches, later messages. 0 to 5_000. Default 0. */
+  /**
+   * The relay's pause after a batch that was not full. A longer pause gives larger batches and more latency. 0 to 5_000.
+   * @defaultValue 0
+   */
   readonly everyMs?: number
 }
 
 export interface OutboxDeadLetter {
   readonly id: string
-  /** `queue/orders` */
+  /** The destination, such as `queue/orders`. */
   readonly to: string
   readonly reason: string
 }
@@ -98,7 +114,20 @@ const pageMax = 100
 /** How long after the death of a relay another process takes over. */
 const ttlMs = 10_000
 
-/** Defines an outbox. Opens nothing; from `node.start()` on one of all processes that define it sends. */
+/**
+ * Defines a transactional outbox: a message is written in your database transaction, and is sent if and only if you
+ * commit.
+ *
+ * From `node.start()` on, one of the processes that define the outbox relays its messages, at least once. The node's
+ * `database` must be the one that your transactions use.
+ *
+ * @example
+ * const orders = queue<Order>(node, 'orders')
+ * const events = outbox(node, 'events')
+ * await tx.query('INSERT INTO orders (id) VALUES ($1)', [order.id])
+ * await events.send(tx, orders, order, { key: order.customerId })
+ * await tx.query('COMMIT')
+ */
 export function outbox(node: HoldfastNode, name: string, options: OutboxOptions = {}): Outbox {
   requireNode(node)
   requireText('name of the outbox', name, 100)
@@ -279,7 +308,7 @@ function outboxPart(
 
 function otherDatabase(name: string): ConfigurationError {
   return new ConfigurationError(
-    `tx belongs to another database than the node, so the outbox "${name}" would never send this; name yours: ` +
+    `tx belongs to another database than the node, so the outbox "${name}" would never send this message; give the node your database: ` +
       'holdfast({ database: postgres(pool) })',
   )
 }

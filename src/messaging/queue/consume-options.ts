@@ -12,38 +12,48 @@ import {
 } from '../../ports/options/option-names.ts'
 import { type Backoff, requireBackoff } from '../../resilience/backoff.ts'
 
-/** What single messages and batches share. */
+/** The options that `consume` and `consumeAll` share. */
 export interface ConsumerOptions {
   /**
-   * How long after this process's death do its messages go to somebody else? Kept alive while it works. Shorter:
-   * faster recovery, more signs of life. 100 to 86_400_000, or what the engine allows. Default 30_000.
+   * Visibility timeout: how long after a consumer's last heartbeat its messages are redelivered. Heartbeats are automatic,
+   * so a handler may run longer. A lower value recovers sooner, but a stalled process causes more duplicates. 100 to
+   * 86_400_000; an engine may need more than 100.
+   * @defaultValue 30_000
    */
   readonly ttlMs?: number
-  /** Deliveries before a message becomes a dead letter, whatever ended them. 1 to 1_000_000. Default 10. */
+  /**
+   * Attempts before a message becomes a dead letter, including the first and those that end in a crash. 1 to 1_000_000.
+   * @defaultValue 10
+   */
   readonly attemptsMax?: number
   /**
-   * A handler that has not ended by then has failed, and its place is free; its signal aborts. 1 to 864_000_000.
-   * Default 900_000 (15 minutes).
+   * Timeout of one attempt. After it the attempt has failed, its signal aborts, and the consumer takes another message. 1
+   * to 864_000_000.
+   * @defaultValue 900_000 (15 minutes)
    */
   readonly holdMaxMs?: number
   /**
-   * The pause before a failed message comes again: it doubles from `baseMs` up to `capMs`. An error with
-   * `details.retryAfterMs` asks for a longer one. Default 200 and 60_000: ten attempts take about two minutes.
+   * Exponential backoff between attempts: the delay doubles from `baseMs` up to `capMs`, with `equal` jitter unless you
+   * name another. A Holdfast error with `details.retryAfterMs` extends it. Ten attempts take under two minutes by default.
+   * @defaultValue `{ baseMs: 200, capMs: 60_000 }`
    */
   readonly backoff?: Backoff
-  /** With `everyMs`: so many messages begin at most in any such time, in this process. 1 to 10_000. */
+  /**
+   * Rate limit of this consumer: at most this many messages start in any window of `everyMs`. 1 to 10_000.
+   * @defaultValue no limit
+   */
   readonly count?: number
-  /** 1 to 86_400_000. */
+  /** The window of the rate limit. Required with `count`. 1 to 86_400_000. */
   readonly everyMs?: number
 }
 
 export interface ConsumeOptions extends ConsumerOptions {
-  /** Messages in hand at most, in this process. 1 to 10_000. */
+  /** The most messages that this consumer handles at the same time. 1 to 10_000. */
   readonly concurrency: number
 }
 
 export interface ConsumeAllOptions extends ConsumerOptions {
-  /** Messages in one call of the handler at most. It never waits for more to come. 1 to 10_000. */
+  /** The most messages in one call of the handler. The consumer does not wait for a batch to fill. 1 to 10_000. */
   readonly batchMax: number
 }
 

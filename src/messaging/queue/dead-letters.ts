@@ -19,27 +19,28 @@ import { sleep } from '../../runtime/index.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import type { Payloads } from './payloads.ts'
 
+/** A message that was refused or has used up its attempts. It is kept until it is redriven. */
 export interface DeadLetter {
   readonly id: string
   readonly key: string | undefined
-  /** The last failure: what a refusal says, or an error with its code, stack and causes. At most 4_096 characters. */
+  /** The last failure: the text of a refusal, or an error with its code, stack and causes. At most 4_096 characters. */
   readonly reason: string
   readonly attempts: number
   readonly diedAt: Date
   readonly headers: Readonly<Record<string, string>>
-  /** As it was stored: not checked, not upgraded. Text if it is no JSON. */
+  /** The stored payload, neither validated nor upgraded. A string if it is not JSON. */
   readonly payload: unknown
-  /** Where it stands in the list: for `after`. */
+  /** Pass it as `after` to list the dead letters that follow. */
   readonly position: string
 }
 
-/** Ids, all that lie there now, or those for which a function says `true`. */
+/** Selects dead letters: by id, all current ones, or by a predicate. */
 export type Redriven = readonly string[] | 'all' | ((letter: DeadLetter) => boolean)
 
 export interface RedriveOptions {
-  /** So many letters per `everyMs`. 1 to 1_000. */
+  /** Dead letters to move in each `everyMs`. 1 to 1_000. */
   readonly count: number
-  /** 1 to 86_400_000. */
+  /** The pause between two batches. 1 to 86_400_000. */
   readonly everyMs: number
 }
 

@@ -43,7 +43,7 @@ export function afterFailure(rule: FailureRule, delivery: Delivery, error: unkno
 
 /** Nobody was there to say why: each time the process died, or was cut off from the store. */
 export function endedWithoutAnswer(deliveries: number): DeadlineExceededError {
-  const message = `${deliveries} deliveries ended without an answer; perhaps the message kills its process`
+  const message = `${deliveries} deliveries ended without an answer; the handler may crash its process or block the event loop`
   return timedOut(message)
 }
 

@@ -16,20 +16,23 @@ export interface MessageInfo {
   /** The same on every delivery. Use it to make the effect idempotent. */
   readonly id: string
   readonly key: string | undefined
-  /** 1 at first. Counted before the handler runs, so a handler that kills its process is counted. */
+  /** Starts at 1. It is counted before the handler runs, so an attempt that crashes the process counts. */
   readonly attempt: number
   readonly headers: Readonly<Record<string, string>>
 }
 
 export interface Delivery extends MessageInfo, Required<Waiting> {
   /**
-   * Aborts when the message may have gone to somebody else, when `holdMaxMs` is over, or when the consumer stops and
-   * its drain time is over. Stop then: a later acknowledgement will not count.
+   * Aborts when the lease on the message is lost, when `holdMaxMs` has passed, or when a shutdown has used up its drain
+   * time. Stop the handler then: the message may be redelivered.
    */
   readonly signal: AbortSignal
 }
 
-/** Returning acknowledges; throwing tries again later; `return refuse('…')` makes a dead letter at once. */
+/**
+ * Handles one message. Returning acknowledges it and throwing retries it. A refusal, returned or thrown, makes it a dead
+ * letter at once.
+ */
 export type Handler<Payload> = (
   payload: Payload,
   delivery: Delivery,
@@ -41,8 +44,8 @@ export interface BatchItem<Payload> extends MessageInfo {
 }
 
 /**
- * What it returns or throws holds for the whole batch, as for a single message. `return Promise.allSettled(…)`, with a
- * promise for each message, and each is judged by its own.
+ * Handles a batch. What it returns or throws applies to every message. To acknowledge or retry messages individually,
+ * return `Promise.allSettled(…)` with one promise for each, in order.
  */
 export type BatchHandler<Payload> = (
   messages: readonly BatchItem<Payload>[],
@@ -175,7 +178,7 @@ function answersOf(
   const isSettled = answer.every((one) => one?.status === 'fulfilled' || one?.status === 'rejected')
   if (answer.length !== count || !isSettled) {
     throw new InvalidArgumentError(
-      `the handler of queue "${queue}" returned a list that does not tell of ${count} messages; expected nothing, or Promise.allSettled(…) with a promise for each`,
+      `the handler of queue "${queue}" returned an array that is not one settled result for each of its ${count} messages; expected nothing, or Promise.allSettled(…) with a promise for each`,
     )
   }
   return (answer as readonly PromiseSettledResult<unknown>[]).map((one) =>

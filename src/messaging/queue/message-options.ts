@@ -10,30 +10,44 @@ import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface MessageOptions {
-  /** Messages of one key are handled one at a time, in the order sent. 1 to 200 characters. */
+  /**
+   * Messages with the same key are handled one at a time, in FIFO order. 1 to 200 characters.
+   * @defaultValue no order
+   */
   readonly key?: string
   /**
-   * Names this message: sent again within `retainMs` of the queue, it is stored once. 1 to 200 characters. Default:
-   * the time and a random part, which makes every call a new message.
+   * Deduplication id: a message that is sent again within the queue's `retainMs` is stored once. 1 to 200 characters.
+   * @defaultValue a new id for each call
    */
   readonly id?: string
-  /** Not before this long from now. 0 to 100 years. Default 0. Not together with `key`. */
+  /**
+   * The message is not delivered before this time has passed. 0 to 100 years. Cannot be combined with `key`.
+   * @defaultValue 0
+   */
   readonly delayMs?: number
-  /** Goes before all that are not: there are two classes. Not together with `key`. */
+  /**
+   * Delivers the message before all that are not urgent. Cannot be combined with `key`.
+   * @defaultValue false
+   */
   readonly urgent?: boolean
   /**
-   * Needs `id`. One waiting message of this `id` is enough, so a second one is dropped. One that is sent while the
-   * first is being handled is kept, because the first may have looked too early.
+   * Drops the message only if one with the same `id` is still waiting. It is kept while the earlier one is being handled,
+   * because that handler may have read older data. Needs `id`.
+   * @defaultValue false
    */
   readonly coalesce?: boolean
-  /** Text beside the payload, for handlers and dead letters. At most 30 pairs, 8_000 characters together. */
+  /**
+   * Metadata for handlers and dead letters. At most 30 pairs and 8_000 characters in total. Names must not begin with
+   * `holdfast-` or `x-`.
+   */
   readonly headers?: Readonly<Record<string, string>>
 }
 
 export interface RoomOptions extends Waiting {
   /**
-   * How long to wait for room in a full queue, before `limit-exceeded`. 0 to 86_400_000. Default 0. Those that wait at the
-   * same time do not keep their order: for that, await each.
+   * How long to wait for capacity in a full queue before failing with `limit-exceeded`. Calls that wait at the same time
+   * do not keep their order. 0 to 86_400_000.
+   * @defaultValue 0
    */
   readonly waitMs?: number
 }
@@ -87,7 +101,7 @@ export function checkMessage(queue: string, options: MessageOptions): void {
   if (headers !== undefined) checkHeaders(queue, headers)
   if (coalesce && id === undefined) {
     throw new InvalidArgumentError(
-      `a message for queue "${queue}" has coalesce and no id; expected an id that says what is the same`,
+      `a message for queue "${queue}" has coalesce and no id; expected an id that identifies the messages to merge`,
     )
   }
   if (key === undefined || !(urgent || delayMs)) return

@@ -52,22 +52,24 @@ import { requireSupport } from './support.ts'
 export interface QueueOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
   /**
    * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
-   * the codec leaves such messages in the queue. Default: payloads travel as JSON.
+   * the codec leaves such messages in the queue.
+   * @defaultValue plain JSON
    */
   readonly codec?: Codec
   /**
-   * Messages that wait, at most. A brake and not a border: bursts may pass it. 1 to 10_000_000. Default: as the queue
-   * is; 1_000_000 for a new one.
+   * Soft limit on waiting messages; a burst can exceed it. 1 to 10_000_000.
+   * @defaultValue the queue's stored setting, or 1_000_000 for a new queue
    */
   readonly lengthMax?: number
   /**
-   * How long is the `id` of a message remembered, so that sending again stores it once? 0 to 604_800_000 (7 days).
-   * Default: as the queue is; 600_000 for a new one.
+   * Deduplication window: how long the `id` of a message is remembered. 0 to 604_800_000 (7 days).
+   * @defaultValue the queue's stored setting, or 600_000 for a new queue
    */
   readonly retainMs?: number
   /**
-   * What happens to the rest of a key whose message became a dead letter? `continue`: it goes on. `park`: it joins the
-   * letter, until `redrive` puts the whole key back in its order. Default `continue`.
+   * What happens to later messages of a key after one becomes a dead letter. With `continue` they are delivered. With
+   * `park` they become dead letters too, until `redrive` restores the whole key in order.
+   * @defaultValue 'continue'
    */
   readonly followers?: 'continue' | 'park'
 }
@@ -75,13 +77,13 @@ export interface QueueOptions<Payload, Input = unknown> extends Versioned<Payloa
 export type SendOptions = MessageOptions & RoomOptions
 
 export interface QueueStats {
-  /** Sent and not in hand: also those that are delayed, or behind another of their key. */
+  /** Messages that are stored and not in flight, including delayed ones and those behind another of their key. */
   readonly waiting: number
-  /** Those of them whose time has not come. */
+  /** Waiting messages whose delay or backoff has not passed. */
   readonly delayed: number
   readonly inFlight: number
   readonly dead: number
-  /** How long the oldest that could be delivered has waited. */
+  /** How long the oldest deliverable message has waited. */
   readonly oldestMs: number
 }
 
@@ -89,34 +91,36 @@ export interface QueueStats {
 export interface Queue<Payload, Input = Payload> {
   readonly name: string
   /**
-   * Stores one message. What fails with `outcome-unknown` may be stored: send again with the same `id`. If you gave
-   * none, it may then be stored twice, under the id in `details.ids`.
+   * Stores one message. After `outcome-unknown` it may be stored: send it again with the same `id`. If you gave no `id`,
+   * sending again can store it twice; the generated one is in `details.ids`.
    */
   send(payload: Input, options?: SendOptions): Promise<{ readonly id: string }>
   /**
-   * Stores 1 to 1_000 messages, in this order, with few round trips. Each stands alone: after `outcome-unknown` send
-   * those again that `details.indexes` names, with the ids in `details.ids`. After any other error none is stored.
+   * Stores 1 to 1_000 messages in order, with few round trips. It is not atomic: after `outcome-unknown`, send again those
+   * that `details.indexes` lists, with the ids in `details.ids`. After any other error none is stored.
    */
   sendAll(messages: readonly MessageToSend<Input>[], options?: RoomOptions): Promise<void>
   /**
-   * Handles messages from `node.start()` on, until it is stopped. Returning acknowledges; throwing tries again later;
-   * `return refuse('…')` makes a dead letter at once. Each call is a consumer of its own: several share the messages.
+   * Adds a consumer that runs from `node.start()` until it is stopped. Returning acknowledges the message, throwing
+   * retries it, and `return refuse(reason)` makes it a dead letter at once. All consumers of a queue share its messages.
    */
   consume(handler: Handler<Payload>, options: ConsumeOptions): Running
-  /** The same for work that is cheaper together: whatever waits, up to `batchMax`, in one call at a time. */
+  /** Like `consume`, but passes up to `batchMax` waiting messages to the handler, one call at a time. */
   consumeAll(handler: BatchHandler<Payload>, options: ConsumeAllOptions): Running
   /**
    * Removes a waiting message and frees its `id`, so that `send` can use it again.
    * @returns `false` if the message was already delivered, or is unknown.
    */
   cancel(id: string): Promise<boolean>
+  /** Lists dead letters, oldest first. */
   deadLetters(page?: Page): AsyncIterable<DeadLetter>
   /**
-   * Puts dead letters back, those of one key in their order; all at once or `count` per `everyMs`. A letter of a parked
-   * key brings the whole key along.
-   * @returns how many; fewer if the node stops. With a pace or a function at most 100_000 in one call.
+   * Moves dead letters back to the queue with a new attempt count, at once or `count` per `everyMs`. Those of one key keep
+   * their order, and one letter of a parked key restores the whole key.
+   * @returns how many were moved; fewer if the node stops. With a rate or a predicate, one call selects at most 100_000.
    */
   redrive(which: Redriven, options?: RedriveOptions): Promise<number>
+  /** Counts the messages of the queue. The figures may be a second old. */
   stats(): Promise<QueueStats>
 }
 
@@ -133,7 +137,17 @@ const queueNames = optionNames<QueueOptions<unknown>>(
   { serializer: 'codec', maxSize: 'lengthMax' },
 )
 
-/** Defines a durable queue whose payload type JSON changes: handlers get a `Date` as a string. Use `codec` to keep it. */
+/**
+ * Defines a durable job queue with at-least-once delivery. It connects when it is first used.
+ *
+ * A message is stored when `send` resolves. If a handler throws or its process crashes, the message is retried, so
+ * handlers must be idempotent. Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec`.
+ *
+ * @example
+ * const orders = queue<Order>(node, 'orders')
+ * orders.consume(ship, { concurrency: 16 })
+ * await orders.send(order, { id: order.id })
+ */
 export function queue<Payload = unknown>(
   node: HoldfastNode,
   name: NameIfChanged<NoInfer<Payload>>,
@@ -143,9 +157,15 @@ export function queue<Payload = unknown>(
   },
 ): Queue<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
 /**
- * Defines a durable queue with at-least-once delivery. It connects when it is first used.
+ * Defines a durable job queue with at-least-once delivery. It connects when it is first used.
  *
- * With a `schema`, `send` takes the schema's input type and handlers get its output type.
+ * A message is stored when `send` resolves. If a handler throws or its process crashes, the message is retried, so
+ * handlers must be idempotent. With a `schema`, `send` takes the schema's input type and handlers get its output type.
+ *
+ * @example
+ * const orders = queue<Order>(node, 'orders')
+ * orders.consume(ship, { concurrency: 16 })
+ * await orders.send(order, { id: order.id })
  */
 export function queue<Payload = unknown, Input = Payload>(
   node: HoldfastNode,

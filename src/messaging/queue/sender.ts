@@ -231,7 +231,7 @@ function perhapsSent(
   cause: unknown,
 ): HoldfastError {
   return new OutcomeUnknownError(
-    `${which.length} perhaps not sent to queue "${queue}"; send again with the same id: ${errorMessage(cause)}`,
+    `${which.length} of the messages for queue "${queue}" may not have been stored; send again with the same id: ${errorMessage(cause)}`,
     {
       cause,
       details: { queue, ids: which.map(([, id]) => id), indexes: which.map(([index]) => index) },

@@ -6,28 +6,11 @@
 
 import { FormatTooNewError, refuse } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
-import type { StoredEntry } from '../../ports/log-store.ts'
-import type { Page, Running } from '../../ports/node.ts'
-import type { ConsumeOptions } from '../queue/consume-options.ts'
-import {
-  checkRedrive,
-  type DeadLetter,
-  type Redriven,
-  type RedriveOptions,
-} from '../queue/dead-letters.ts'
-import type { Handler } from '../queue/handler.ts'
+import type { Page } from '../../ports/node.ts'
+import { checkRedrive, type DeadLetter } from '../queue/dead-letters.ts'
 import { Body, versionHeader } from '../queue/payloads.ts'
 import { queue } from '../queue/queue.ts'
-import type { GroupDefinition } from './group.ts'
-
-export interface DeadQueue<Payload> {
-  /** Stores it; a repeat within ten minutes is stored once. */
-  bury(entry: StoredEntry, reason: string, attempts: number): Promise<void>
-  consume(handler: Handler<Payload>, options: ConsumeOptions): Running
-  letters(page?: Page): AsyncIterable<DeadLetter>
-  redrive(which: Redriven, pace?: RedriveOptions): Promise<number>
-  count(): Promise<number>
-}
+import type { DeadQueue, GroupDefinition } from './contract.ts'
 
 const reasonHeader = 'group-reason'
 const attemptsHeader = 'group-attempts'

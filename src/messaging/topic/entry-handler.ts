@@ -11,7 +11,7 @@ import { type CallResult, type Failure, singleWork } from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'
 import type { AttemptGuard } from './attempt-guard.ts'
 import type { AttemptNotes } from './attempt-notes.ts'
-import type { GroupPlan } from './partition-worker.ts'
+import type { GroupPlan } from './contract.ts'
 import type { Slots } from './slots.ts'
 
 export interface EntryHandling<Payload> {

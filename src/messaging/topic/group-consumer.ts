@@ -10,7 +10,8 @@ import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../queue/consumer.ts'
-import { type GroupPlan, partitionWorker } from './partition-worker.ts'
+import type { GroupPlan } from './contract.ts'
+import { partitionWorker } from './partition-worker.ts'
 
 const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 /** How long the last checkpoints may take when the consumer stops. What they miss is handled again elsewhere. */

@@ -17,49 +17,38 @@ import {
 } from '../queue/consume-options.ts'
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
-import type { Payloads } from '../queue/payloads.ts'
+import type { GroupDefinition, GroupOptions } from './contract.ts'
 import { deadQueue } from './dead-queue.ts'
 import { groupConsumer } from './group-consumer.ts'
-import type { OpenedLog } from './opened-log.ts'
-
-export interface GroupOptions {
-  /** Where a new group begins; a `Date` replays from then on. Default `oldest`. */
-  readonly start?: 'oldest' | 'newest' | Date
-}
 
 export interface GroupStats {
-  /** Messages that the group has not finished yet. */
+  /** Consumer lag: messages that the group has not finished. */
   readonly waiting: number
-  /** How long the oldest of them has been there. */
+  /** The age of the oldest unfinished message. */
   readonly oldestMs: number
   readonly dead: number
-  /** Processes that handle its messages now. */
+  /** Consumers that are in the group now. */
   readonly members: number
 }
 
-/** What a group takes of a consumer's options. A pace would stop whole partitions. */
+/** The options of a queue's consumer without the rate limit, which would stall whole partitions. */
 export type GroupConsumeOptions = Omit<ConsumeOptions, 'count' | 'everyMs'>
 
 export interface Group<Payload> {
   /**
-   * Handles messages from `node.start()` on, until it is stopped. Returning acknowledges. A handler that throws is called
-   * again before the rest of its partition; after `attemptsMax` times, or at once with `return refuse('…')`, the
-   * message goes to the queue `TOPIC.GROUP.dead`. When processes come or go, a handler has `ttlMs` to end before its
-   * message goes to another process.
+   * Joins the group from `node.start()` until it is stopped. Returning acknowledges the message. If the handler throws,
+   * the message is retried while the rest of its partition waits. After `attemptsMax` attempts or a refusal it becomes a
+   * dead letter. In a rebalance, a running handler has `ttlMs` to finish before its partition moves.
    */
   consume(handler: Handler<Payload>, options: GroupConsumeOptions): Running
+  /** Lists the group's dead letters, oldest first. */
   deadLetters(page?: Page): AsyncIterable<DeadLetter>
-  /** Gives dead letters to the handler again, beside what is new: their place in the order is gone. */
+  /**
+   * Passes dead letters to the handler again, outside the order of their partition.
+   * @returns how many were moved.
+   */
   redrive(which: Redriven, options?: RedriveOptions): Promise<number>
   stats(): Promise<GroupStats>
-}
-
-export interface GroupDefinition<Payload> extends GroupOptions {
-  readonly log: OpenedLog
-  readonly payloads: Payloads<Payload>
-  readonly name: string
-  /** `TOPIC.GROUP`: for events and for what is stored. */
-  readonly label: string
 }
 
 const groupNames = optionNames<GroupOptions>(

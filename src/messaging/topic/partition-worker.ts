@@ -7,23 +7,14 @@ import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { KnownOptions } from '../queue/consume-options.ts'
-import type { Handler } from '../queue/handler.ts'
 import { unknownEventOf } from '../queue/payloads.ts'
 import { attemptGuard } from './attempt-guard.ts'
 import { attemptNotes } from './attempt-notes.ts'
 import { checkpointCommits, commitPace } from './checkpoint-commits.ts'
-import type { DeadQueue } from './dead-queue.ts'
+import type { GroupPlan } from './contract.ts'
 import { entryHandler } from './entry-handler.ts'
-import type { GroupDefinition } from './group.ts'
 import { type HandledIds, handledIds } from './handled-ids.ts'
 import { slots } from './slots.ts'
-
-export interface GroupPlan<Payload> extends GroupDefinition<Payload>, KnownOptions {
-  readonly concurrency: number
-  readonly handler: Handler<Payload>
-  readonly dead: DeadQueue<Payload>
-}
 
 export interface PartitionWorker {
   work(part: Partition): Promise<void>

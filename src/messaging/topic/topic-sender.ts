@@ -20,11 +20,15 @@ import { type Body, encodeAll, type Payloads, versionHeader } from '../queue/pay
 import type { OpenedLog } from './opened-log.ts'
 
 export interface EntryOptions {
-  /** Messages of one key are handled one at a time, in the order sent. 1 to 200 characters. */
+  /**
+   * Messages with the same key go to one partition, and are handled one at a time in FIFO order. 1 to 200 characters.
+   * @defaultValue no order
+   */
   readonly key?: string
   /**
-   * Names this message: sent again within ten minutes, each group handles it once. 1 to 200 characters. Default: random,
-   * which makes every call a new message.
+   * Deduplication id: each group skips a repeat for ten minutes or more, within the last 10_000 messages of the partition.
+   * Never reuse an id for another message. 1 to 200 characters.
+   * @defaultValue a new id for each call
    */
   readonly id?: string
 }
@@ -174,7 +178,7 @@ function perhapsSent(
     indexes: which.map(([index]) => index),
   }
   return new OutcomeUnknownError(
-    `${which.length} perhaps not sent to topic "${topic}"; send again with the same id: ${errorMessage(cause)}`,
+    `${which.length} of the messages for topic "${topic}" may not have been stored; send again with the same id: ${errorMessage(cause)}`,
     { cause, details },
   )
 }

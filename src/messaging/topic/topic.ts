@@ -26,7 +26,8 @@ import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { senders } from '../dispatch/senders.ts'
 import { type NameIfChanged, type Payloads, payloadsOf } from '../queue/payloads.ts'
-import { checkGroup, type Group, type GroupOptions, groupPart } from './group.ts'
+import type { GroupOptions } from './contract.ts'
+import { checkGroup, type Group, groupPart } from './group.ts'
 import { type OpenedLog, openedLog } from './opened-log.ts'
 import {
   type EntryOptions,
@@ -38,17 +39,20 @@ import {
 export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
   /**
    * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
-   * the codec leaves the partition of such a message to other processes. Default: payloads travel as JSON.
+   * the codec leaves the partition of such a message to other processes.
+   * @defaultValue plain JSON
    */
   readonly codec?: Codec
   /**
-   * How long is a message kept at least? A group that comes later misses it. 1_000 to 315_576_000_000. Default: as the
-   * topic is; 604_800_000 (7 days) for a new one.
+   * Retention: how long a message is kept at least, whether or not groups have read it. 1_000 to 315_576_000_000 (10
+   * years).
+   * @defaultValue the topic's stored setting, or 604_800_000 (7 days) for a new topic
    */
   readonly retainMs?: number
   /**
-   * Messages of a group are handled in as many lines as this, so no more than that at the same time. It cannot be
-   * changed later. 1 to 1_000. Default: as the topic is; 16 for a new one.
+   * The number of partitions, which is the most messages that one group handles at the same time. It cannot be changed
+   * later. 1 to 1_000.
+   * @defaultValue the topic's stored setting, or 16 for a new topic
    */
   readonly partitions?: number
 }
@@ -56,17 +60,14 @@ export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payloa
 /** `Payload` is what handlers get; `Input` is what `send` takes. */
 export interface Topic<Payload, Input = Payload> {
   readonly name: string
-  /**
-   * Stores one message for all groups. What fails with `outcome-unknown` may be stored: send it again with the same
-   * `id`, and each group handles it once.
-   */
+  /** Stores one message for all groups. After `outcome-unknown` it may be stored: send it again with the same `id`. */
   send(payload: Input, options?: EntryOptions): Promise<{ readonly id: string }>
   /**
-   * Stores 1 to 1_000 messages, in this order. Each stands alone: after `outcome-unknown` send those again that
-   * `details.indexes` names, with the ids in `details.ids`.
+   * Stores 1 to 1_000 messages in order. It is not atomic: after `outcome-unknown`, send again those that
+   * `details.indexes` lists, with the ids in `details.ids`.
    */
   sendAll(messages: readonly EntryToSend<Input>[]): Promise<void>
-  /** Those who share the messages among themselves. Each group gets all of them. */
+  /** Defines a consumer group. Each group gets every message, and the processes of one group share them. */
   group(name: string, options?: GroupOptions): Group<Payload>
 }
 
@@ -103,7 +104,17 @@ const topicNames = optionNames<TopicOptions<unknown>>(
   },
 )
 
-/** Defines a topic whose payload type JSON changes: handlers get a `Date` as a string. Use `codec` to keep it. */
+/**
+ * Defines a publish/subscribe topic. It connects when it is first used.
+ *
+ * Each consumer group gets every message at least once, in FIFO order for each `key`, so handlers must be idempotent.
+ * Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec`.
+ *
+ * @example
+ * const placed = topic<Order>(node, 'order-placed')
+ * placed.group('shipping').consume(ship, { concurrency: 4 })
+ * await placed.send(order, { key: order.customerId })
+ */
 export function topic<Payload = unknown>(
   node: HoldfastNode,
   name: NameIfChanged<NoInfer<Payload>>,
@@ -113,9 +124,15 @@ export function topic<Payload = unknown>(
   },
 ): Topic<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
 /**
- * Defines a publish/subscribe topic: each consumer group gets every message at least once. It connects when it is first used.
+ * Defines a publish/subscribe topic. It connects when it is first used.
  *
- * With a `schema`, `send` takes the schema's input type and handlers get its output type.
+ * Each consumer group gets every message at least once, in FIFO order for each `key`, so handlers must be idempotent. With
+ * a `schema`, `send` takes the schema's input type and handlers get its output type.
+ *
+ * @example
+ * const placed = topic<Order>(node, 'order-placed')
+ * placed.group('shipping').consume(ship, { concurrency: 4 })
+ * await placed.send(order, { key: order.customerId })
  */
 export function topic<Payload = unknown, Input = Payload>(
   node: HoldfastNode,

@@ -17,10 +17,9 @@ import { identityTable } from '../outbox/outbox-table.ts'
 
 export type LocalOutcome = 'committed' | 'rolled-back'
 
-/**
- * `half` names one half message, and so one attempt; names are compared exactly. `at` is a wall clock, for forgetting.
- * The table that a start looks for comes last: a process may die after any of them.
- */
+// `half` names one half message, and so one attempt; names are compared exactly. `at` is a wall clock, used only for cleanup.
+// The table that a start checks for comes last, because a process may crash after any statement.
+/** The `CREATE` statements of transactional messages for each SQL dialect. `holdfast migrate` applies them. */
 export const halfMessageTables: PartTables = {
   postgres: [
     identityTable,
@@ -109,7 +108,9 @@ export async function localOutcome(
   }
   const decided = outcomeIn(await database.run(find(dialect, id)))
   if (decided !== undefined) return decided
-  throw new OutcomeUnknownError(`the evidence of "${id.half}" went while it was read`)
+  throw new OutcomeUnknownError(
+    `the commit marker of message "${id.half}" was deleted while it was being read`,
+  )
 }
 
 /** Once the message is sent and its decision is settled. */

@@ -64,35 +64,38 @@ export interface TransactionalMessageOptions<Payload, Options extends EntryOptio
   /** A queue or a topic of the same node. */
   readonly to: Destination<Payload, Options>
   /**
-   * How long the work may take. Then any process asks your database what became of it, and a transaction that has not
-   * committed cannot do so any more. 1_000 to 86_400_000. Default 60_000.
+   * How long the work may take. After that, any process checks the outcome in your database, and a transaction that has
+   * not called `commit` is rejected. 1_000 to 86_400_000.
+   * @defaultValue 60_000
    */
   readonly timeoutMs?: number
 }
 
 export interface HalfMessage {
   /**
-   * In the transaction that decides, beside your own changes.
-   * @throws {DeadlineExceededError} it took too long, and the message was rolled back: do so, too.
+   * Writes the commit marker in your transaction. The message is sent if that transaction commits.
+   * @throws {DeadlineExceededError} the message was dropped after `timeoutMs`. Roll back your transaction.
    */
   commit<Tx extends Transaction>(tx: Tx): Joined<Tx, void>
 }
 
 export interface TransactionalMessage<Payload, Options extends EntryOptions = SendOptions> {
   /**
-   * Stores the message unseen, then calls `work`. Resolves when that is over. What `work` throws is thrown on, but
-   * if it says that nothing happened although the transaction has committed, its outcome becomes `unknown`.
-   * Each call is an
-   * attempt of its own: with the same `id` the message counts once, and `work` runs again.
+   * Stores a half message, calls `work`, and sends the message if `work` committed a transaction with
+   * `message.commit(tx)`. An error from `work` is rethrown; if the transaction may have committed, its outcome is
+   * `unknown`. A repeated call with the same `id` runs `work` again, and the destination deduplicates the message.
    */
   send(
     payload: Payload,
     work: (message: HalfMessage) => unknown,
     options: SentLater<Options> & { readonly id: string },
   ): Promise<void>
-  /** Committed, but never taken by the queue or topic: a payload that a newer schema rejects, for example. */
+  /** Lists committed messages that the queue or topic rejected permanently, for example because of a newer schema. */
   deadLetters(page?: Page): AsyncIterable<ParkedMessage>
-  /** Sends dead letters again. @returns how many there were. */
+  /**
+   * Sends dead letters again.
+   * @returns how many were moved.
+   */
   redrive(ids: readonly string[] | 'all'): Promise<number>
 }
 
@@ -106,7 +109,20 @@ const definitionNames = optionNames<TransactionalMessageOptions<unknown>>(
   { queue: 'to', topic: 'to' },
 )
 
-/** Defines a sender of transactional messages. Opens nothing; processes that have started do the check-back. */
+/**
+ * Defines a sender of transactional messages (half messages with a check-back).
+ *
+ * The message is stored before your transaction begins, and is delivered at least once if and only if that commits. There
+ * is no order. Prefer `outbox`, unless your database should not hold the payloads.
+ *
+ * @example
+ * const paid = transactionalMessage(node, 'order-paid', { to: queue<Order>(node, 'orders') })
+ * await paid.send(order, async (message) => {
+ *   await tx.query('UPDATE orders SET paid = true WHERE id = $1', [order.id])
+ *   await message.commit(tx)
+ *   await tx.query('COMMIT')
+ * }, { id: order.id })
+ */
 export function transactionalMessage<Payload, Options extends EntryOptions = SendOptions>(
   node: HoldfastNode,
   name: string,
@@ -225,7 +241,7 @@ function sender(
     }
     if ((await conclude(opened, half, state)) !== 'rolled-back') return
     throw new InvalidArgumentError(
-      `the work of "${name}" returned and no transaction with message.commit(tx) had committed, so "${state.id}" is not sent; to send nothing, throw`,
+      `the work of "${name}" returned without committing a transaction with message.commit(tx), so message "${state.id}" is not sent; to send nothing, throw`,
     )
   }
 
@@ -282,7 +298,7 @@ function sender(
 
 function otherDatabase(name: string): ConfigurationError {
   return new ConfigurationError(
-    `tx belongs to another database than the node, where the check-back of "${name}" would find nothing; name yours: ` +
+    `tx belongs to another database than the node, where the check-back of "${name}" would find nothing; give the node your database: ` +
       'holdfast({ database: postgres(pool) })',
   )
 }
@@ -290,6 +306,6 @@ function otherDatabase(name: string): ConfigurationError {
 function tooLate(name: string, id: string): DeadlineExceededError {
   return new DeadlineExceededError(
     'not-applied',
-    `message "${id}" of "${name}" was rolled back, since its transaction took longer than timeoutMs; roll it back, too`,
+    `message "${id}" of "${name}" was dropped because its transaction took longer than timeoutMs; roll back the transaction`,
   )
 }

@@ -14,14 +14,16 @@ export function requireUrl(to: string, allow: readonly string[]): void {
   const url = URL.canParse(to) ? new URL(to) : undefined
   const isHttp = url?.protocol === 'https:' || url?.protocol === 'http:'
   if (url === undefined || !isHttp || url.username !== '' || url.password !== '') {
-    throw new InvalidArgumentError(`to is ${shownValue(to)}; expected an https: URL without a user`)
+    throw new InvalidArgumentError(
+      `to is ${shownValue(to)}; expected an https: URL without a user name or password`,
+    )
   }
   const address = literalAddress(url)
   const isPlain = url.protocol === 'http:' && allow.length === 0
   const isLocal = /(^|\.)localhost\.?$/.test(url.hostname)
   if (!isPlain && !isLocal && (address === undefined || mayReach(url, address, allow))) return
   throw new InvalidArgumentError(
-    `to leads to ${url.host}, which is private or not over https:; expected a public https: URL, or its address and port in \`allow\``,
+    `to points to ${url.host}, which is a private address or does not use https:; expected a public https: URL, or its address and port in \`allow\``,
   )
 }
 
@@ -30,7 +32,7 @@ export function requireWebhookId(id: string): void {
   requireText('id', id, 200)
   if (/^[!-~]+$/.test(id) && !id.includes('.')) return
   throw new InvalidArgumentError(
-    `id is ${shownValue(id)}; expected visible ASCII without a full stop: it travels in a header`,
+    `id is ${shownValue(id)}; expected visible ASCII without a full stop, because it is sent in a header`,
   )
 }
 

@@ -113,7 +113,7 @@ async function resolved(
   if (found.length > 0) return found
   const failed = answers.find((answer) => answer.status === 'rejected')
   throw new UnavailableError(
-    failed === undefined ? `there is no address of ${name}` : `no name server could say ${name}`,
+    failed === undefined ? `${name} has no DNS address record` : `the DNS lookup of ${name} failed`,
     { cause: failed?.reason },
   )
 }

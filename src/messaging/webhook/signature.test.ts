@@ -44,7 +44,7 @@ it('BN-2: another body, id, time or secret is refused, and so is what is older t
 
 it('a secret that is none is refused, and not shown', async () => {
   const sending = verifyWebhook(request({}), { secrets: ['hunter2'] })
-  await expect(sending).rejects.toThrow(/no secret at 0/)
+  await expect(sending).rejects.toThrow(/no valid secret at index 0/)
   await expect(sending).rejects.not.toThrow(/hunter2/)
 })
 

@@ -9,7 +9,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireList } from '../../ports/arguments.ts'
 
 export interface ReceivedWebhook {
-  /** The same for every attempt: note it in an inbox. */
+  /** The same in every attempt. Deduplicate by it, for example with an inbox. */
   readonly id: string
   /** When this attempt was signed. */
   readonly sentAt: Date
@@ -20,7 +20,7 @@ export interface ReceivedWebhook {
 /** A `Request`, or the part of it that is needed. */
 export interface WebhookRequest {
   readonly headers: Pick<Headers, 'get'>
-  /** The body as it came: a server that has parsed it must keep the text. */
+  /** The raw body. A server that parses bodies must keep the original text. */
   text(): Promise<string>
 }
 
@@ -34,7 +34,7 @@ export function requireSecrets(subject: string, secrets: readonly string[]): voi
   for (const [index, secret] of secrets.entries()) {
     if (typeof secret === 'string' && secretForm.test(secret) && isBase64(secret)) continue
     throw new InvalidArgumentError(
-      `${subject} have no secret at ${index}; expected whsec_ and 24 to 64 random bytes in base64`,
+      `${subject} have no valid secret at index ${index}; expected whsec_ and 24 to 64 random bytes in base64`,
     )
   }
 }
@@ -62,16 +62,24 @@ export function signedHeaders(
 }
 
 /**
- * For receivers: who sent it, and is it fresh? A repeat within five minutes passes, and so does each attempt of the
- * sender: let it take effect once per `id`.
- * @throws {InvalidArgumentError} none of the secrets signed it, or more than five minutes ago. Answer 400 or 401.
+ * Verifies the Standard Webhooks signature and timestamp of a received request.
+ *
+ * Retries, and replays within five minutes, pass too, so deduplicate by `id`.
+ * @throws {InvalidArgumentError} none of the secrets signed it, or its timestamp is off by more than five minutes. Answer
+ * 400 or 401.
+ *
+ * @example
+ * declare const request: Request
+ * const { id, body } = await verifyWebhook(request, { secrets: [process.env.WEBHOOK_SECRET ?? ''] })
  */
 export async function verifyWebhook(
   request: WebhookRequest,
   options: { readonly secrets: readonly string[] },
 ): Promise<ReceivedWebhook> {
   if (typeof request?.headers?.get !== 'function' || typeof request.text !== 'function') {
-    throw new InvalidArgumentError('request is no Request; expected its headers and text()')
+    throw new InvalidArgumentError(
+      'request is not a Request; expected an object with headers.get() and text()',
+    )
   }
   requireGiven('options', options)
   const { secrets } = options
@@ -93,7 +101,7 @@ export async function verifyWebhook(
       failure = error
     }
   }
-  throw new InvalidArgumentError(`the webhook is not genuine: ${errorMessage(failure)}`, {
+  throw new InvalidArgumentError(`the webhook failed verification: ${errorMessage(failure)}`, {
     cause: failure,
   })
 }

@@ -45,18 +45,30 @@ import { type WebhookEnd, webhookKind } from './worker.ts'
 export interface WebhookOptions<Payload, Input = unknown> {
   /** Validates the payload as given to `send`, which takes the schema's input type. It is sent as given, as JSON. */
   readonly schema?: SchemaOption<Payload, Input>
-  /** Of the payload's definition; receivers find it in the body. 1 to 1_000_000. Default 1. */
+  /**
+   * The version of the payload, which receivers find in the body. 1 to 1_000_000.
+   * @defaultValue 1
+   */
   readonly version?: number
   /**
-   * 1 to 10 of `whsec_` and 24 to 64 random bytes in base64. Each signs: put a new one first, and take the old one away
-   * once all receivers have the new one.
+   * 1 to 10 signing secrets, each `whsec_` and 24 to 64 random bytes in base64. Every secret signs each request. To
+   * rotate, add the new one, and remove the old one when all receivers have the new one.
    */
   readonly secrets: readonly string[]
-  /** How long to try, all attempts together. 1_000 to 2_592_000_000 (30 days). Default 259_200_000 (3 days). */
+  /**
+   * How long to keep retrying, counted from `send`. 1_000 to 2_592_000_000 (30 days).
+   * @defaultValue 259_200_000 (3 days)
+   */
   readonly timeoutMs?: number
-  /** How long is an ended one remembered? After that its id is sent again. 1_000 to 7 days, the default. */
+  /**
+   * How long a finished webhook is kept for `find` and for deduplication. 1_000 to 604_800_000.
+   * @defaultValue 604_800_000 (7 days)
+   */
   readonly retainMs?: number
-  /** Private addresses that may be reached, also over `http:`: `10.0.0.5:8080`. Default: none. */
+  /**
+   * 1 to 100 private addresses that may be reached, also over `http:`, such as `10.0.0.5:8080`.
+   * @defaultValue none
+   */
   readonly allow?: readonly string[]
 }
 
@@ -75,17 +87,20 @@ export interface GivenUpWebhook {
 
 export interface Webhook<Payload> {
   /**
-   * Stores it; it leaves at once, if a started node has room. The body is `{ type, version, timestamp, data }`, with the
-   * name as `type` and the payload as `data`.
-   * @throws {InvalidArgumentError} `to` leads to a private address.
-   * @throws {KeyReusedError} the id came before with another payload or receiver.
+   * Stores the webhook for delivery by a started node. The body is `{ type, version, timestamp, data }`, with the name as
+   * `type` and the payload as `data`.
+   * @throws {InvalidArgumentError} `to` is not a public `https:` URL, and `allow` does not list it.
+   * @throws {KeyReusedError} the id was used with another payload or receiver.
    */
   send(payload: Payload, options: { readonly to: string; readonly id: string }): Promise<void>
-  /** `undefined`: never sent, or forgotten `retainMs` after its end. */
+  /** Gives the delivery status, or `undefined` if the id is unknown or its `retainMs` has passed. */
   find(id: string): Promise<WebhookView | undefined>
-  /** Those that were given up. */
+  /** Lists the webhooks that were given up in the last 30 days. */
   deadLetters(page?: Page): AsyncIterable<GivenUpWebhook>
-  /** Begins those again that were given up, with all their time. @returns how many there were. */
+  /**
+   * Restarts webhooks that were given up, with a new `timeoutMs`.
+   * @returns how many were restarted.
+   */
   redrive(ids: readonly string[] | 'all'): Promise<number>
 }
 
@@ -100,7 +115,16 @@ const sendNames = optionNames<{ to: string; id: string }>(
 const bodyLengthMax = 262_144
 const defaultTimeoutMs = 259_200_000
 
-/** Defines a webhook. Opens nothing; processes that have started send what is due. */
+/**
+ * Defines an outgoing webhook: a signed HTTP POST (Standard Webhooks) that is retried for days.
+ *
+ * Delivery is at least once and unordered. Requests never go to a private address outside `allow`, and redirects are not
+ * followed.
+ *
+ * @example
+ * const shipped = webhook<Order>(node, 'order-shipped', { secrets: [process.env.WEBHOOK_SECRET ?? ''] })
+ * await shipped.send(order, { to: 'https://partner.example/hooks', id: order.id })
+ */
 export function webhook<Payload = unknown, Input = Payload>(
   node: HoldfastNode,
   name: string,

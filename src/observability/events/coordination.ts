@@ -22,9 +22,9 @@ export const leases: Section = {
   ),
   scheduledRunEnded: debug('{name}: the run of {due} ended'),
   scheduledRunRepeated: warn(
-    '{name}: the process that ran {due} has died; it runs again here, under the same id',
+    '{name}: the run of {due} was interrupted; this process repeats it with the same id',
   ),
-  scheduledRunFailed: error('{name}: the run {id} failed[: {error}]; the next runs when it is due'),
+  scheduledRunFailed: error('{name}: the run {id} failed[: {error}]; it is not retried'),
   scheduledRunGivenUp: error(
     '{name}: the run {id} is given up after {crashes} crashes; later due times run',
   ),
@@ -34,8 +34,6 @@ export const leases: Section = {
   scheduleChanged: info(
     '{name}: the schedule is {cron} in {timeZone} from now on; it was {before}',
   ),
-  scheduleDelayed: warn(
-    '{name}: the schedule could not be read or written[: {error}]; tried again soon',
-  ),
+  scheduleDelayed: warn('{name}: the schedule could not be read or written[: {error}]; retrying'),
   candidacyFailed: warn('{name}: could not take part in the election[: {error}]; retrying'),
 }

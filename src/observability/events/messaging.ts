@@ -10,15 +10,13 @@ export const messages: Section = {
     ),
     except: { field: 'next', value: 'dead letter', level: 'error' },
   },
-  deliveryLost: warn(
-    '{queue}: the right to work on message {id} was lost[: {error}]; it is delivered again',
-  ),
+  deliveryLost: warn('{queue}: the lease on message {id} was lost[: {error}]; it is redelivered'),
   settlementLost: warn(
-    '{queue}: message {id} was finished, but no longer held; it is delivered again',
+    '{queue}: message {id} was handled after its lease was lost; it is redelivered',
   ),
-  settlementFailed: error('{queue}: message {id} could not be settled[: {error}]'),
+  settlementFailed: error('{queue}: the result of message {id} could not be stored[: {error}]'),
   messageVersionUnknown: info(
-    '{queue}: message {id} has a version or a secret that this process does not know; left to others[; {next}]',
+    '{queue}: message {id} has a version or a secret that this process does not know; it is left for other consumers[; {next}]',
   ),
   messageNeedsCodec: warn(
     '{queue}: message {id} was sent with a codec, and this process has none; set the same codec here[; {next}]',
@@ -27,22 +25,22 @@ export const messages: Section = {
     '{queue}: its store cannot be opened, so nothing is consumed[: {error}][; {next}]',
   ),
   queuesComposed: info(
-    'the engine of the queues lacks {added}; added over records, for {writes} small writes for each message with an id',
+    'the engine of the queues lacks {added}; Holdfast emulates this with records, at {writes} small writes for each message with an id',
   ),
   logsComposed: info(
-    'the broker keeps the entries of topics; {added} are in records, which all processes must share, for a read and a small write for each commit',
+    'the broker stores the messages of topics; {added} are in records, which all processes must share, at a read and a small write for each commit',
   ),
-  claimFailed: warn('{queue}: could not ask for messages[: {error}][; {next}]'),
-  workDropped: error('{queue}: the queue is full, the oldest went: {dropped} × {what}'),
+  claimFailed: warn('{queue}: could not fetch messages[: {error}][; {next}]'),
+  workDropped: error('{queue}: the queue is full, so the oldest were dropped: {dropped} × {what}'),
   partitionDelayed: warn(
     '{group}: a store did not answer, so partition {partition} waits[: {error}][; {next}]',
   ),
   entriesMissed: error(
-    '{group}: messages of partition {partition} were removed before the group had read them; keep them longer or add processes',
+    '{group}: messages of partition {partition} were removed before the group had read them; raise retainMs or add consumers',
   ),
   positionLost: warn('{name}: another reader took over from this position; this one stops'),
   positionFlushFailed: warn(
-    '{name}: the position could not be stored[: {error}]; after a crash more is read again',
+    '{name}: the position could not be stored[: {error}]; more will be reprocessed after a crash',
   ),
 }
 
@@ -51,32 +49,34 @@ export const outboxes: Section = {
     'outbox {outbox}: messages could not be relayed[: {error}][; {next}]; they stay in the database',
   ),
   outboxStreamStarted: info('outbox {outbox}: follows commits by logical decoding'),
-  outboxStreamLost: warn('outbox {outbox}: no stream[: {error}][; {next}]; it reads its table'),
+  outboxStreamLost: warn(
+    'outbox {outbox}: the commit stream is unavailable[: {error}][; {next}]; the relay polls the table',
+  ),
   outboxBlocked: warn(
-    'outbox {outbox}: {to} did not take a message[: {error}][; {next}]; the others go on',
+    'outbox {outbox}: {to} did not accept a message[: {error}][; {next}]; other destinations continue',
   ),
   outboxMessageParked: error(
-    'outbox {outbox}: {to} will never take message {id}[: {error}]; it is a dead letter of the outbox',
+    'outbox {outbox}: {to} permanently rejected message {id}[: {error}]; it is a dead letter of the outbox',
   ),
   cancelledMessageSkipped: info(
     '{queue}: message {id} is not relayed again, because it was cancelled after it was written',
   ),
-  inboxNotForgotten: warn('inbox {inbox}: old ids could not be forgotten[: {error}][; {next}]'),
+  inboxNotForgotten: warn('inbox {inbox}: expired ids could not be deleted[: {error}][; {next}]'),
 }
 
 export const notifications: Section = {
-  webhookDelivered: debug('{webhook}: {to} has {id}[ on attempt {attempt}]'),
+  webhookDelivered: debug('{webhook}: {id} was delivered to {to}[ on attempt {attempt}]'),
   webhookFailed: warn(
     '{webhook}: {id} did not reach {to}[ on attempt {attempt}][: {error}][; {next}]',
   ),
   webhookGivenUp: error(
-    '{webhook}: {id} was given up[ after {attempt} attempts][: {error}]; `redrive` begins it again',
+    '{webhook}: {id} was given up[ after {attempt} attempts][: {error}]; `redrive` restarts it',
   ),
   halfMessageDelayed: warn(
-    '{name}: message {id} is not decided or not sent yet[: {error}][; {next}]',
+    '{name}: message {id} could not be checked or sent yet[: {error}][; {next}]',
   ),
   halfMessageRolledBack: info('{name}: message {id} was rolled back with its transaction'),
   halfMessageParked: error(
-    '{name}: {to} will never take message {id}[: {error}]; `redrive` tries again',
+    '{name}: {to} permanently rejected message {id}[: {error}]; `redrive` tries again',
   ),
 }

@@ -1,0 +1,42 @@
+/**
+ * The types that the files of a consumer group share.
+ */
+
+import type { StoredEntry } from '../../ports/log-store.ts'
+import type { Page, Running } from '../../ports/node.ts'
+import type { ConsumeOptions, KnownOptions } from '../queue/consume-options.ts'
+import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
+import type { Handler } from '../queue/handler.ts'
+import type { Payloads } from '../queue/payloads.ts'
+import type { OpenedLog } from './opened-log.ts'
+
+export interface GroupOptions {
+  /**
+   * Where a new group starts reading; a `Date` replays from that time. An existing group continues at its checkpoint.
+   * @defaultValue 'oldest'
+   */
+  readonly start?: 'oldest' | 'newest' | Date
+}
+
+export interface GroupDefinition<Payload> extends GroupOptions {
+  readonly log: OpenedLog
+  readonly payloads: Payloads<Payload>
+  readonly name: string
+  /** `TOPIC.GROUP`: for events and for what is stored. */
+  readonly label: string
+}
+
+export interface DeadQueue<Payload> {
+  /** Stores it; a repeat within ten minutes is stored once. */
+  bury(entry: StoredEntry, reason: string, attempts: number): Promise<void>
+  consume(handler: Handler<Payload>, options: ConsumeOptions): Running
+  letters(page?: Page): AsyncIterable<DeadLetter>
+  redrive(which: Redriven, pace?: RedriveOptions): Promise<number>
+  count(): Promise<number>
+}
+
+export interface GroupPlan<Payload> extends GroupDefinition<Payload>, KnownOptions {
+  readonly concurrency: number
+  readonly handler: Handler<Payload>
+  readonly dead: DeadQueue<Payload>
+}
