@@ -39,7 +39,8 @@ it('BN-2: another body, id, time or secret is refused, and so is what is older t
     request(signedHeaders(secrets, 'order-7', nowMs - 301_000, body)),
     request({}),
   ]
-  for (const one of wrong) await expect(verifyWebhook(one, { secrets })).rejects.toThrow(/genuine/)
+  for (const one of wrong)
+    await expect(verifyWebhook(one, { secrets })).rejects.toThrow(/failed verification/)
 })
 
 it('a secret that is none is refused, and not shown', async () => {
