@@ -122,7 +122,7 @@ const ttlMs = 10_000
  * `database` must be the one that your transactions use.
  *
  * @example
- * const orders = queue<Order>(node, 'orders')
+ * const orders = queue<{ sku: string }>(node, 'orders')
  * const events = outbox(node, 'events')
  * await tx.query('INSERT INTO orders (id) VALUES ($1)', [order.id])
  * await events.send(tx, orders, order, { key: order.customerId })

@@ -144,8 +144,8 @@ const queueNames = optionNames<QueueOptions<unknown>>(
  * handlers must be idempotent. Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec`.
  *
  * @example
- * const orders = queue<Order>(node, 'orders')
- * orders.consume(ship, { concurrency: 16 })
+ * const orders = queue<{ sku: string }>(node, 'orders')
+ * orders.consume(({ sku }) => console.log(sku), { concurrency: 16 })
  * await orders.send(order, { id: order.id })
  */
 export function queue<Payload = unknown>(
@@ -163,8 +163,8 @@ export function queue<Payload = unknown>(
  * handlers must be idempotent. With a `schema`, `send` takes the schema's input type and handlers get its output type.
  *
  * @example
- * const orders = queue<Order>(node, 'orders')
- * orders.consume(ship, { concurrency: 16 })
+ * const orders = queue<{ sku: string }>(node, 'orders')
+ * orders.consume(({ sku }) => console.log(sku), { concurrency: 16 })
  * await orders.send(order, { id: order.id })
  */
 export function queue<Payload = unknown, Input = Payload>(

@@ -111,8 +111,8 @@ const topicNames = optionNames<TopicOptions<unknown>>(
  * Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec`.
  *
  * @example
- * const placed = topic<Order>(node, 'order-placed')
- * placed.group('shipping').consume(ship, { concurrency: 4 })
+ * const placed = topic<{ sku: string }>(node, 'order-placed')
+ * placed.group('shipping').consume(({ sku }) => console.log(sku), { concurrency: 4 })
  * await placed.send(order, { key: order.customerId })
  */
 export function topic<Payload = unknown>(
@@ -130,8 +130,8 @@ export function topic<Payload = unknown>(
  * a `schema`, `send` takes the schema's input type and handlers get its output type.
  *
  * @example
- * const placed = topic<Order>(node, 'order-placed')
- * placed.group('shipping').consume(ship, { concurrency: 4 })
+ * const placed = topic<{ sku: string }>(node, 'order-placed')
+ * placed.group('shipping').consume(({ sku }) => console.log(sku), { concurrency: 4 })
  * await placed.send(order, { key: order.customerId })
  */
 export function topic<Payload = unknown, Input = Payload>(

@@ -116,7 +116,7 @@ const definitionNames = optionNames<TransactionalMessageOptions<unknown>>(
  * is no order. Prefer `outbox`, unless your database should not hold the payloads.
  *
  * @example
- * const paid = transactionalMessage(node, 'order-paid', { to: queue<Order>(node, 'orders') })
+ * const paid = transactionalMessage(node, 'order-paid', { to: queue<{ sku: string }>(node, 'orders') })
  * await paid.send(order, async (message) => {
  *   await tx.query('UPDATE orders SET paid = true WHERE id = $1', [order.id])
  *   await message.commit(tx)

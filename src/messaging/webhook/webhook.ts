@@ -122,7 +122,7 @@ const defaultTimeoutMs = 259_200_000
  * followed.
  *
  * @example
- * const shipped = webhook<Order>(node, 'order-shipped', { secrets: [process.env.WEBHOOK_SECRET ?? ''] })
+ * const shipped = webhook<{ sku: string }>(node, 'order-shipped', { secrets: [process.env.WEBHOOK_SECRET ?? ''] })
  * await shipped.send(order, { to: 'https://partner.example/hooks', id: order.id })
  */
 export function webhook<Payload = unknown, Input = Payload>(
