@@ -13,7 +13,10 @@
 
 import { redact } from './errors/redact.ts'
 
-/** Did the operation take effect? See the top of this file. */
+/**
+ * Whether a failed operation took effect. `not-applied`: it did not, and retrying is safe. `unknown`: it may have, so
+ * retry only with the same id. `invalid`: it cannot succeed until the arguments, configuration or data change.
+ */
 export type Outcome = 'not-applied' | 'unknown' | 'invalid'
 
 export interface ErrorOptions {
@@ -60,7 +63,7 @@ function inherits(value: unknown, base: typeof HoldfastError): boolean {
   return Function.prototype[Symbol.hasInstance].call(base, value)
 }
 
-/** Is this an error of Holdfast, even of another copy of the package? */
+/** Tests whether a value is a Holdfast error, also one from another copy of the package. */
 export function isHoldfastError(error: unknown): error is HoldfastError {
   try {
     return typeof error === 'object' && error !== null && brand in error
@@ -70,8 +73,8 @@ export function isHoldfastError(error: unknown): error is HoldfastError {
 }
 
 /**
- * What an error says about the operation that threw it. An error that is not ours says nothing, and
- * nothing is `unknown`.
+ * Returns whether the operation that threw this error took effect. It is `unknown` for any error that is not from
+ * Holdfast.
  */
 export function outcomeOf(error: unknown): Outcome {
   return isHoldfastError(error) ? error.outcome : 'unknown'
@@ -93,7 +96,7 @@ export class SchemaMismatchError extends HoldfastError {
   }
 }
 
-/** The chosen driver cannot keep a promise that the feature needs. Thrown at start, by name. */
+/** The driver cannot give a guarantee that the feature needs. Choose another engine for that port. */
 export class CapabilityMissingError extends HoldfastError {
   constructor(message: string, options?: ErrorOptions) {
     super('capability-missing', 'invalid', message, options)
@@ -121,7 +124,7 @@ export class FormatTooNewError extends HoldfastError {
   }
 }
 
-/** An idempotency key or operation id came again with other content. */
+/** An idempotency key or operation id was used again with different content. */
 export class KeyReusedError extends HoldfastError {
   constructor(message: string, options?: ErrorOptions) {
     super('id-reused', 'invalid', message, options)
@@ -165,26 +168,31 @@ export class ClosedError extends HoldfastError {
   }
 }
 
-/** The right (lock, leadership, ownership) is gone. Stop the protected work; old tokens are refused. */
+/** The lease (a lock, leadership or ownership) was lost. Stop the protected work; fences refuse the old token. */
 export class LeaseLostError extends HoldfastError {
   constructor(message: string, options?: ErrorOptions) {
     super('lease-lost', 'not-applied', message, options)
   }
 }
 
-/** The business says no: sold out, card declined. It is an answer, not a fault, so nobody tries it again. */
+/** The application's answer "no", such as sold out or card declined. It is not a fault, and is not retried. */
 export class Refusal extends HoldfastError {
   constructor(reason: string, options?: ErrorOptions) {
     super('refused', 'not-applied', reason, options)
   }
 }
 
-/** `return refuse('sold out')` and `throw refuse('sold out')` mean the same. */
+/**
+ * Creates a refusal: the application's answer "no", which is not retried. Return or throw it, and only before your
+ * function has had an effect.
+ * @example
+ * if (order.cents > 100_000) throw refuse('over the limit', { limitCents: 100_000 })
+ */
 export function refuse(reason: string, details: Readonly<Record<string, unknown>> = {}): Refusal {
   return new Refusal(reason, { details })
 }
 
-/** Also of another copy of the package, and of another process. */
+/** Tests whether a value is a refusal, also one from another process or another copy of the package. */
 export function isRefusal(value: unknown): value is Refusal {
   // `saga-refused` is the code of the deprecated `refuse` of `holdfast/transactions`.
   return isHoldfastError(value) && (value.code === 'refused' || value.code === 'saga-refused')
@@ -192,7 +200,7 @@ export function isRefusal(value: unknown): value is Refusal {
 
 // ── unknown: it may have happened ──────────────────────────────────────────────────────────────────
 
-/** The request left and no answer came. */
+/** The request was sent and no response arrived, so it may have taken effect. */
 export class OutcomeUnknownError extends HoldfastError {
   constructor(message: string, options?: ErrorOptions) {
     super('outcome-unknown', 'unknown', message, options)

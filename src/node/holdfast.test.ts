@@ -175,7 +175,9 @@ describe('a node', () => {
     'names are for code: the 1,001st of a kind is refused',
     withNode(async ({ node }) => {
       for (let index = 0; index < 1_000; index++) lock(node, `invoice-${index}`, { ttlMs: 1_000 })
-      expect(() => lock(node, 'one-more', { ttlMs: 1_000 })).toThrow('keys are for data')
+      expect(() => lock(node, 'one-more', { ttlMs: 1_000 })).toThrow(
+        'exceeds the limit of 1000 names',
+      )
     }),
   )
 
@@ -232,8 +234,8 @@ describe('a node', () => {
     [null, 'holdfast() got null'],
     [{}, 'namespace is'],
     [{ namespace: ' ' }, 'namespace is'],
-    [{ namespace: 'shop', leases: 'redis' }, 'leases is no driver'],
-    [{ namespace: 'shop', observe: console }, 'observe is no list'],
+    [{ namespace: 'shop', leases: 'redis' }, 'leases is not a driver'],
+    [{ namespace: 'shop', observe: console }, 'observe is not a list'],
     [{ namespace: 'shop', process: '' }, 'process is'],
   ])('bad options %# say what was expected', (options, message) => {
     expect(() => holdfast(options as never)).toThrow(message)

@@ -30,7 +30,14 @@ import { offerProfiles } from './profile-commands.ts'
 const forgottenMs = 10_000
 const hourMs = 3_600_000
 
-/** Makes a node. Opens nothing: a port opens when a feature first needs it, or at `start()`. */
+/**
+ * Creates a node, which every feature takes as its first argument. Create one for each process. It opens no connection
+ * until a feature needs one, or until `start()`.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', otherwise: postgres('postgres://localhost:5432/shop') })
+ * process.once('SIGTERM', () => shop.stop({ drainMs: 20_000 }))
+ * await shop.start()
+ */
 export function holdfast(options: HoldfastOptions): HoldfastNode {
   checkOptions(options)
   const { namespace, listen = '127.0.0.1:0', advertise, strict } = options
@@ -93,7 +100,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
       return made
     },
     async start() {
-      if (stopping !== undefined) throw new ClosedError('the node was stopped; make a new one')
+      if (stopping !== undefined) throw new ClosedError('the node was stopped; create a new one')
       reminder.cancel()
       await parts.start()
       if (stopping !== undefined) return

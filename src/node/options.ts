@@ -14,17 +14,32 @@ import { type MutualTls, requireLoopback, requireTls } from '../runtime/tls/cred
 import { requireSecrets } from './encryption/keyring.ts'
 
 export interface HoldfastOptions extends PortDrivers {
-  /** Whose keys these are: prefixes every key on every engine. 1 to 100 characters. */
+  /**
+   * Prefixes every key on every engine, 1 to 100 characters. Processes with the same namespace and engine share their
+   * state.
+   */
   readonly namespace: string
-  /** Serves every port that is not named. Default: one SQLite file; in production it must be named. */
+  /**
+   * The driver for every port that is not named. The default is refused when `NODE_ENV` is `production`.
+   * @defaultValue the SQLite file `.holdfast/<namespace>.db`
+   */
   readonly otherwise?: Driver<never>
-  /** Name of this process, stable over restarts: `order-1`. Default: made from the host name and the process id. */
+  /**
+   * Names this process in logs and in the console, 1 to 200 characters. Prefer a name that is stable across restarts.
+   * @defaultValue the host name and process id
+   */
   readonly process?: string
-  /** The release that this process runs: `2.4.0`. Its services are registered with it, for `rollout`. */
+  /** The version of your application, 1 to 200 characters. Services are registered with it, for `rollout`. */
   readonly release?: string
-  /** Where services listen. Default `127.0.0.1:0`: this machine only, any free port. */
+  /**
+   * The `host:port` on which services listen. Any address but loopback needs `tls`.
+   * @defaultValue '127.0.0.1:0'
+   */
   readonly listen?: string
-  /** The address that others are told: `10.0.0.5:7000`. Default: where this process listens. */
+  /**
+   * The `host:port` that other processes connect to.
+   * @defaultValue the listening address
+   */
   readonly advertise?: string
   /**
    * Mutual TLS between nodes. The first name in the certificate is the caller's name, and a server's certificate names each
@@ -37,16 +52,20 @@ export interface HoldfastOptions extends PortDrivers {
    */
   readonly secrets?: readonly string[] | undefined
   /**
-   * Who hears what happens. Default: warnings and errors as lines on standard error. `[]` is silence. Each
-   * may leave out the methods that it does not care for.
+   * Receives events, spans and metrics. An observer may omit methods. `[]` turns logging off.
+   * @defaultValue warnings, errors and recoveries on standard error
    */
   readonly observe?: readonly Partial<Observer>[]
   /**
-   * Makes likely mistakes errors instead of warnings: an unknown option, a value that JSON would damage, a fallback to the
-   * local file beside a shared engine. Default `false`.
+   * Makes likely mistakes errors instead of warnings: an unknown option, a value that JSON would damage, or a fallback
+   * to the local file beside a shared engine.
+   * @defaultValue false
    */
   readonly strict?: boolean
-  /** For the simulator and for tests. Default: Node's. */
+  /**
+   * Clocks, network and disk, for the simulator and for tests.
+   * @defaultValue the Node.js runtime
+   */
   readonly runtime?: Runtime
 }
 
@@ -134,13 +153,15 @@ export function checkOptions(options: HoldfastOptions): void {
     if (driver === undefined) continue
     if (typeof driver?.open === 'function' && typeof driver.offers === 'object') continue
     throw new InvalidArgumentError(
-      `${name} is no driver; expected one of holdfast/drivers/…, for example sqlite('data/shop.db')`,
+      `${name} is not a driver; expected one of holdfast/drivers/…, for example sqlite('data/shop.db')`,
     )
   }
   if (options.strict !== undefined) requireBoolean('strict', options.strict)
   if (options.runtime !== undefined) requireRuntime(options.runtime)
   if (options.observe !== undefined && !Array.isArray(options.observe)) {
-    throw new InvalidArgumentError('observe is no list; expected [logger(pino)], or [] for silence')
+    throw new InvalidArgumentError(
+      'observe is not a list; expected [logger(pino)], or [] for silence',
+    )
   }
   if (options.secrets !== undefined) requireSecrets(options.secrets)
   checkTls(options)

@@ -75,12 +75,12 @@ export function nodeParts(startFailed: (part: string, error: unknown) => void): 
           { details: { kind, name, difference } },
         )
       }
-      if (stopped) throw new ClosedError(`the node was stopped; it takes no ${key}`)
+      if (stopped) throw new ClosedError(`the node was stopped; ${key} can no longer be defined`)
       let sameKind = 0
       for (const entry of entries.values()) sameKind += entry.kind === kind ? 1 : 0
       if (sameKind >= namesMax) {
         throw new LimitExceededError(
-          `${key} would be number ${namesMax + 1}; names are for code, keys are for data`,
+          `${key} exceeds the limit of ${namesMax} names for one kind of feature; use a fixed name, and put values from your data in the key`,
         )
       }
       const part = make()

@@ -143,7 +143,7 @@ function checkFallback(context: DriverContext, options: PortOpenerOptions, port:
   if (shared === undefined) {
     if (!options.production) return
     throw new ConfigurationError(
-      "NODE_ENV is production, and no engine is named. SQLite serves the processes of one machine only, so say where its file is: holdfast({ otherwise: sqlite('data/shop.db') })",
+      "NODE_ENV is production, and no engine is named. SQLite serves the processes of one machine only, so name an engine or the file explicitly: holdfast({ otherwise: sqlite('data/shop.db') })",
     )
   }
   const engine = options[shared]?.name

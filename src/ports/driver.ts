@@ -55,6 +55,10 @@ export interface OutageReports {
   track<Result>(call: Promise<Result>): Promise<Result>
 }
 
+/**
+ * Implements ports on an engine. The ports that it offers are part of its type, so naming it for another port does not
+ * compile.
+ */
 export interface Driver<Offered extends Port> {
   /** For messages: `sqlite`. */
   readonly name: string

@@ -10,51 +10,57 @@ import type { MutualTls } from '../runtime/tls/credentials.ts'
 import type { Encryption } from './data/encryption.ts'
 import type { Port, Stores } from './driver.ts'
 
-/** Whatever lives. */
+/** Something that runs in the background until it is stopped. */
 export interface Running extends AsyncDisposable {
-  /** Aborts when it is over. */
+  /** Aborts when it has stopped. */
   readonly signal: AbortSignal
-  /** Takes nothing new, waits `drainMs` for work in flight, then aborts it. Safe to repeat. */
+  /** Shuts down gracefully: takes no new work, waits up to `drainMs` for work in flight, then aborts it. Idempotent. */
   stop(options?: StopOptions): Promise<void>
 }
 
 export interface StopOptions {
-  /** 0 to 86_400_000. Default 10_000. */
+  /**
+   * How long to wait for work in flight, 0 to 86_400_000.
+   * @defaultValue 10_000
+   */
   readonly drainMs?: number
 }
 
 /** What a feature gives to the node. */
 export interface Part extends Running {
-  /** Opens the ports it needs, checks what they can promise, and begins what runs by itself. */
+  /** Opens the ports that it needs, checks their capabilities, and starts its background work. */
   start?(): Promise<void>
   /**
-   * `source`: takes work from outside, as consumers and services do. `worker`: works off what those began, as sagas
-   * do. Both keep the process alive, and stop in this order. `tool`, the default: serves them and stops last.
+   * Decides the order of shutdown. A `source` takes work from outside, as consumers and services do, and stops first.
+   * A `worker` finishes what sources began, as sagas do. Both keep the process alive. A `tool` serves them and stops
+   * last.
+   * @defaultValue 'tool'
    */
   readonly role?: 'source' | 'worker' | 'tool'
 }
 
-/** A source that an operator can keep from taking new work. What it has in hand is finished. */
+/** A source that an operator can pause. Work in flight is finished. */
 export interface Pausable extends Part {
   pause(isPaused: boolean): void | Promise<void>
 }
 
+/** What `holdfast()` returns. It opens engines, starts and stops features, and emits events. */
 export interface HoldfastNode extends Running {
   readonly namespace: string
   /** The release that this process runs, if it has named one. */
   readonly release?: string | undefined
   /** Whether unknown options and values that JSON would damage are errors instead of warnings. */
   readonly strict?: boolean | undefined
-  /** Opens the ports, checks what the features need, and begins what runs by itself. Safe to repeat. */
+  /** Opens the ports, checks what the features need, and starts background work. Idempotent. */
   start(): Promise<void>
-  /** @returns stops listening. */
+  /** Listens to an event. @returns A function that removes the listener. */
   on<Name extends keyof Events>(name: Name, listener: (event: Events[Name]) => void): () => void
 
   // For features, ours and yours:
 
   /** Clocks, timers, random ids, network and disk. In the simulator a seed drives them. */
   readonly runtime: Runtime
-  /** Tells all that `observe` names. */
+  /** Forwards to every observer in the option `observe`. */
   readonly observer: Observer
   /** For values that a feature stores outside the ports. */
   readonly encryption: Encryption
@@ -93,20 +99,20 @@ export interface HoldfastNode extends Running {
   findPart(kind: string, name: string): Part | undefined
 }
 
-/** Every call that waits takes this. */
+/** The options of every call that waits. */
 export interface Waiting {
   /** Ends the wait. It never undoes what was begun. */
   readonly signal?: AbortSignal
 }
 
-/** Every list. */
+/** The options of every call that lists a page of results. */
 export interface Page extends Waiting {
   readonly after?: string
   /** 1 to 1_000. */
   readonly limit?: number
 }
 
-/** What others change: endpoints, members, leaders. */
+/** State that other processes change, such as endpoints, members or the leader. */
 export interface Observed<State> {
   /** The last known state, without waiting. Filled by `node.start()`. */
   current(): State
@@ -114,7 +120,7 @@ export interface Observed<State> {
   watch(options?: Waiting): AsyncIterable<State>
 }
 
-/** Names are in the past tense. An interface, so that others can add theirs. */
+/** The events of `node.on`, by name. Add your own by declaration merging. */
 export interface Events {
   /** `value` is `NaN` if there was no reading. */
   readonly alertRaised: { readonly name: string; readonly value: number }
@@ -136,7 +142,7 @@ export interface Events {
     readonly reason: string
   }
   readonly primaryChanged: { readonly name: string; readonly from: string; readonly to: string }
-  /** The server cannot follow the primary until it is rewound or copied anew. Only the coordinating process hears it. */
+  /** The server cannot follow the primary until it is rewound or cloned again. Only the coordinating process emits it. */
   readonly serverDiverged: {
     readonly name: string
     readonly server: string

@@ -52,5 +52,5 @@ it.for(blocks.filter(({ isProgram }) => isProgram))('$place runs', async (sample
   const options = { cwd, env, timeout: 60_000, killSignal: 'SIGKILL' } as const
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['program.mjs'], options)
   expect(stdout.split('\n'), stderr).toEqual(expect.arrayContaining([...shown(sample)]))
-  expect(stderr).not.toMatch(/an option is ignored|a value is damaged/)
+  expect(stderr).not.toMatch(/an option is ignored|a value loses data/)
 })

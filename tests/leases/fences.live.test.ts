@@ -38,7 +38,9 @@ engineSuite('redis', 'the fence in Redis', () => {
       await expect(run(newer, ['INCR', 'n'], ['LPUSH', 'cart', 1])).rejects.toMatchObject({
         outcome: 'unknown',
       })
-      await expect(run(newer, ['INCR', 'n'], ['DEL', 'fence'])).rejects.toThrow('expected another')
+      await expect(run(newer, ['INCR', 'n'], ['DEL', 'fence'])).rejects.toThrow(
+        'expected a key other',
+      )
       const onData = fencedCommands(client, { key: 'n', token: newer }, [['DEL', 'cart']])
       await expect(onData).rejects.toMatchObject({ outcome: 'invalid' })
       expect([await client.get('cart'), await client.get('n')]).toEqual(['soap', '3'])

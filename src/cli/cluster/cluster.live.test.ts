@@ -242,7 +242,7 @@ describe('what goes wrong is said in one clear line', () => {
     writeFileSync(wrong, 'another secret of some length, for tests')
     const flags = ['--members', addressOf('m2'), '--secret-file', wrong]
     const { code, stderr } = await run('transfer', 'm4', ...flags)
-    expect([code, stderr]).toEqual([2, expect.stringMatching(/did not let us in/)])
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/rejected our credentials/)])
   })
 
   it('help: every command is named', async () => {

@@ -98,7 +98,7 @@ describe('holdfast doctor', () => {
     truncateSync(cut, 5_000)
     expect(findingOn(cut, 1)).toMatchObject({
       verdict: 'bad',
-      text: expect.stringContaining('it was cut short'),
+      text: expect.stringContaining('it was truncated'),
     })
     expect(findingOn(file, 1)?.verdict).toBe('good')
     expect(doctor(folder)[1]).toMatch(/^bad +".*cut\.db" is damaged/m)

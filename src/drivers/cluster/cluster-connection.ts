@@ -85,7 +85,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
     try {
       await sleep(timers, spreadMs(ms, 0.5, random, 'cluster-retry'), { signal: stopped.signal })
     } catch {
-      throw new ClosedError('the link is closed')
+      throw new ClosedError('the connection to the cluster is closed')
     }
   }
 
@@ -101,7 +101,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
       if (outcomeOf(error) !== 'unknown') throw error
       throw new UnavailableError('no leader answered', { cause: error })
     }
-    throw new LimitExceededError('the cluster has as many client sessions as it may')
+    throw new LimitExceededError('the cluster has reached its limit of client sessions')
   }
 
   async function write(call: string, values: readonly unknown[]): Promise<unknown> {
@@ -128,10 +128,11 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
         numbers.forget(number.session)
         if (doubt !== undefined) throw unknown(call, doubt)
         if (answer.refused === 'too-many-open') {
-          throw new LimitExceededError('too many commands of this client are under way')
+          throw new LimitExceededError('this client has too many commands in flight')
         }
         // Never sent before, so never carried out: once more, under a new session.
-        if (clock.monotonicMs() >= untilMs) throw new UnavailableError('the session is over')
+        if (clock.monotonicMs() >= untilMs)
+          throw new UnavailableError('the client session has expired')
       } finally {
         number.done()
       }
@@ -152,7 +153,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
 
   return {
     async call<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
-      if (stopped.signal.aborted) throw new ClosedError('the cluster’s link is closed')
+      if (stopped.signal.aborted) throw new ClosedError('the connection to the cluster is closed')
       const ask = Object.hasOwn(readCalls, method) ? read : write
       return (await ask(method, values)) as Answer
     },
@@ -185,7 +186,10 @@ export function passes(error: Error & { readonly code: string }): boolean {
 }
 
 function unknown(call: string, cause: Error): OutcomeUnknownError {
-  return new OutcomeUnknownError(`"${call}" was sent, and nobody could say what became of it`, {
-    cause,
-  })
+  return new OutcomeUnknownError(
+    `"${call}" was sent, but no member confirmed it; it may have taken effect`,
+    {
+      cause,
+    },
+  )
 }

@@ -26,22 +26,29 @@ import type { ClusterCredentials } from './credentials.ts'
 import { clusterLimits, turnMs } from './state-machine/limits.ts'
 
 export interface ClusterOptions extends ClusterCredentials {
-  /** `host:port` of members. A few of them are enough; the leader is found through any. */
+  /** The `host:port` of some members. The client finds the leader through any of them. */
   readonly members: readonly string[]
   /**
-   * How long a call goes on looking for a leader and asking again before it gives up: `UnavailableError`
-   * if nothing can have happened, else `OutcomeUnknownError`. 1 to 60_000, default 10_000. Lower fails
-   * sooner; below two elections it fails at every change of leader.
+   * How long a call retries while it finds no leader, 1 to 60_000. It then fails with `UnavailableError` if nothing
+   * can have happened, or with `OutcomeUnknownError`. Below two election timeouts, calls fail at every change of
+   * leader.
+   * @defaultValue 10_000
    */
   readonly callTimeoutMs?: number
-  /** 1 to 60_000, default 1_000. */
+  /**
+   * The timeout for connecting to one member, 1 to 60_000.
+   * @defaultValue 1_000
+   */
   readonly connectTimeoutMs?: number
-  /** After so long without an answer another member is asked. 1 to 60_000, default 2_000. */
+  /**
+   * How long the client waits for a response before it tries another member, 1 to 60_000.
+   * @defaultValue 2_000
+   */
   readonly answerTimeoutMs?: number
   /**
-   * Who answers questions and watches. `leader` (default): one hop. `any`: the member that is connected,
-   * after it has asked the leader how far it must be: the same guarantee, less work for the leader,
-   * one more hop.
+   * Which member serves reads and watches. `any` takes load off the leader and costs one more hop. Both are
+   * linearizable.
+   * @defaultValue 'leader'
    */
   readonly readFrom?: 'leader' | 'any'
 }
@@ -69,7 +76,13 @@ const names = optionNames<ClusterOptions>(
   { servers: 'members', hosts: 'members', peers: 'members', password: 'secret' },
 )
 
-/** For `holdfast({ leases: cluster({ members, secret }) })`. */
+/**
+ * Creates a driver for leases, registry, records and rates in a Raft cluster whose members run in your own processes
+ * (see `clusterMember`). Reads and writes are linearizable.
+ * @example
+ * const members = ['10.0.0.1:4100', '10.0.0.2:4100', '10.0.0.3:4100']
+ * const shop = holdfast({ namespace: 'shop', leases: cluster({ members, secret: process.env.CLUSTER_SECRET }) })
+ */
 export function cluster(
   options: ClusterOptions,
 ): Driver<'leases' | 'registry' | 'records' | 'rates'> {
@@ -174,8 +187,8 @@ function storesOver(runtime: Runtime, link: Link): ClusterStores {
 const lookEveryMs = 10_000
 
 const notes =
-  'What was answered is on the disks of a majority of the members, synced. Between two leaders time stands still: ' +
-  'leases, sessions, due times and ends come that much later.'
+  'An acknowledged write is synced to disk on a majority of the members. The cluster clock stops while there is no leader: ' +
+  'leases, sessions, due times and expiries are delayed by that time.'
 
 const leaseCapabilities: LeaseCapabilities = {
   fencing: 'strict',

@@ -70,7 +70,7 @@ describe.each([byKeys, byCertificates])('roles by $kind', ({ of, roles }) => {
         })
         for (const call of ['restore.begin', 'clock.lead']) {
           await expect(direct.call('write', { call, with: ['x'] })).rejects.toThrow(
-            `there is no "${call}"`,
+            `the member has no method "${call}"`,
           )
         }
         direct.close()

@@ -23,13 +23,16 @@ type Secret = string | readonly string[]
 /** `secret` or `tls`. With neither: loopback addresses only, where every process of the machine may do everything. */
 export interface ClusterCredentials {
   /**
-   * The pre-shared key of the own role: 16 to 1_024 bytes of good randomness as text, or up to four of them while it is
-   * being changed (the first is offered, a member accepts all).
+   * The pre-shared key of this process's role: 16 to 1_024 random bytes as text. During a rotation, give up to four:
+   * the first is offered, and a member accepts all.
    */
   readonly secret?: Secret | undefined
   /** Certificates. Those of members, and no others, have the `clusterId` among their names. */
   readonly tls?: MutualTls | undefined
-  /** Must be the same for all members and clients. Default `holdfast`. */
+  /**
+   * Identifies the cluster. It must be the same for all members and clients.
+   * @defaultValue 'holdfast'
+   */
   readonly clusterId?: string | undefined
 }
 
@@ -40,7 +43,10 @@ export interface MemberCredentials extends ClusterCredentials {
   readonly clientSecret?: Secret | undefined
   /** With `secret`: what operators give as their `secret`. */
   readonly operatorSecret?: Secret | undefined
-  /** With `tls`: who has a role, by the first name in the certificate. Default: nobody. */
+  /**
+   * With `tls`: the clients and operators, by the first name in their certificates.
+   * @defaultValue none
+   */
   readonly allow?: { readonly [Name in Role]?: readonly string[] | undefined } | undefined
 }
 
@@ -101,7 +107,9 @@ export function roleCheck({
     requireList(`allow.${role}`, names, 1_000)
     for (const name of names) requireText(`a name in allow.${role}`, name, 300)
     if (tls === undefined)
-      throw new ConfigurationError('allow names certificates; expected tls, too')
+      throw new ConfigurationError(
+        'allow is set without tls; expected tls, because allow lists certificate names',
+      )
   }
   if (tls === undefined && secret === undefined) return () => {}
   return ({ peerNames = [] }, role) => {

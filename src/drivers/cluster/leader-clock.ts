@@ -118,7 +118,7 @@ export function leaderClock(
     const now = stamp()
     const nextMs = machine.nextMomentMs()
     if (now === undefined || nextMs === undefined) return
-    if (nextMs <= now.nowMs) tasks.spawn('let the cluster’s time pass', tick)
+    if (nextMs <= now.nowMs) tasks.spawn('advance the cluster clock', tick)
     else arm()
   }
 

@@ -54,7 +54,7 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
   async function write(namespace: string, { call, with: values, number }: WriteRequest) {
     // The log also takes commands of leaders and operators, which no client may give.
     if (call !== 'sessions.open' && !Object.hasOwn(writeCalls, call)) {
-      throw new InvalidArgumentError(`there is no "${call}"`)
+      throw new InvalidArgumentError(`the member has no method "${call}"`)
     }
     const stamp = clock.stamp()
     if (stamp === undefined) throw moved(parts)
@@ -78,7 +78,7 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
 
   async function read(namespace: string, { call, with: values, here }: ReadRequest) {
     const look = Object.hasOwn(readCalls, call) ? readCalls[call] : undefined
-    if (look === undefined) throw new InvalidArgumentError(`there is no "${call}"`)
+    if (look === undefined) throw new InvalidArgumentError(`the member has no method "${call}"`)
     await barrier(here)
     const answer = look(machine.keyspace(namespace), machine.state.timeMs, ...(values as never[]))
     return call === 'leases.read' ? aged(answer as readonly LeaseInfo[], elapsed()) : answer
@@ -133,7 +133,7 @@ export function moved({ host, machine }: MemberParts): UnavailableError {
   const { leader } = host.status()
   const to =
     leader === undefined || leader === host.id ? undefined : machine.state.doors.get(leader)
-  return new UnavailableError(`member "${host.id}" does not lead`, {
+  return new UnavailableError(`member "${host.id}" is not the leader`, {
     details: { moved: true, ...(to === undefined ? {} : { to }) },
   })
 }
@@ -150,14 +150,14 @@ function watch(
     case 'leases.wakes':
       return machine.listen(namespace, String(subject), {
         wake: teller.news,
-        missed: () => teller.over(new UnavailableError('wakes were missed')),
+        missed: () => teller.over(new UnavailableError('notifications were missed')),
       })
     case 'records.watch':
       return machine.subscribers.add(`${namespace} records ${String(subject)}`, hint)
     case 'registry.watch':
       return machine.subscribers.add(`${namespace} registry`, hint)
     default:
-      throw new InvalidArgumentError(`there is no "${call}"`)
+      throw new InvalidArgumentError(`the member has no method "${call}"`)
   }
 }
 

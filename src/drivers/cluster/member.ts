@@ -37,27 +37,33 @@ export interface ClusterMemberOptions extends MemberCredentials {
   /** Where others reach it, if not at `listen`. */
   readonly advertise?: string
   /**
-   * The members the cluster begins with, by id, and where they are reached; the same on each of them, with
-   * itself or without. Counts only while the folder is empty. Leave it out for a member that joins later:
-   * it waits until an operator adds it.
+   * The initial members, as addresses by id. Give every member the same list; it may omit the member itself. It is
+   * used only while the folder is empty. Omit it for a member that joins later, which waits until an operator adds it.
    */
   readonly peers?: Readonly<Record<MemberId, string>>
   /** A folder of its own, on a local disk. */
   readonly folder: string
   /**
-   * A member that hears nothing of a leader for this long, up to twice as long by chance, stands for
-   * election. 10 to 600_000, default 1_000. Lower finds a new leader sooner, and loses a good one to
-   * every pause of that length.
+   * The election timeout, 10 to 600_000. A member that hears from no leader for a random time between this and twice
+   * this starts an election. A lower value fails over sooner, but any pause of that length deposes a healthy leader.
+   * @defaultValue 1_000
    */
   readonly electionMs?: number
-  /** Default a tenth of `electionMs`. */
+  /**
+   * The interval of the leader's heartbeats.
+   * @defaultValue a tenth of `electionMs`
+   */
   readonly heartbeatMs?: number
   /**
-   * `quorum` (default): each read is confirmed by a majority. `lease`: the leader answers alone as long as
-   * it is sure to lead, which trusts that clocks run equally fast within 5 %.
+   * With `quorum`, a majority confirms each read. With `lease`, the leader answers alone while its lease lasts, which
+   * assumes that clock rates differ by at most 5 %.
+   * @defaultValue 'quorum'
    */
   readonly readBy?: 'quorum' | 'lease'
-  /** A snapshot is taken after so many entries. Default 100_000. */
+  /**
+   * The number of log entries between snapshots.
+   * @defaultValue 100_000
+   */
   readonly snapshotEveryEntries?: number
   readonly observer?: Observer
 }
@@ -96,9 +102,10 @@ export interface ClusterMember extends AsyncDisposable {
 }
 
 /**
- * Runs a member until it is closed.
- * @throws {ConfigurationError} the folder is another member's, or an address that needs a secret.
- * @throws {CorruptDataError} what is in the folder cannot be trusted.
+ * Runs a member of a Raft cluster in this process until it is closed. The member keeps its log in `folder`, and serves
+ * other members and clients on one port.
+ * @throws {ConfigurationError} The folder belongs to another member, or the address needs a secret or TLS.
+ * @throws {CorruptDataError} The data in the folder is damaged.
  */
 export function clusterMember(
   runtime: Runtime,

@@ -24,19 +24,19 @@ export interface ClusterOperator extends AsyncDisposable {
   /** What each named member says of itself; `undefined` for those that do not answer. */
   status(): Promise<readonly MemberStatus[]>
   /**
-   * Lets a member listen in. Start it first, with an empty folder and without `peers`. An id that was ever a
-   * member is refused.
+   * Adds a non-voting member. Start it first, with an empty folder and without `peers`. The id of a former member is
+   * refused.
    */
   addLearner(id: MemberId, address: string): Promise<Configuration>
   /** Gives a learner that has caught up a vote. */
   promote(id: MemberId): Promise<Configuration>
-  /** For good: its id never comes back. */
+  /** Removes a member permanently. Its id cannot be used again. */
   remove(id: MemberId): Promise<Configuration>
   /** Several at once, by joint consensus. New voters must be learners that have caught up. */
   replace(voters: readonly MemberId[], learners: readonly MemberId[]): Promise<Configuration>
   /** Makes that member the leader. */
   transfer(id: MemberId): Promise<void>
-  /** Each member that answers writes a snapshot now and lets its log go. @returns how many did. */
+  /** Makes each reachable member write a snapshot and truncate its log. @returns The number of members that did. */
   snapshot(): Promise<number>
   /** Writes the whole state into a new file. @returns its size in bytes. */
   backup(path: string): Promise<number>
@@ -64,7 +64,10 @@ const patienceMs = 30_000
 const againMs = 200
 const upgradeCode = lazyModule(() => import('../../compat/data/cluster/convert.ts'))
 
-/** @param runtime the process's own; see `nodeRuntime`. */
+/**
+ * Creates a client that administers a cluster: status, membership changes, leadership transfer, backup and restore.
+ * @param runtime The runtime of this process, such as `node.runtime`.
+ */
 export function clusterOperator(runtime: Runtime, options: OperatorOptions): ClusterOperator {
   requireRuntime(runtime)
   requireGiven('options of the operator', options)

@@ -29,30 +29,33 @@ import { type EtcdChanges, type WatchStart, watchChanges } from './protocol/watc
 
 export interface EtcdClient {
   /**
-   * Carries out a transaction, once. One that only reads is asked again elsewhere if its answer was lost.
-   * @throws {OutcomeUnknownError} no answer came: it may have happened.
-   * @throws {UnavailableError} nothing happened: out of reach, or without a majority.
-   * @throws {LeaseLostError} a `put` names a lease that has ended: nothing happened.
+   * Runs a transaction at most once. A read-only transaction is retried on another server if its response is lost.
+   * @throws {OutcomeUnknownError} No response arrived; it may have taken effect.
+   * @throws {UnavailableError} Nothing happened: etcd is unreachable or has no quorum.
+   * @throws {LeaseLostError} Nothing happened: a `put` names an expired lease.
    */
   transact(transaction: Transaction): Promise<TransactionAnswer>
   /** One operation without conditions. */
   get(keys: KeyRange, options?: { readonly limit?: number }): Promise<TransactionAnswer>
-  /** A lease for keys, which vanish with it. etcd may give it a longer life than was asked for. */
+  /** Grants a lease; keys that are attached to it are deleted when it expires. etcd may raise the TTL. */
   grant(ttlMs: number): Promise<{ readonly lease: bigint; readonly ttlMs: number }>
-  /** Begins the life of the lease anew. @returns `false` if it has ended. */
+  /** Renews the lease. @returns `false` if it has expired. */
   keepAlive(lease: bigint, timeoutMs?: number): Promise<boolean>
   /** Ends the lease now, and deletes its keys. Safe to repeat. */
   revoke(lease: bigint): Promise<void>
   /**
-   * Changes from a revision on, also over lost connections. Ends when `signal` aborts.
-   * @throws {UnavailableError} out of reach, or those changes are no longer kept: read, then watch from there.
+   * Yields the changes from a revision on, across reconnects, until `signal` aborts.
+   * @throws {UnavailableError} etcd is unreachable, or the revision was compacted: read, then watch from there.
    */
   watch(keys: KeyRange, from: WatchStart, signal: AbortSignal): AsyncGenerator<EtcdChanges, void>
   /** Ends what is under way with `OutcomeUnknownError`, and all watches. */
   close(): void
 }
 
-/** @param servers `http://127.0.0.1:2379`; with `https:` TLS is used. */
+/**
+ * Creates a low-level etcd client with transactions, leases and watches. It fails over between the servers.
+ * @param servers URLs such as `http://127.0.0.1:2379`; `https:` uses TLS.
+ */
 export function etcdClient(
   runtime: Runtime,
   servers: readonly string[],

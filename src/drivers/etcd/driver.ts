@@ -18,9 +18,12 @@ import { etcdRecords } from './records.ts'
 import { etcdRegistry } from './registry.ts'
 
 /**
- * Leases, registry and records in etcd. Records have no due times: what needs them refuses it by name, at start.
- * @param servers URLs of its servers; with `https:` connections use TLS. A few are enough. One string may name
- * several, and a login: `https://user:password@etcd-1:2379,etcd-2:2379`.
+ * Creates a driver for leases, registry and records in etcd. It needs no client package. Features that need records
+ * with due times, such as sagas, refuse it at the start.
+ * @param servers URLs of some of the servers; `https:` uses TLS. One string may name several, and a login:
+ * `https://user:password@etcd-1:2379,etcd-2:2379`.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', leases: etcd('http://localhost:2379'), otherwise: postgres(pool) })
  */
 export function etcd(
   servers: string | readonly string[],

@@ -8,9 +8,10 @@ import { keysOf } from './names.ts'
 import { type Condition, keysBelow } from './protocol/transaction.ts'
 
 /**
- * Looks for the key behind the token, so it costs a request, and etcd a look at all leases of the namespace.
- * @param token of a lock, or of anything else that is held in this etcd.
- * @throws {LeaseLostError} it is no longer held.
+ * Returns a condition for your own etcd transactions that is true while the lease is held. It costs one request, in
+ * which etcd scans the leases of the namespace.
+ * @param token The fencing token of a lease in this etcd.
+ * @throws {LeaseLostError} The lease is no longer held.
  */
 export async function fenceCondition(
   client: EtcdClient,
@@ -18,7 +19,9 @@ export async function fenceCondition(
   token: bigint,
 ): Promise<Condition> {
   if (typeof client?.transact !== 'function') {
-    throw new InvalidArgumentError('client is something else; expected what etcdClient() returns')
+    throw new InvalidArgumentError(
+      'client is not an etcd client; expected what etcdClient() returns',
+    )
   }
   requireText('namespace', namespace, 100)
   requireBigint('token', token, 1n)
@@ -30,5 +33,5 @@ export async function fenceCondition(
   if (key !== undefined && created > 0n) {
     return { keys: { key }, of: 'create', is: 'equal', to: created }
   }
-  throw new LeaseLostError(`nothing is held under token ${token}`, { details: { token } })
+  throw new LeaseLostError(`no lease is held under token ${token}`, { details: { token } })
 }

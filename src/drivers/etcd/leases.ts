@@ -39,9 +39,9 @@ const capabilities: LeaseCapabilities = {
   shared: true,
   forgets: 'never',
   notes:
-    'Leases of one process with one time to live begin and end together. A dead process in line keeps its place for the ' +
-    'rest of its time to live. etcd makes short times longer (one and a half elections at least), and all times begin ' +
-    'anew with a new leader. A restored backup can give tokens again: add to the key `…base` before it is used.',
+    'Leases of one process with the same TTL expire together. A crashed waiter stays in the wait queue for the ' +
+    'rest of its TTL. etcd raises a TTL to at least 1.5 election timeouts, and all TTLs restart ' +
+    'with a new leader. A restored backup can repeat tokens: raise the key `…base` before it is used.',
 }
 
 /** How long a lost wake-up can go unnoticed. */
@@ -112,7 +112,10 @@ export function etcdLeases(
     }
     if (line === undefined) {
       await withdraw(name, attemptId).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(`"${name}" was refused, but its entry is left`, { cause })
+        throw new OutcomeUnknownError(
+          `"${name}" was refused, but its entry in the wait queue could not be removed`,
+          { cause },
+        )
       })
       return { askAgainInMs: 1_000 }
     }
@@ -160,7 +163,10 @@ export function etcdLeases(
       return { held, next: await acquire(next) }
     } catch (cause) {
       // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
-      throw new OutcomeUnknownError(`"${next.name}" was released, but not passed on`, { cause })
+      throw new OutcomeUnknownError(
+        `"${next.name}" was released, but not handed to the next holder`,
+        { cause },
+      )
     }
   }
 

@@ -39,7 +39,7 @@ export function numberBase(
       failure: [{ get: { key } }],
     })
     const [stored] = answers.at(-1)?.found ?? []
-    if (stored === undefined) throw new OutcomeUnknownError(`etcd did not show ${key}`)
+    if (stored === undefined) throw new OutcomeUnknownError(`etcd did not return the key ${key}`)
     return BigInt(stored.value)
   }
   return openOnce(read)

@@ -41,8 +41,8 @@ const capabilities: RecordCapabilities = {
   sharesUserTransaction: false,
   forgets: 'never',
   notes:
-    'For agreement, not for data: etcd keeps some gigabytes in all, and each value again for each write until it is ' +
-    'compacted. Records end by the clocks of the machines that write and read them: keep those in step.',
+    'For coordination, not for bulk data: etcd keeps some gigabytes in all, and each value again for each write until it is ' +
+    'compacted. Records expire by the clocks of the client machines: keep them synchronized.',
 }
 
 /** Callers of other processes were first so often. */
@@ -165,7 +165,9 @@ export function etcdRecords(
       found = foundIn(answer)
       await sleep(timers, backoffMs(conflict, random, 'etcd-add', tries))
     }
-    throw new StoreBusyError(`others changed "${key}" of ${space} ${triesMax} times meanwhile`)
+    throw new StoreBusyError(
+      `"${key}" of ${space} was changed concurrently in each of ${triesMax} attempts; try again`,
+    )
   }
 
   function remember(sum: KeyValue): void {

@@ -23,8 +23,8 @@ const capabilities: RegistryCapabilities = {
   noticeMs: 1_500,
   consistency: 'CP',
   notes:
-    'Times to live are whole seconds, at least one and a half elections of etcd, and begin anew with a new leader: so ' +
-    'entries of the dead can stay for longer.',
+    'TTLs are whole seconds, at least 1.5 election timeouts of etcd, and restart with a new leader: so ' +
+    'entries of crashed processes can stay longer.',
 }
 
 const entriesMax = 10_000

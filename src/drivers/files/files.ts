@@ -9,7 +9,12 @@ import { requireText } from '../../ports/arguments.ts'
 import type { ObjectStorage, ObjectStore } from '../../ports/data/object-store.ts'
 import { codeOf, fileError, syncFolder } from '../shared/backup/file-system.ts'
 
-/** @param folder must exist, on a file system with hard links. Choose another disk than that of the database. */
+/**
+ * Creates an object store in a local folder, as a target for backups. Only the owner can read its files.
+ * @param folder An existing folder on a file system with hard links. Choose another disk than that of the database.
+ * @example
+ * const target = files('/mnt/backups')
+ */
 export function files(folder: string): ObjectStorage {
   requireText('folder of files()', folder, 4_096)
   return {
@@ -17,7 +22,7 @@ export function files(folder: string): ObjectStorage {
       // To create it would put the backups on the wrong disk whenever the right one is not mounted.
       const found = await stat(folder).catch(() => undefined)
       if (found?.isDirectory()) return fileStore(resolve(folder))
-      throw new ConfigurationError(`"${folder}" is no folder; expected one that exists`)
+      throw new ConfigurationError(`"${folder}" is not a folder; expected an existing folder`)
     },
   }
 }

@@ -115,6 +115,7 @@ export function kafkaError(cause: unknown, written: number): Error {
   if (written === 1 && isKafkaError(cause, /_TOO_LARGE|INVALID_RECORD/)) {
     return new InvalidArgumentError(`Kafka refuses the entry: ${text}`, { cause })
   }
-  if (written > 0) return new OutcomeUnknownError(`Kafka may have the entries: ${text}`, { cause })
+  if (written > 0)
+    return new OutcomeUnknownError(`Kafka may have stored the entries: ${text}`, { cause })
   return new UnavailableError(`Kafka is not available: ${text}`, { cause })
 }

@@ -21,9 +21,12 @@ const names = optionNames<KafkaCredentials>(
 )
 
 /**
- * Logs on Kafka. It opens connections of its own, and closes them with the node.
- * @param brokers a `kafka://` or `kafka+ssl://` URL or a list of `host:port`, which need the package
- * `@platformatic/kafka`; or your `new Kafka(…)` of KafkaJS, which brings its own credentials.
+ * Creates a driver for topics on Apache Kafka. Consumer groups are kept in the node's `records`. The driver opens its
+ * own connections and closes them when the node stops.
+ * @param brokers A `kafka://` or `kafka+ssl://` URL or a list of `host:port`, which need the package
+ * `@platformatic/kafka`. Or your `new Kafka(…)` of KafkaJS, with its own credentials.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', logs: kafka('kafka://localhost:9092'), otherwise: postgres(pool) })
  */
 export function kafka(
   brokers: string | readonly string[] | KafkaJs,

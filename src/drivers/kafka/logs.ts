@@ -102,7 +102,7 @@ async function produce(
   return records.map(({ partition }) => {
     const offset = next.get(partition)
     if (offset === undefined)
-      throw new OutcomeUnknownError(`Kafka said nothing of partition ${partition}`)
+      throw new OutcomeUnknownError(`Kafka's response is missing partition ${partition}`)
     next.set(partition, offset + 1)
     return offset
   })
@@ -175,7 +175,7 @@ export function kafkaLogs(
     capabilities: {
       openTransactions: 'all',
       lengthMax: 'refused',
-      durability: 'the death of all but one of the replicas in sync; not a power cut of all',
+      durability: 'the loss of all but one in-sync replica; not a power cut of all',
     },
     async declare(log, wanted) {
       const topic = named(log)

@@ -28,7 +28,10 @@ import {
 } from './platformatic-api.ts'
 
 export interface KafkaCredentials extends Credentials {
-  /** How `user` logs in. Default `SCRAM-SHA-512`. `PLAIN` sends the password itself: use it with `tls`. */
+  /**
+   * The SASL mechanism. `PLAIN` sends the password itself, so use it with `tls`.
+   * @defaultValue 'SCRAM-SHA-512'
+   */
   readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
 }
 

@@ -176,7 +176,7 @@ function requireSettings({ version, letters, autocommit }: Settings): void {
   }
   if (letters !== 'utf8mb4') {
     throw new ConfigurationError(
-      `the pool speaks ${letters}, which loses characters; expected \`charset: 'utf8mb4'\``,
+      `the pool uses the character set ${letters}, which loses characters; expected \`charset: 'utf8mb4'\``,
     )
   }
   if (Number(autocommit) !== 1) {

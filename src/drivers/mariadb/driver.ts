@@ -32,11 +32,13 @@ export interface Mysql2CallbackPool {
 }
 
 /**
- * Leases, records, queues, logs and rates in your MariaDB (10.6 or later), and the database itself for what joins your transactions, also in
- * MySQL. Tables and procedures begin with `holdfast_` and are made when first needed. There are no notifications between
- * processes: others find a change when they look.
- * @param server a `mysql://` or `mariadb://` URL, which needs the package `mysql2`: the driver opens a pool and closes it
- * when the node stops. Or your pool of mysql2, with promises or with callbacks, which stays open.
+ * Creates a driver for MariaDB 10.6 or newer, with leases, records, queues, logs, rates and `database`. On MySQL only
+ * `database` works. Tables and procedures begin with `holdfast_` and are created at first use. Processes find each
+ * other's changes by polling.
+ * @param server A `mysql://` or `mariadb://` URL, which needs the package `mysql2`: the driver opens a pool and closes
+ * it when the node stops. Or your mysql2 pool, which stays open.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', otherwise: mariadb('mysql://localhost:3306/shop') })
  */
 export function mariadb(
   server: string | Mysql2Pool | Mysql2CallbackPool,

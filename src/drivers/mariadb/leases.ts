@@ -34,7 +34,7 @@ const capabilities: LeaseCapabilities = {
   shared: false,
   forgets: 'never',
   notes:
-    'Who waits asks again up to once a second, so a hand-over between processes can take that long, in no order. With an ' +
+    'Waiters poll at intervals of up to a second, so a handover between processes can take that long, in no order. With an ' +
     'asynchronous replica, or `innodb_flush_log_at_trx_commit` other than 1, the last leases can be lost; then tokens ' +
     'repeat only if the clocks of the machines differ by more than it took.',
 }

@@ -116,7 +116,9 @@ export function mariadbRecords(
       const sum = await write('holdfast_record_add', values)
       planSweep()
       if (sum === '') {
-        throw new InvalidArgumentError(`the record ${shownValue(key)} of ${space} holds no number`)
+        throw new InvalidArgumentError(
+          `the record ${shownValue(key)} of ${space} does not hold a number`,
+        )
       }
       return sum === null ? undefined : BigInt(sum)
     },

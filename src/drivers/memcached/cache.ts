@@ -64,7 +64,8 @@ export function memcachedCache(
   }
   async function changes(space: string, after: string | undefined): Promise<Changes> {
     const [counted] = await ask([count(space, 0)])
-    if (counted?.code !== 'VA') throw new UnavailableError('memcached has no room for a counter')
+    if (counted?.code !== 'VA')
+      throw new UnavailableError('memcached did not store a counter; its memory may be full')
     const end = Number(counted.value)
     const all = { position: `${end} ${end}`, keys: 'all' } as const
     const [read = Number.NaN, endBefore = 0] = after?.split(' ').map(Number) ?? []

@@ -77,7 +77,7 @@ export function memcachedConnection(
       if (closed) throw new ClosedError('the connection to memcached was closed')
       const current = await connected()
       if (session !== undefined && session !== current.number) return []
-      const giveUp = (): void => current.end('it is silent')
+      const giveUp = (): void => current.end('the server stopped responding')
       const asked = current.ask(commands)
       return answerWithin(timers, answerWithinMs, hold.during(asked), giveUp).catch((cause) => {
         throw isHoldfastError(cause)
@@ -115,7 +115,7 @@ function openSession(stream: ByteStream, number: number, over: () => void): Sess
   function answer(reply: Reply): void {
     const [question] = questions
     if (!question) {
-      end('an answer without a question')
+      end('the server sent an unexpected response')
       return
     }
     question.replies.push(reply)
@@ -135,7 +135,7 @@ function openSession(stream: ByteStream, number: number, over: () => void): Sess
         answer({ ...found.reply, session: number })
       }
     },
-    ended: () => end('by the server'),
+    ended: () => end('the server closed it'),
     failed: (error) => end(errorMessage(error)),
   })
 
@@ -147,7 +147,7 @@ function openSession(stream: ByteStream, number: number, over: () => void): Sess
         if (isOver) {
           reject(new UnavailableError('the connection to memcached has just ended'))
         } else if (questions.length >= questionsMax) {
-          reject(new UnavailableError(`${questionsMax} questions already wait for memcached`))
+          reject(new UnavailableError(`${questionsMax} requests are already waiting for memcached`))
         } else {
           questions.push({ replies: [], count: commands.length, resolve, reject })
           stream.write(encoder.encode(commands.map((command) => `${command}\r\n`).join('')))
@@ -190,6 +190,6 @@ export function addressOf(given: string): string {
   const url = connectionUrl(text, { driver: 'memcached()', example, ...rules })
   if (url.user === undefined && url.password === undefined) return addressesOf(url, 11211).join()
   throw new InvalidArgumentError(
-    'the URL of memcached() has a login; expected none: this driver does not speak SASL',
+    'the URL of memcached() has a login; expected none: this driver does not support SASL',
   )
 }

@@ -9,9 +9,11 @@ import { addressOf, memcachedConnection } from './client.ts'
 import { memcachedLeases } from './leases.ts'
 
 /**
- * Caches, and locks for `fence: false` that save work and protect nothing.
- * @param address of one server, 1.6 or later, as `host:port` or `memcached://host:port`. With
- * more than one, a name could be on two of them.
+ * Creates a driver for caches and best-effort locks on memcached 1.6 or newer. Locks have no fencing tokens and can be
+ * evicted, so they need `fence: false`.
+ * @param address One server, as `host:port` or `memcached://host:port`.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', cache: memcached('localhost:11211'), otherwise: postgres(pool) })
  */
 export function memcached(address: string): Driver<'leases' | 'cache'> {
   const server = addressOf(address)

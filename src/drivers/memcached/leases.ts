@@ -119,7 +119,9 @@ export function memcachedLeases(
       item = itemOf(found)
       if (item?.attemptId !== lease.attemptId) return { done: false, now: item }
     }
-    throw new UnavailableError(`"${lease.name}" changes all the time`)
+    throw new UnavailableError(
+      `"${lease.name}" was changed concurrently in every attempt; try again`,
+    )
   }
   const free = async (lease: Lease): Promise<boolean> =>
     (await change(lease, ({ cas }) => `md ${keyOf(lease.name)} C${cas}`)).done

@@ -93,7 +93,7 @@ export function natsClient(
       if (connection.isClosed()) {
         const cause = await connection.closed()
         const why = cause ? ` (${errorMessage(cause)})` : ''
-        throw new UnavailableError(`the connection to NATS is closed for good${why}`, { cause })
+        throw new UnavailableError(`the connection to NATS is permanently closed${why}`, { cause })
       }
       if (state.isDown) throw new UnavailableError('the connection to NATS is down')
       return new Promise((resolve, reject) => {

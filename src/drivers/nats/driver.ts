@@ -15,17 +15,24 @@ import { natsStreams } from './streams.ts'
 import { type OwnedConnection, urlConnection } from './url-connection.ts'
 
 export interface NatsOptions {
-  /** Copies of each new stream, 1 to 5. Default: 3 in a cluster, otherwise 1. */
+  /**
+   * The number of replicas of each new stream, 1 to 5.
+   * @defaultValue 3 in a cluster, otherwise 1
+   */
   readonly replicas?: number
 }
 
 const names = optionNames<NatsOptions>({ replicas: true }, { num_replicas: 'replicas' })
 
 /**
- * Queues and logs on NATS 2.9 or newer.
- * @param server a `nats://` or `tls://` URL, which needs the package `@nats-io/transport-node`: the driver connects, and
- * disconnects when the node stops. Or your connection, which you close after the node. Give it
- * `maxReconnectAttempts: -1`: by default it gives up.
+ * Creates a driver for queues and topics on NATS JetStream 2.9 or newer. Message ids and consumer groups are kept in
+ * the node's `records`.
+ * @param server A `nats://` or `tls://` URL, which needs the package `@nats-io/transport-node`: the driver disconnects
+ * when the node stops. Or your connection, which you close after the node. Give it `maxReconnectAttempts: -1`, or it
+ * stops reconnecting.
+ * @example
+ * const broker = nats('nats://localhost:4222')
+ * const shop = holdfast({ namespace: 'shop', queues: broker, logs: broker, otherwise: postgres(pool) })
  */
 export function nats(
   server: string | NatsConnection,

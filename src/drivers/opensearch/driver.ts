@@ -9,10 +9,12 @@ import { opensearchStore } from './search.ts'
 import { type OpenClient, urlClient } from './url-client.ts'
 
 /**
- * Search on your OpenSearch cluster, which keeps the shards and their copies itself.
- * @param server an `https://` or `http://` URL, which needs the package `@opensearch-project/opensearch`: the driver makes
- * a client and closes it when the node stops. Or your client, which stays open. Its `requestTimeout` bounds a write.
+ * Creates a driver for search indexes on OpenSearch, which manages shards and replicas itself.
+ * @param server An `https://` or `http://` URL, which needs the package `@opensearch-project/opensearch`. Or your
+ * client, which stays open when the node stops. Its `requestTimeout` bounds a write.
  * @experimental
+ * @example
+ * const shop = holdfast({ namespace: 'shop', search: opensearch('https://localhost:9200'), otherwise: postgres(pool) })
  */
 export function opensearch(server: string | OpensearchClient): Driver<'search'> {
   const openClient = typeof server === 'string' ? urlClient(server) : borrowed(server)

@@ -31,8 +31,9 @@ import { advisoryLockSchema, postgresStoreSchema, searchSchema } from './server/
 
 export interface PostgresOptions extends MigrateOption {
   /**
-   * `lease`, the default: a lock ends `ttlMs` after the last sign of life. `advisory`: it ends with the connection of its
-   * process, which takes one of the pool for good and needs one without a pooler in transaction mode.
+   * With `lease`, a lock expires `ttlMs` after the holder's last heartbeat. With `advisory`, it ends with the holder's
+   * connection; the driver then keeps one connection of the pool.
+   * @defaultValue 'lease'
    */
   readonly locks?: 'lease' | 'advisory'
 }
@@ -50,11 +51,12 @@ type PostgresPort =
 const names = optionNames<PostgresOptions>({ locks: true, migrate: true })
 
 /**
- * Leases, registry, records, queues, logs, rates and search in your Postgres, and the database itself for what joins your
- * transactions. The tables begin with `holdfast_` and are made when it opens.
- * @param server a `postgres://` URL, which needs the package `pg`: the driver opens a pool and closes it when the node
- * stops. Or your pool of `pg` or your `postgres` client, which stays open. Heartbeats do not wait behind your queries:
- * they have two connections made from the pool's options, or one reserved of `postgres`.
+ * Creates a driver for Postgres 13 or newer. It serves every port but `cache`, and creates its tables, which begin
+ * with `holdfast_`, when it opens.
+ * @param server A `postgres://` URL, which needs the package `pg`: the driver opens a pool and closes it when the node
+ * stops. Or your `pg.Pool` or postgres.js client, which stays open.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', otherwise: postgres('postgres://localhost:5432/shop') })
  */
 export function postgres(
   server: string | PostgresClient,

@@ -104,7 +104,9 @@ export function postgresRecords(
       const sum = await addOne([scope(space), key, by, min, max, id, retainMs])
       planSweep()
       if (sum === '') {
-        throw new InvalidArgumentError(`the record ${shownValue(key)} of ${space} holds no number`)
+        throw new InvalidArgumentError(
+          `the record ${shownValue(key)} of ${space} does not hold a number`,
+        )
       }
       return sum === null ? undefined : BigInt(sum)
     },

@@ -23,7 +23,7 @@ const capabilities: RegistryCapabilities = {
   ttlMinMs: 100,
   noticeMs: lookEveryMs + 500,
   consistency: 'CP',
-  notes: 'Changes are notified; the end of a session is found by looking.',
+  notes: 'Changes are notified; the end of a session is found by polling.',
 }
 
 export interface PostgresRegistryOptions {

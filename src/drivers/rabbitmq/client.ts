@@ -112,7 +112,7 @@ function unrefConnection(connection: AmqpConnection): void {
 /** Ends what is left of it. Else it would keep the process alive until its heartbeats are missed. */
 function cut(connection: AmqpConnection): void {
   const { connection: inner } = connection as { connection?: { stream?: Partial<Cuttable> } }
-  inner?.stream?.destroy?.(new Error('the connection was given up'))
+  inner?.stream?.destroy?.(new Error('the connection was abandoned'))
 }
 interface Cuttable {
   destroy(error: Error): void

@@ -10,10 +10,12 @@ import type { ConnectAmqp } from './client.ts'
 import { rabbitmqQueues } from './queues.ts'
 
 /**
- * Queues on RabbitMQ 3.10 or newer, over your amqplib. It opens connections of its own: one to send, and one for
- * consumers of the same `ttlMs`.
- * @param connect a URL, for the amqplib that is installed beside this package; or a function that opens a connection
- * with the heartbeat that it is given: for credentials that change, certificates and several addresses.
+ * Creates a driver for queues on RabbitMQ 3.10 or newer, with quorum queues and publisher confirms. It opens one
+ * connection to send, and one for all consumers with the same `ttlMs`.
+ * @param connect A URL, which needs the package `amqplib`. Or a function that opens a connection with the given
+ * heartbeat, for rotating credentials, certificates or several addresses.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', queues: rabbitmq('amqp://localhost'), otherwise: postgres(pool) })
  */
 export function rabbitmq(connect: string | ConnectAmqp): Driver<'queues'> {
   const open = typeof connect === 'string' ? connectTo(connect) : connect

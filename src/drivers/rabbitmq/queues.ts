@@ -128,11 +128,13 @@ export function rabbitmqQueues(
     const connection = await sending.get()
     await make()
     if ((await send(queue, encoded, expiresInMs)) === 'missing') {
-      throw new UnavailableError(`somebody deletes the queue "${queue}" in RabbitMQ`)
+      throw new UnavailableError(`another client is deleting the queue "${queue}" in RabbitMQ`)
     }
     const lasting = commands.grown(queue).then(async () => {
       if ((await sending.get()) === connection) return
-      throw new OutcomeUnknownError(`RabbitMQ went away while the queue "${queue}" was new`)
+      throw new OutcomeUnknownError(
+        `RabbitMQ disconnected while the queue "${queue}" was being created`,
+      )
     })
     return { lasting }
   }

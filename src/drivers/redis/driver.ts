@@ -28,8 +28,9 @@ import { checkServer } from './server/preflight.ts'
 
 export interface RedisOptions extends MigrateOption {
   /**
-   * Replicas that must have a lease, and each renewal of it, before it counts: 0 to 100, default 0. Costs two more round
-   * trips, and no lock is granted while fewer answer. Other ports do not wait for replicas.
+   * The number of replicas that must acknowledge each grant and renewal of a lease, 0 to 100. It costs two more round
+   * trips, and no lock is granted while fewer replicas answer. Other ports do not wait for replicas.
+   * @defaultValue 0
    */
   readonly confirmedBy?: number
 }
@@ -44,12 +45,15 @@ type ServerDriver = Driver<
 >
 
 /**
- * Leases, registry, records, queues, logs, cache and rates on one Redis server, or on the master of a Sentinel group.
- * @param client a `redis://` or `rediss://` URL, which needs the package `ioredis` or `redis`; or your client of either.
- * The driver makes its own connections from it, and closes them when the node stops. Your client stays open.
+ * Creates a driver for one Redis (6.2 or newer) or Valkey server, or the primary of a Sentinel group. It serves every
+ * port but `search` and `database`. A failover can lose the last writes.
+ * @param client A `redis://` or `rediss://` URL, which needs the package `ioredis` or `redis`, or your client of
+ * either. The driver opens its own connections and closes them when the node stops. Your client stays open.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', otherwise: redis('redis://localhost:6379') })
  */
 export function redis(client: string | RedisClient, options?: RedisOptions): ServerDriver
-/** Leases on a Redis Cluster; the node refuses the other ports by name. */
+/** Creates a driver for a Redis Cluster. It serves the port `leases` only. */
 export function redis(client: RedisClusterClient, options?: MigrateOption): Driver<'leases'>
 export function redis(
   client: string | RedisClient | RedisClusterClient,

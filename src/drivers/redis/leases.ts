@@ -173,7 +173,10 @@ export function redisLeases(
           return { held, next: await store.acquire(next) }
         } catch (cause) {
           // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
-          throw new OutcomeUnknownError(`"${next.name}" was released, but not passed on`, { cause })
+          throw new OutcomeUnknownError(
+            `"${next.name}" was released, but not handed to the next holder`,
+            { cause },
+          )
         }
       }
       if (kind === 'shared') return releaseShared()

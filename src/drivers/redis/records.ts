@@ -71,7 +71,9 @@ export function redisRecords(
       const values = [key, by, min, max, id === undefined ? '' : retainMs]
       const sum = await connection.script(addScript, [...keysOf(space), remembered], values)
       if (sum === '') {
-        throw new InvalidArgumentError(`the record ${shownValue(key)} of ${space} holds no number`)
+        throw new InvalidArgumentError(
+          `the record ${shownValue(key)} of ${space} does not hold a number`,
+        )
       }
       return sum === null ? undefined : BigInt(sum as string)
     },

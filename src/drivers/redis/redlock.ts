@@ -59,8 +59,9 @@ const capabilities: LeaseCapabilities = {
 
 export interface RedlockOptions {
   /**
-   * A master that was started less than this ago has no vote: 0 to 86_400_000, at least the longest `ttlMs` in use. It
-   * also delays the first lock of a new installation. Default 0: right only with `appendfsync always`.
+   * How long after its start a master has no vote, 0 to 86_400_000. Set it to at least the longest `ttlMs` in use; 0
+   * is safe only with `appendonly yes` and `appendfsync always`. It also delays the first lock of a new installation.
+   * @defaultValue 0
    */
   readonly restartDelayMs?: number
 }
@@ -69,8 +70,11 @@ const mastersMax = 15
 const names = optionNames<RedlockOptions>({ restartDelayMs: true })
 
 /**
- * Locks for `fence: false`, on masters that know nothing of each other.
- * @param clients of 3 to 15 masters without replicas, usually 5: URLs, or clients of ioredis or node-redis.
+ * Creates a driver for locks that a majority of independent Redis masters grants (Redlock). It has no fencing tokens,
+ * so locks need `fence: false`.
+ * @param clients 3 to 15 masters without replicas, usually 5: URLs, or clients of ioredis or node-redis.
+ * @example
+ * const leases = redlock(['redis://a', 'redis://b', 'redis://c'], { restartDelayMs: 30_000 })
  */
 export function redlock(
   clients: readonly (string | RedisClient)[],
@@ -87,7 +91,7 @@ export function redlock(
   }
   const sources = clients.map((client) => clientSource('redlock()', client))
   if (clients.length < 3) {
-    const message = `redlock() has ${clients.length} clients; expected 3 or more, as 2 cannot lose one`
+    const message = `redlock() has ${clients.length} clients; expected 3 or more, because 2 tolerate no failure`
     throw new InvalidArgumentError(message)
   }
   requireOptions('options of redlock()', options)
@@ -267,6 +271,6 @@ export function redlockLeases(
 }
 
 const said = ({ yes, no, unknown, away }: Tally): string =>
-  `${yes.length} masters agreed, ${no.length} refused, ${unknown} did not answer, ${away} were out of reach`
+  `${yes.length} masters agreed, ${no.length} refused, ${unknown} did not answer, ${away} were unreachable`
 const unheard = (tally: Tally): OutcomeUnknownError => new OutcomeUnknownError(said(tally))
 const outOfReach = (tally: Tally): UnavailableError => new UnavailableError(said(tally))

@@ -16,8 +16,8 @@ const capabilities: RegistryCapabilities = {
   noticeMs: lookEveryMs + 500,
   consistency: 'CP',
   notes:
-    'Changes are published; a session that ended is found by whoever looks next. A failover can bring back entries or ' +
-    'lose them: their sessions find out with the next sign of life.',
+    'Changes are published; a session that ended is found by the next poll. A failover can bring back entries or ' +
+    'lose them: their sessions find out with the next heartbeat.',
 }
 
 export interface RedisRegistryOptions {

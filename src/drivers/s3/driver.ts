@@ -14,7 +14,7 @@ import { s3Leases } from './leases.ts'
 import { type BucketSource, urlSource } from './url-client.ts'
 
 export interface S3Options {
-  /** It must exist. Locks are objects under `holdfast/leases/`, backups under `holdfast/backups/`. */
+  /** An existing bucket. Locks are objects under `holdfast/leases/`, and backups under `holdfast/backups/`. */
   readonly bucket: string
 }
 
@@ -23,12 +23,15 @@ type S3Driver = Driver<'leases'> & ObjectStorage & FileStorage
 const names = optionNames<S3Options>({ bucket: true })
 
 /**
- * Locks as objects, for few and long leases: each call costs a request to S3, and takes as long.
- * The store must obey `If-Match` and `If-None-Match` on writes.
- * @param url `s3://bucket?region=eu-west-1` or `https://key:secret@host/bucket`. Needs the package `@aws-sdk/client-s3`.
+ * Creates a driver for locks, backups and input files in an S3 bucket. Each lock call is a request to S3, so use it
+ * for few, long leases. The store must support `If-Match` and `If-None-Match` on writes.
+ * @param url `s3://bucket?region=eu-west-1` or `https://key:secret@host/bucket`. Needs the package
+ * `@aws-sdk/client-s3`.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', leases: s3('s3://shop-locks?region=eu-west-1'), otherwise: postgres(pool) })
  */
 export function s3(url: string, options?: Partial<S3Options>): S3Driver
-/** @param client `new S3(…)` of `@aws-sdk/client-s3`. It stays open when the node stops. */
+/** Creates the driver over your `new S3(…)` of `@aws-sdk/client-s3`, which stays open when the node stops. */
 export function s3(client: S3Client, options: S3Options): S3Driver
 export function s3(server: string | S3Client, options?: Partial<S3Options>): S3Driver {
   const source = typeof server === 'string' ? urlSource(server) : borrowed(server, options)
@@ -84,7 +87,7 @@ async function checkPreconditions(objects: S3Objects, bucket: string): Promise<v
   for (const [header, expected] of Object.entries(mustFail)) {
     if ((await objects.put(key, '{}', expected)).etag === undefined) continue
     throw new ConfigurationError(
-      `bucket "${bucket}" ignores ${header} on writes; expected a store that obeys it, or two would hold one lock`,
+      `bucket "${bucket}" ignores ${header} on writes; expected a store that supports it, or two processes could hold one lock`,
     )
   }
 }

@@ -38,6 +38,10 @@ interface Content {
 const format = 1
 const triesMax = 10
 
+/**
+ * Reads and writes a small S3 object under a fencing token. The object stores the largest token that it has seen, and
+ * a call with a smaller one fails with `lease-lost`.
+ */
 export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
   requireS3Client('client of fencedObject()', client)
   requireGiven('options of fencedObject()', options)
@@ -53,7 +57,7 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
       const found = await objects.get(key)
       const seen = found ? contentOf(key, found.text) : { token: 0n }
       if (seen.token > token) {
-        const message = `a newer holder has been at "${key}", so token ${token} is refused`
+        const message = `a newer holder has accessed "${key}", so token ${token} is refused`
         throw new LeaseLostError(message, { details: { name: key, token: String(token) } })
       }
       const text = newText ?? seen.text
@@ -63,7 +67,9 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
       if (etag !== undefined) return text
       if (wasRepeated) doubt?.()
     }
-    throw new StoreBusyError(`others changed "${key}" first, ${triesMax} times in a row`)
+    throw new StoreBusyError(
+      `"${key}" was changed concurrently in each of ${triesMax} attempts; try again`,
+    )
   }
 
   return {

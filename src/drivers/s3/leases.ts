@@ -37,7 +37,7 @@ const capabilities: LeaseCapabilities = {
   shared: false,
   forgets: 'never',
   notes:
-    'The lease of a dead holder ends one time to live after somebody else first asked for the name. Each name keeps a small ' +
+    'The lease of a crashed holder expires one TTL after another process first asked for the name. Each name keeps a small ' +
     'object with its last token; a rule that deletes old ones must leave them for longer than clocks can differ. Needs a ' +
     'store that obeys `If-Match` and `If-None-Match` on writes.',
 }

@@ -16,9 +16,11 @@ import { noClientError } from './connection/url.ts'
 export type { Tls } from '../../runtime/tls/credentials.ts'
 
 export interface Credentials {
-  /** Given as a function it is called anew for each connection, so that certificates can change. */
+  /** TLS certificates in PEM. A function is called for each new connection, so certificates can be rotated. */
   readonly tls?: Reloadable<Tls>
+  /** The user name, 1 to 200 characters. Give it together with `password`. */
   readonly user?: string
+  /** The password, 1 to 1,000 characters. */
   readonly password?: string
 }
 

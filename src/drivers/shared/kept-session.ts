@@ -57,7 +57,7 @@ export function keptSession(runtime: Runtime, start: SessionStart): KeptSession 
 
   function lose(why: string): void {
     if (over.signal.aborted) return
-    end(new LeaseLostError(`session ${id} is over: ${why}`, { details: { id } }))
+    end(new LeaseLostError(`session ${id} has ended: ${why}`, { details: { id } }))
     start.lost?.(why)
   }
 

@@ -25,7 +25,7 @@ export function answerOf(
   { token, ms }: EngineAnswer,
 ): LeaseAnswer {
   if (token < 0n) {
-    throw new LimitExceededError(`the line of "${name}" is full`, { details: { name } })
+    throw new LimitExceededError(`the wait queue of "${name}" is full`, { details: { name } })
   }
   if (token === 0n) return { askAgainInMs: Math.max(1, Math.ceil(ms)) }
   return { lease: { name, token, attemptId, validUntilMs: deadline(sentMs, ms) } }

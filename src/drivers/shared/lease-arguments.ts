@@ -17,7 +17,7 @@ export function requireRequest(request: LeaseRequest, capabilities: LeaseCapabil
   if (capacity === undefined) return
   requireInteger('capacity', capacity, 1, capabilities.capacityMax)
   if (shared !== undefined) {
-    throw new InvalidArgumentError('capacity and shared are both there; expected one of them')
+    throw new InvalidArgumentError('capacity and shared are both set; expected one of them')
   }
 }
 

@@ -40,7 +40,7 @@ export function requireWrite(write: RecordWrite, capabilities: RecordCapabilitie
 
 function requireValue(value: string, bytesMax: number): void {
   if (typeof value !== 'string' || value === '') {
-    throw new InvalidArgumentError('value is empty or no text; expected JSON text')
+    throw new InvalidArgumentError('value is empty or not a string; expected JSON text')
   }
   requireWellFormed('value', value)
   requireNoNul('value', value)

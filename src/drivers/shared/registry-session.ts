@@ -55,7 +55,7 @@ export function registrySession(
       kept.lost.throwIfAborted()
       const answer = await inOrder(() => calls.register(key, value))
       if (answer !== 'over') return answer === 'registered'
-      const over = new LeaseLostError(`session ${id} is over: the registry ended it`)
+      const over = new LeaseLostError(`session ${id} has ended: the registry ended it`)
       kept.abandon(over)
       throw over
     },

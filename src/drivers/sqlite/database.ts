@@ -79,6 +79,6 @@ export function databaseOfConnection(
 function connectionError(cause: unknown): StoreBusyError | InvalidArgumentError {
   const message = errorMessage(cause)
   return /locked|busy/i.test(message)
-    ? new StoreBusyError(`another process writes to the file: ${message}`, { cause })
+    ? new StoreBusyError(`another process is writing to the file: ${message}`, { cause })
     : new InvalidArgumentError(`SQLite refused the statement: ${message}`, { cause })
 }

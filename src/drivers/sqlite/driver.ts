@@ -22,8 +22,9 @@ import { sqliteTransactions } from './transactions.ts'
 
 export interface SqliteOptions {
   /**
-   * `full`: what returned survives a power cut. `relaxed`: it survives the death of the process; a power cut may take
-   * the last records and messages. Leases end with the machine either way. Default `full`.
+   * With `full`, an acknowledged write survives a power cut. With `relaxed`, it survives a process crash, but a power
+   * cut can lose the last records and messages.
+   * @defaultValue 'full'
    */
   readonly durability?: 'full' | 'relaxed'
 }
@@ -35,13 +36,15 @@ const names = optionNames<SqliteOptions & MigrateOption>(
 const connectionNames = optionNames<MigrateOption>({ migrate: true })
 
 /**
- * Every port on one file, for the processes of one machine.
- * @param path or a `file:` URL. The file is created if absent; its folder must exist and must not be on a network file system.
+ * Creates a driver that serves every port from one SQLite file. It coordinates the processes of one machine.
+ * @param path A path or `file:` URL. The file is created if absent. Its folder must exist, on a local file system.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', otherwise: sqlite('data/shop.db') })
  */
 export function sqlite(path: string, options?: SqliteOptions): Driver<SqlitePort> & BackupSource
 /**
- * Your own database, for `holdfast({ database: sqlite(connection) })`: an outbox sends what you wrote there.
- * @param connection of better-sqlite3 or `node:sqlite`; it stays open when the node stops.
+ * Creates a driver for your own SQLite database, so that an outbox or inbox can join its transactions.
+ * @param connection A connection of better-sqlite3 or `node:sqlite`. It stays open when the node stops.
  */
 export function sqlite(
   connection: SyncSqlite,

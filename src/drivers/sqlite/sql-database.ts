@@ -25,8 +25,14 @@ export interface SqliteDatabaseOptions {
 }
 
 /**
- * Opens the file, once for each node, which closes it when it stops. Features can join its batches.
- * @throws as `SqlEngine.open` does.
+ * Opens a SQLite file for your own tables. Statements run in atomic batches on a worker thread, and features can join
+ * those batches. The node closes the file when it stops.
+ * @throws The errors of `SqlEngine.open`.
+ * @example
+ * const stock = await sqliteDatabase(node, {
+ *   path: 'data/stock.db',
+ *   migrations: ['CREATE TABLE stock (sku TEXT PRIMARY KEY, count INTEGER)'],
+ * })
  */
 export async function sqliteDatabase(
   node: HoldfastNode,

@@ -46,7 +46,7 @@ export interface ZookeeperClient {
   readonly lost: AbortSignal
   /** 0 until a server has answered. */
   readonly sessionId: bigint
-  /** Local monotonic time until which the session cannot be over for anybody. */
+  /** The local monotonic time until which no server can expire the session. */
   validUntilMs(): number
   /** One change. @throws {NodeRefusedError} */
   change(change: Change): Promise<Changed>
@@ -57,7 +57,7 @@ export interface ZookeeperClient {
   exists(path: string, watch?: () => void): Promise<Stat | undefined>
   /** Their names, in no order. `undefined`: there is no such node. */
   children(path: string, watch?: () => void): Promise<readonly string[] | undefined>
-  /** What is read after it is at least as new as what anybody has written before it. */
+  /** Makes later reads see every write that completed before this call. */
   sync(path: string): Promise<void>
   /** `told` is called whenever a connection is lost. @returns stops. */
   onInterruption(told: () => void): () => void
@@ -65,13 +65,20 @@ export interface ZookeeperClient {
 }
 
 export interface ZookeeperOptions extends Credentials {
-  /** How long the servers wait for a sign of life. They may make it longer. 1_000 to 115_200_000. */
+  /** The session timeout, 1_000 to 115_200_000. The servers may raise it. */
   readonly sessionMs: number
-  /** Default `false`: a server that keeps no session for so long is an error. */
+  /**
+   * Accepts a shorter session if the server does not allow `sessionMs`. Otherwise that is an error.
+   * @defaultValue false
+   */
   readonly orLess?: boolean
 }
 
-/** @param servers `host:port` */
+/**
+ * Creates a low-level ZooKeeper client with one session. It retries reads after a lost response, and never retries
+ * writes.
+ * @param servers A list of `host:port`.
+ */
 export function zookeeperClient(
   runtime: Runtime,
   servers: readonly string[],

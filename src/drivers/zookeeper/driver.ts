@@ -19,9 +19,12 @@ import { zookeeperRegistry } from './registry.ts'
 import { zookeeperSessions } from './sessions.ts'
 
 /**
- * Leases, registry and records in ZooKeeper. Records have no due times: what needs them refuses it by name, at start.
- * @param servers `host:port` of its servers, or a URL: `zookeeper://user:password@zk-1:2181,zk-2:2181`. With a user,
- * all nodes are for that user alone.
+ * Creates a driver for leases, registry and records in ZooKeeper. It needs no client package. Features that need
+ * records with due times, such as sagas, refuse it at the start.
+ * @param servers A list of `host:port`, or a URL: `zookeeper://user:password@zk-1:2181,zk-2:2181`. With a user, only
+ * that user can access the znodes.
+ * @example
+ * const shop = holdfast({ namespace: 'shop', leases: zookeeper('zk://localhost:2181'), otherwise: postgres(pool) })
  */
 export function zookeeper(
   servers: string | readonly string[],

@@ -39,7 +39,7 @@ const capabilities: LeaseCapabilities = {
   forgets: 'never',
   notes:
     'Leases of one process with one time to live begin and end together. The session lasts a third longer, so that its ' +
-    'owner gives up before any server does; a dead process in line keeps its place for so long. Servers keep sessions of ' +
+    'owner gives up before any server does; a crashed waiter stays in the wait queue until then. Servers keep sessions of ' +
     '4 to 40 seconds unless `minSessionTimeout` and `maxSessionTimeout` say otherwise.',
 }
 
@@ -85,7 +85,10 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       if (me < 0) continue // its session has just ended, and the next call says so
       if (place === undefined) {
         await withdraw(name, attemptId).catch((cause: unknown) => {
-          throw new OutcomeUnknownError(`"${name}" was refused, but its entry is left`, { cause })
+          throw new OutcomeUnknownError(
+            `"${name}" was refused, but its entry in the wait queue could not be removed`,
+            { cause },
+          )
         })
         return { askAgainInMs: 1_000 }
       }
@@ -162,7 +165,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       const [released, answer] = await Promise.allSettled([releasing, acquire(next)])
       if (released.status === 'rejected') throw released.reason
       if (answer.status === 'fulfilled') return { held: released.value, next: answer.value }
-      const words = `"${next.name}" was released, but not passed on`
+      const words = `"${next.name}" was released, but not handed to the next holder`
       throw new OutcomeUnknownError(words, { cause: answer.reason })
     },
 

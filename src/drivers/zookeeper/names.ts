@@ -66,6 +66,7 @@ export async function numberBase(
   await createBelow(client, { create: path, value }).catch(unless('node-exists', undefined))
   await client.sync(path)
   const stored = await client.get(path)
-  if (stored === undefined) throw new OutcomeUnknownError(`ZooKeeper did not show ${path}`)
+  if (stored === undefined)
+    throw new OutcomeUnknownError(`ZooKeeper did not return the node ${path}`)
   return BigInt(stored.value)
 }

@@ -40,8 +40,8 @@ const capabilities: RecordCapabilities = {
   sharesUserTransaction: false,
   forgets: 'never',
   notes:
-    'For agreement, not for data: servers keep all of it in memory, and the names of a space must fit into one answer of ' +
-    '1 MB (`jute.maxbuffer`). Records end by the clocks of the machines that write and read them: keep those in step.',
+    'For coordination, not for bulk data: servers keep all of it in memory, and the names of a space must fit into one answer of ' +
+    '1 MB (`jute.maxbuffer`). Records expire by the clocks of the client machines: keep them synchronized.',
 }
 
 /** Callers of other processes were first so often. */
@@ -160,7 +160,9 @@ export function zookeeperRecords(
       }
       await sleep(timers, backoffMs(conflict, random, 'zookeeper-add', tries))
     }
-    throw new StoreBusyError(`others changed "${key}" of ${space} ${triesMax} times meanwhile`)
+    throw new StoreBusyError(
+      `"${key}" of ${space} was changed concurrently in each of ${triesMax} attempts; try again`,
+    )
   }
 
   return {

@@ -20,7 +20,7 @@ const capabilities: RegistryCapabilities = {
   noticeMs: 2_500,
   consistency: 'CP',
   notes:
-    'Entries of the dead stay for a third longer than their time to live, and for up to two ticks of the servers. All names ' +
+    'Entries of crashed processes stay for a third longer than their time to live, and for up to two ticks of the servers. All names ' +
     'of a registry are read in one answer, which holds 1 MB unless `jute.maxbuffer` says otherwise.',
 }
 

@@ -5,17 +5,17 @@ import { error, info, type Section, warn } from './description.ts'
 
 export const engines: Section = {
   registrySessionLost: warn(
-    '{owner}: the session in the registry was lost[: {error}]; opens another and registers again',
+    '{owner}: the registry session was lost[: {error}]; opening a new one and registering again',
   ),
   registrySessionFailed: warn(
-    '{owner}: no session in the registry[: {error}]; tries again, and others do not see it meanwhile',
+    '{owner}: could not open a registry session[: {error}]; retrying, and other processes cannot discover it until then',
   ),
-  registrationFailed: warn('{entry} could not be registered[: {error}]; tries again'),
+  registrationFailed: warn('{entry} could not be registered[: {error}]; retrying'),
   sqlThreadDied: error(
-    '{path}: the thread of this file died[: {error}]; what was being written may have happened, a new thread starts',
+    '{path}: the SQLite worker thread crashed[: {error}]; writes in flight have an unknown outcome, and a new thread starts',
   ),
   sqlHintsOff: warn(
-    '{path}: other processes cannot wake this one[: {error}]; it looks by itself, which is slower',
+    '{path}: other processes cannot notify this one[: {error}]; falling back to polling, which adds latency',
   ),
   sqlSharingOff: warn(
     '{path}: no other process may open this file[: {error}]; a newer SQLite could share it',

@@ -5,18 +5,20 @@ import { error, info, recovery, type Section, warn } from './description.ts'
 
 export const node: Section = {
   partStartFailed: error('{part} could not start[: {error}]; it does nothing until it is started'),
-  partStopFailed: warn('{part} did not stop cleanly[: {error}]; the node stops all the same'),
-  nodeNotStarted: warn('node.start() was not called: [{waiting} ]wait for it and do nothing'),
+  partStopFailed: warn('{part} did not stop cleanly[: {error}]; the node continues to shut down'),
+  nodeNotStarted: warn('node.start() was not called: [{waiting} ]will not run until it is'),
   listenerFailed: error(
     'a listener of node.on({event}) threw[: {error}]; the other listeners were called',
   ),
-  observerFailed: error('an observer threw at {event}[: {error}]; the work it heard of goes on'),
+  observerFailed: error(
+    'an observer threw at {event}[: {error}]; the observed work is not affected',
+  ),
   decryptionFailed: error('a stored value cannot be read[: {error}]; no handler gets it'),
   operatorActed: info('an operator ran {command}[ on {name}][: {action}][ {id}]'),
   auditLogBroken: error('{name}: entry {brokenAt} of the audit log was changed or is missing'),
   optionUnknown: warn('an option is ignored[: {message}]'),
   portFellBack: warn('a local file is used[: {message}]'),
-  valueNotJson: warn('a value is damaged[: {message}]'),
+  valueNotJson: warn('a value loses data as JSON[: {message}]'),
   backgroundFailed: warn('{task} is failing[: {error}][; {next}]'),
   backgroundRecovered: recovery('{task} works again[ after {afterMs}]'),
   taskFailed: error('the background task {task} failed[: {error}]'),

@@ -44,7 +44,8 @@ export async function resolveName<Type extends keyof RecordsByType>(
   question: NameQuestion<Type>,
 ): Promise<NameAnswer<RecordsByType[Type]>> {
   const { name, type, timeoutMs, signal } = question
-  if (!isName(name)) throw new InvalidArgumentError(`"${name.slice(0, 60)}" is no name of a host`)
+  if (!isName(name))
+    throw new InvalidArgumentError(`"${name.slice(0, 60)}" is not a valid host name`)
   const turns = Array.from({ length: rounds }, () => servers).flat()
   const eachMs = Math.max(1, Math.floor(timeoutMs / Math.max(1, turns.length)))
   let why = 'this machine has no name servers'
@@ -58,9 +59,9 @@ export async function resolveName<Type extends keyof RecordsByType>(
     why = code === undefined ? `${server} did not answer` : `${server} answered with code ${code}`
   }
   if (signal?.aborted) {
-    throw new CancelledError(`the question for "${name}" was given up`, { cause: signal.reason })
+    throw new CancelledError(`the DNS lookup of "${name}" was cancelled`, { cause: signal.reason })
   }
-  throw new UnavailableError(`nobody could say where "${name}" is: ${why}`)
+  throw new UnavailableError(`the DNS lookup of "${name}" failed: ${why}`)
 }
 
 /** Letters, digits, hyphens and underscores, as in names of hosts and services. */

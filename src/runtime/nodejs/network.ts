@@ -218,5 +218,5 @@ function taken(address: string, cause: Error): ConfigurationError {
 }
 
 function cancelled(address: string, signal: AbortSignal | undefined): CancelledError {
-  return new CancelledError(`the connection to ${address} was given up`, { cause: signal?.reason })
+  return new CancelledError(`the connection to ${address} was cancelled`, { cause: signal?.reason })
 }

@@ -35,7 +35,7 @@ export function parameterCount(sql: string): number {
   }
   const isTrigger = /^create\s+(temp\s+|temporary\s+)?trigger\b/i.test(code)
   if (!isTrigger && /;\s*\S/.test(code)) {
-    throw new InvalidArgumentError('one statement at a time: the SQL goes on after ";"')
+    throw new InvalidArgumentError('one statement at a time: the SQL continues after ";"')
   }
   const stray = /\?(?!\d)|[@$][a-z_]|(?<![:\w]):[a-z_]/i.exec(code)
   if (stray) {

@@ -51,13 +51,13 @@ export function requireTls(subject: string, tls: Reloadable<Tls>, kind: Authenti
 
 function requirePems(subject: string, tls: Tls, kind: Authentication): void {
   if (typeof tls !== 'object' || tls === null || Array.isArray(tls)) {
-    throw new InvalidArgumentError(`${subject} is no object; expected { ca, cert, key }`)
+    throw new InvalidArgumentError(`${subject} is not an object; expected { ca, cert, key }`)
   }
   const hasOwn = kind === 'mutual' || tls.cert !== undefined || tls.key !== undefined
   for (const field of hasOwn ? (['ca', 'cert', 'key'] as const) : (['ca'] as const)) {
     const pem = tls[field]
     if (typeof pem === 'string' && pem.length > 0 && pem.length <= pemLengthMax) continue
-    const found = typeof pem === 'string' ? `has ${pem.length} characters` : 'is no text'
+    const found = typeof pem === 'string' ? `has ${pem.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
       `${field} in ${subject} ${found}; expected PEM of 1 to ${pemLengthMax} characters`,
     )

@@ -38,7 +38,7 @@ export function authorityProblem(facts: CertificateFacts, reason: string): strin
 
 export function keyRefused(address: string, cause?: unknown): ConfigurationError {
   const expected = 'expected a pre-shared key that both sides have'
-  return new ConfigurationError(`"${address}" did not let us in; ${expected}`, { cause })
+  return new ConfigurationError(`"${address}" rejected our credentials; ${expected}`, { cause })
 }
 
 export function handshakeFailed(
@@ -50,4 +50,4 @@ export function handshakeFailed(
 }
 
 export const notAccepted: string =
-  'it hung up; expected that it speaks TLS and trusts our credentials'
+  'it closed the connection; expected a peer that uses TLS and trusts our credentials'

@@ -97,7 +97,7 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     const reader = messageReader((message) => {
       const frame = message as unknown as Frame
       hear(connection, frame)
-      if (frame.error?.code === movedCode) lose(connection, `${address} is not the one to ask`)
+      if (frame.error?.code === movedCode) lose(connection, `${address} cannot serve this request`)
     })
     stream.receive({
       data: reader.push,
@@ -107,14 +107,14 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     })
     if (closed) {
       lose(connection, 'closed')
-      throw new ClosedError('the link is closed')
+      throw new ClosedError('the connection to the cluster is closed')
     }
     current = connection
     return connection
   }
 
   async function connected(): Promise<Connection> {
-    if (closed) throw new ClosedError('the link is closed')
+    if (closed) throw new ClosedError('the connection to the cluster is closed')
     if (current !== undefined) return current
     connecting ??= connect().finally(() => {
       connecting = undefined
@@ -204,7 +204,7 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     },
     close() {
       closed = true
-      if (current !== undefined) lose(current, 'the link was closed')
+      if (current !== undefined) lose(current, 'the connection to the cluster was closed')
     },
     get closed() {
       return closed

@@ -86,7 +86,10 @@ describe('the server of a link', () => {
       const one = link(runtime, { address: () => address, namespace: 'n' })
       const sentMs = runtime.clock.monotonicMs()
       const failure = await one.call('length', null).catch((error: unknown) => error)
-      expect(failure).toMatchObject({ outcome: 'unknown', message: 'the server failed over it' })
+      expect(failure).toMatchObject({
+        outcome: 'unknown',
+        message: 'the member failed while handling the request',
+      })
       expect(runtime.clock.monotonicMs() - sentMs).toBeLessThan(100)
       expect(bugs).toEqual([expect.any(TypeError)])
       one.close()

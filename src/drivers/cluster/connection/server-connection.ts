@@ -106,7 +106,10 @@ function serve(
     if (method === pingMethod) return send({ id })
     underWay += 1
     try {
-      if (underWay > underWayMax) throw new UnavailableError(`${underWayMax} requests wait`)
+      if (underWay > underWayMax)
+        throw new UnavailableError(
+          `${underWayMax} requests are already in flight on this connection`,
+        )
       const { calls, sources } = await options.service(namespace)
       const call = Object.hasOwn(calls, method) ? calls[method] : undefined
       if (call !== undefined) {
@@ -115,13 +118,20 @@ function serve(
         return open ? writer.sendAnswer(id, value) : undefined
       }
       const source = Object.hasOwn(sources, method) ? sources[method] : undefined
-      if (source === undefined) throw new InvalidArgumentError(`there is no "${method}" here`)
+      if (source === undefined)
+        throw new InvalidArgumentError(`the member has no method "${method}"`)
       const stop = source(tellerOf(id), ...(values as never[]))
       if (open) following.set(id, stop)
       else stop()
     } catch (error) {
       const told = wireError(error)
-      send({ id, error: told ?? { code: 'outcome-unknown', message: 'the server failed over it' } })
+      send({
+        id,
+        error: told ?? {
+          code: 'outcome-unknown',
+          message: 'the member failed while handling the request',
+        },
+      })
       // A bug: the runtime tells whoever looks after this process, too.
       if (told === undefined) throw error
     } finally {

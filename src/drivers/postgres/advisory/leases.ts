@@ -45,7 +45,7 @@ const capabilities: LeaseCapabilities = {
   shared: false,
   forgets: 'at-any-time',
   notes:
-    'The lock is free as soon as its connection ends, also if somebody else ends it; the holder hears of it at its next ' +
+    'The lock is free as soon as its connection ends, also if another session terminates it; the holder notices at its next ' +
     'renewal. A host that vanishes keeps its locks until the server notices: set `tcp_keepalives_idle` and ' +
     '`client_connection_check_interval`. A promoted replica has none of the locks. Takes one connection of the pool for ' +
     'good; refused behind a pooler in transaction mode.',

@@ -107,7 +107,7 @@ export async function advisorySession(
   try {
     if (await isShared()) {
       throw new ConfigurationError(
-        "`locks: 'advisory'` needs sessions of its own, and a pooler in transaction mode stands before this Postgres; " +
+        "`locks: 'advisory'` needs sessions of its own, and a pooler in transaction mode is in front of this Postgres; " +
           'connect to Postgres itself, use session mode, or leave `locks` out',
       )
     }

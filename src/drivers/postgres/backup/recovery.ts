@@ -98,7 +98,7 @@ async function writeWal(folder: string, piece: Uint8Array): Promise<void> {
   const lineEnd = piece.indexOf(10)
   const head: WalHead = JSON.parse(new TextDecoder().decode(piece.subarray(0, lineEnd)))
   if (!/^[0-9A-F]{24}$/.test(head.file)) {
-    throw new CorruptDataError(`"${head.file}" is not the name of a file of the log`)
+    throw new CorruptDataError(`"${head.file}" is not the name of a WAL file`)
   }
   if (head.history) await writeFile(join(folder, `${head.file.slice(0, 8)}.history`), head.history)
   const path = join(folder, head.file)

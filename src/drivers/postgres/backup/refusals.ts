@@ -48,7 +48,7 @@ export async function refuseUnlogged(column: Column, accepted: readonly string[]
   const names = found.filter((name) => !accepted.includes(name))
   if (names.length === 0) return
   throw new CapabilityMissingError(
-    `unlogged tables come back empty: ${listed(names)}; make them logged, or name them in unloggedTables`,
+    `unlogged tables are restored empty: ${listed(names)}; make them logged, or name them in unloggedTables`,
   )
 }
 

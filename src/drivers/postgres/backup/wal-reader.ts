@@ -71,7 +71,7 @@ export async function walReader(
   async function checkedEnd(): Promise<bigint> {
     const [state] = await query<SlotState>(slotState, [slot])
     if (state && holdsNext(state)) return BigInt(state.flushed)
-    throw new CorruptDataError(`the log cannot go on: the slot ${slot} no longer holds it`)
+    throw new CorruptDataError(`log archiving cannot continue: the slot ${slot} no longer holds it`)
   }
 
   async function readFile(file: string, offset: number, length: number): Promise<Buffer> {
@@ -99,7 +99,8 @@ export async function walReader(
         ? await readFile(`${timeline}.history`, 0, pieceBytes)
         : undefined
       await checkedEnd() // else the file may have been reused while it was read
-      if (bytes.length < length) throw new CorruptDataError(`the log cannot go on: ${file} is gone`)
+      if (bytes.length < length)
+        throw new CorruptDataError(`log archiving cannot continue: ${file} is gone`)
       const head: WalHead = { file, offset, fileBytes, history: history?.toString() }
       needsHistory = false
       next += BigInt(length)

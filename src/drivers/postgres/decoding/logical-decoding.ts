@@ -16,8 +16,10 @@ import { realPool, urlPool } from '../server/url-pool.ts'
 
 export interface LogicalDecodingOptions {
   /**
-   * A slot that keeps more WAL is dropped and made anew; no message is lost by that. It is measured every two seconds. A
-   * healthy slot keeps what the whole server writes in about half a minute. At least 1 MiB. Default 1 GiB.
+   * The most WAL that the replication slot may retain, at least 1 MiB. Above it, the slot is dropped and created
+   * again, which loses no message. It is measured every two seconds. A healthy slot retains what the whole server
+   * writes in about half a minute.
+   * @defaultValue 1 GiB
    */
   readonly walBytesMax?: number
 }
@@ -25,9 +27,12 @@ export interface LogicalDecodingOptions {
 const names = optionNames<LogicalDecodingOptions>({ walBytesMax: true })
 
 /**
- * For `outbox(node, 'mail', { from: logicalDecoding(pool) })`. Needs the package pg-logical-replication.
- * @param server a URL or a pool of pg, without a pooler between, for a role that may replicate. One more connection is
- * made from its options.
+ * Lets an outbox relay read commits from the write-ahead log (change data capture). Needs Postgres 14 or newer with
+ * `wal_level = logical`, and the package `pg-logical-replication`.
+ * @param server A URL or a `pg.Pool` that connects directly, as a role with `REPLICATION`. One more connection is
+ * opened with its options.
+ * @example
+ * const mail = outbox(node, 'mail', { from: logicalDecoding(pool) })
  */
 export function logicalDecoding(
   server: string | PgPool,

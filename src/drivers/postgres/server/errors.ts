@@ -23,8 +23,9 @@ const mistakes = /^(0A|22|23|2F|42|44|P0|XX)...$/
 const settings: Readonly<Record<string, string>> = {
   '28': "check the user and the password of the pool, and the server's pg_hba.conf",
   '3D': 'check the name of the database, or create it',
-  '42501': 'grant what is missing, or let the owner of the tables start a node once',
-  '26': 'a pooler in transaction mode stands between; connect past it, or use its session mode',
+  '42501':
+    'grant what is missing; "npx holdfast migrate URL --grant ROLE" does so as the owner of the tables',
+  '26': 'a pooler in transaction mode is in front of Postgres; connect to Postgres directly, or use its session mode',
 }
 
 export function postgresError(cause: unknown): HoldfastError {

@@ -92,8 +92,8 @@ export async function checkNotifications(
   end()
   if (isHeard) return
   throw new ConfigurationError(
-    `a notification of Postgres did not arrive within ${withinMs} ms: between this process and the server stands a pooler ` +
-      "in transaction mode, as PgBouncer's `pool_mode = transaction`. Give postgres() a pool that connects past it, or " +
-      'set `pool_mode = session`; behind it works only `holdfast({ database: postgres(pool) })`',
+    `a notification of Postgres did not arrive within ${withinMs} ms: the connection probably goes through a pooler ` +
+      "in transaction mode, such as PgBouncer's `pool_mode = transaction`. Give postgres() a pool that connects directly, or " +
+      'set `pool_mode = session`; only `holdfast({ database: postgres(pool) })` works in transaction mode',
   )
 }

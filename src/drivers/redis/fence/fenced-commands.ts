@@ -52,13 +52,15 @@ end
 return replies`
 
 /**
- * Runs the commands in one step, unless a larger token has been here. Send reads through it, too, if a write depends on them.
+ * Runs Redis commands atomically, unless the fence has seen a larger token. Send reads through it, too, if a write
+ * depends on them.
  *
- * They go over your client, with its habits: after a lost connection ioredis sends them again, unless
- * `autoResendUnfulfilledCommands` is off, and then the answer is that of the second run.
- * @param commands 1 to 1,000, each of at most 1,000 words.
- * @returns their replies.
- * @throws {LeaseLostError} none has run. @throws {OutcomeUnknownError} no answer, or one failed: Redis undoes nothing.
+ * The commands use your client. After a lost connection ioredis resends them unless `autoResendUnfulfilledCommands` is
+ * off, and the replies are then those of the second run.
+ * @param commands 1 to 1,000 commands, each of at most 1,000 words.
+ * @returns The replies of the commands.
+ * @throws {LeaseLostError} The token is stale, and no command has run.
+ * @throws {OutcomeUnknownError} Redis did not answer, or a command failed. Redis does not roll back the earlier ones.
  */
 export async function fencedCommands(
   client: RedisScripting,
@@ -86,7 +88,7 @@ export async function fencedCommands(
       : client.eval(script, { keys, arguments: values })
   const [status, ...replies] = (await asked.catch((cause: unknown) => {
     if (!errorText(cause).includes('CROSSSLOT')) throw redisError(cause)
-    const message = `the keys lie in several slots; expected the hash tag of "${key}" in each`
+    const message = `the keys are in several slots; expected the hash tag of "${key}" in each`
     throw new InvalidArgumentError(message, { cause })
   })) as unknown[]
   if (String(status) === 'done') return replies
@@ -95,7 +97,7 @@ export async function fencedCommands(
       `command ${replies[0]} failed, and those before it have run: ${replies[1]}`,
     )
   }
-  throw new LeaseLostError(`a newer holder has been at "${key}", so token ${token} is refused`, {
+  throw new LeaseLostError(`a newer holder has accessed "${key}", so token ${token} is refused`, {
     details: { name: key, token: String(token) },
   })
 }
@@ -107,7 +109,7 @@ function requireCommand(command: KeyCommand, fenceKey: string): void {
   requireText(`key of ${name}`, key, 10_000)
   if (key === fenceKey) {
     throw new InvalidArgumentError(
-      `key of ${name} is "${key}"; expected another than that of the fence`,
+      `key of ${name} is "${key}"; expected a key other than that of the fence`,
     )
   }
   for (const value of values) {

@@ -54,7 +54,7 @@ export function confirmedLeases(
       await store.release(lease).catch((cause: unknown) => {
         throw new OutcomeUnknownError(tooFew(lease), { cause })
       })
-      throw new UnavailableError(`${tooFew(lease)}, and was given back`)
+      throw new UnavailableError(`${tooFew(lease)}, and was released`)
     },
     async renew(lease, ttlMs) {
       const renewed = await store.renew(lease, ttlMs)

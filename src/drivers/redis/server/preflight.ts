@@ -82,7 +82,7 @@ export async function checkServer(
     )
   }
   throw new ConfigurationError(
-    `${is}, of an older version, which this one does not read. Nothing was changed: let it come to its end on the older ` +
+    `${is}, of an older version, which this one does not read. Nothing was changed: finish its work on the older ` +
       'version, or use another namespace',
     { details },
   )

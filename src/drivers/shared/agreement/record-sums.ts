@@ -29,7 +29,7 @@ function numberIn(key: string, value: string): bigint {
     const number = BigInt(value)
     if (number <= int64Max && number >= -int64Max) return number
   }
-  throw new InvalidArgumentError(`the record ${shownValue(key)} holds no number`)
+  throw new InvalidArgumentError(`the record ${shownValue(key)} does not hold a number`)
 }
 
 /** One after the other for each key: callers of one process do not make each other try again. */

@@ -74,7 +74,7 @@ export function branchNotes(
       await ask(`${insertNote} (?, ?, ?) ${once}`, key, value, Math.round(clock.wallMs()))
       const [first] = await ask('SELECT note FROM holdfast_branch WHERE id = ?', key)
       if (first !== undefined) return String(first.note)
-      throw new OutcomeUnknownError(`the note "${key}" went while it was read`)
+      throw new OutcomeUnknownError(`the note "${key}" was deleted while it was being read`)
     },
     async forget(beforeMs) {
       await check()

@@ -38,7 +38,9 @@ export function heldPartitions(
   let deadline: Timer | undefined
 
   function lose({ number, revoked, lost }: HeldPartition): void {
-    const why = new LeaseLostError(`partition ${number} of log "${log}" may be another's`)
+    const why = new LeaseLostError(
+      `partition ${number} of log "${log}" may now belong to another member of the group`,
+    )
     revoked.abort(why)
     lost.abort(why)
   }

@@ -86,7 +86,7 @@ function assignment(options: GroupOptions, member: string): Assignment {
     for (const { position, ...holding } of answer.taken) {
       held.add(holding, untilMs, (one) => work(one, position))
     }
-    const why = new ClosedError('the partition is wanted by another member of the group')
+    const why = new ClosedError('the partition is being reassigned to another member of the group')
     for (const one of held.all().filter(isActive).slice(answer.share)) one.revoked.abort(why)
     held.watchEnds()
   }
@@ -171,7 +171,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
   return {
     joined,
     async leave() {
-      left ??= leaveGroup(new ClosedError('the member leaves its group'))
+      left ??= leaveGroup(new ClosedError('the member is leaving its group'))
       await left
       await own.ended()
     },

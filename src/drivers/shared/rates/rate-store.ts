@@ -54,7 +54,7 @@ export function requireAsks(asks: readonly RateAsk[]): void {
   requireList('limits', asks, 20)
   for (const ask of asks) requireAsk(ask)
   if (new Set(asks.map(({ key }) => key)).size === asks.length) return
-  throw new InvalidArgumentError('two limits of one question have the same key')
+  throw new InvalidArgumentError('two limits of one request have the same key')
 }
 
 function requireAsk(ask: RateAsk): void {

@@ -68,7 +68,9 @@ function logFollower({ call, close }: ReaderProcess): LogFollower {
     },
     read: () =>
       call('read').catch((cause: Error) => {
-        throw new CorruptDataError(`the log cannot go on: ${errorMessage(cause)}`, { cause })
+        throw new CorruptDataError(`log archiving cannot continue: ${errorMessage(cause)}`, {
+          cause,
+        })
       }),
     confirm: async () => {},
     close,

@@ -187,7 +187,7 @@ function adding(space: string, key: string, addition: Addition): Asked {
       const { answer, is_number } = results.at(-1)?.rows[0] ?? {}
       if (answer != null) return BigInt(String(answer))
       if (is_number === 1) return undefined
-      return new InvalidArgumentError(`the record ${shownValue(key)} holds no number`)
+      return new InvalidArgumentError(`the record ${shownValue(key)} does not hold a number`)
     },
   }
 }

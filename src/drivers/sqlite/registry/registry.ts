@@ -28,7 +28,7 @@ const capabilities: RegistryCapabilities = {
   noticeMs: lookEveryMs + 500,
   consistency: 'CP',
   notes:
-    'For the processes of one machine. Changes wake whoever watches; the end of a session is found by looking. ' +
+    'For the processes of one machine. Changes wake the watchers; the end of a session is found by polling. ' +
     'A power cut ends all sessions.',
 }
 

@@ -60,7 +60,7 @@ export function openConnection(
     socket.on('close', () => {
       timer.cancel()
       if (isOpen) return listener.closed(failure)
-      const why = problem?.() ?? (failure ? errorMessage(failure) : 'it hung up')
+      const why = problem?.() ?? (failure ? errorMessage(failure) : 'it closed the connection')
       const words = `ZooKeeper at ${host}:${port} could not be reached: ${why}`
       reject(new UnavailableError(words, { cause: failure }))
     })

@@ -93,7 +93,7 @@ export class JuteReader {
 
   private take(length: number): Buffer {
     const end = this.at + length
-    if (end > this.from.length) throw new UnavailableError('ZooKeeper sent half a message')
+    if (end > this.from.length) throw new UnavailableError('ZooKeeper sent a truncated message')
     const taken = this.from.subarray(this.at, end)
     this.at = end
     return taken

@@ -67,7 +67,7 @@ export function refusalOf(code: number): HoldfastError {
       return new InvalidArgumentError(`${words}: the arguments or the access list are wrong`)
     case -102:
     case loginFailed:
-      return new ConfigurationError(`${words}: this user may not do it`)
+      return new ConfigurationError(`${words}: this user lacks the permission`)
     case sessionExpired:
       return new SessionOverError('the session of ZooKeeper has expired')
     case -125:

@@ -147,7 +147,9 @@ export class ZookeeperSession {
   }
 
   private expire(): void {
-    this.end(new SessionOverError('no server of ZooKeeper was heard in time: the session is over'))
+    this.end(
+      new SessionOverError('no ZooKeeper server answered in time, so the session has expired'),
+    )
   }
 
   private end(reason: Error): void {
@@ -224,7 +226,7 @@ export class ZookeeperSession {
     const { sessionMs, orLess, credentials } = this.settings
     if (timeoutMs < sessionMs && !orLess) {
       const most = Math.floor(timeoutMs * sureShare)
-      const words = `this ZooKeeper keeps no session for so long: at most ${most} ms to live`
+      const words = `this ZooKeeper does not allow such a long session; expected a TTL of at most ${most} ms`
       this.end(new ConfigurationError(`${words} (its setting maxSessionTimeout)`))
       return
     }
@@ -341,7 +343,7 @@ export class ZookeeperSession {
     const late = this.waiting.filter(isLate)
     this.waiting = this.waiting.filter((pending) => !isLate(pending))
     for (const { reject } of late)
-      reject(new UnavailableError(`ZooKeeper is out of reach${this.lastFailure}`))
+      reject(new UnavailableError(`ZooKeeper is unavailable${this.lastFailure}`))
     if (!this.isGreeted) return
     const oldestMs = Math.min(this.inFlight[0]?.sentMs ?? nowMs, this.pingMs ?? nowMs)
     if (nowMs - oldestMs > this.silentMsMax()) {
@@ -357,5 +359,5 @@ export class ZookeeperSession {
 /** Nothing of it was sent. */
 function overError(reason: unknown): Error {
   if (isHoldfastError(reason)) return reason
-  return new ClosedError('the session of ZooKeeper is over', { cause: reason })
+  return new ClosedError('the ZooKeeper session has ended', { cause: reason })
 }

@@ -179,7 +179,7 @@ class NodeExchange implements HttpExchange, Downstream {
 
   async *body(): AsyncIterable<Uint8Array> {
     yield* this.request.iterator({ destroyOnReturn: false })
-    if (this.request.aborted) throw new CancelledError('the client has left')
+    if (this.request.aborted) throw new CancelledError('the client disconnected')
   }
 
   /** As Node's parser does: without a word, and without trust in what follows on the connection. */

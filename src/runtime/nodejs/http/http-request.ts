@@ -21,7 +21,9 @@ export function httpRequest(
   const { signal, timeoutMs, url } = request
   return new Promise((resolve, reject) => {
     if (signal?.aborted) {
-      return reject(new CancelledError(`${url} was not asked`, { cause: signal.reason }))
+      return reject(
+        new CancelledError(`the request to ${url} was not sent`, { cause: signal.reason }),
+      )
     }
     const asked = begin(request)
     const isConnected = connection(asked, url, opened)

@@ -167,7 +167,7 @@ function byHandshake(
     server.on('tlsClientError', (_, socket) => socket.destroy())
     return (socket) => server.emit('connection', socket)
   } catch (cause) {
-    throw new ConfigurationError(`cert and key of tls are of no use: ${errorMessage(cause)}`, {
+    throw new ConfigurationError(`cert and key of tls cannot be used: ${errorMessage(cause)}`, {
       cause,
     })
   }

@@ -272,8 +272,8 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
 
 function fileReplaced(path: string): ConfigurationError {
   return new ConfigurationError(
-    `"${path}" was removed or replaced while it was open, so this process writes no more to it; ` +
-      'start the process again',
+    `"${path}" was removed or replaced while it was open, so this process has stopped writing to it; ` +
+      'restart the process',
     { details: { path } },
   )
 }

@@ -226,7 +226,7 @@ export function checkHeader(path: string): void {
     const size = header.readUInt16BE(16)
     const expected = header.readUInt32BE(28) * (size === 1 ? 65_536 : size)
     if (walBytes === 0 && stat.size < expected) {
-      throw damaged(path, `it has ${stat.size} bytes of ${expected}: it was cut short`)
+      throw damaged(path, `it has ${stat.size} bytes of ${expected}: it was truncated`)
     }
   } finally {
     closeSync(file)

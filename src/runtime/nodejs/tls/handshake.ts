@@ -109,7 +109,7 @@ export async function clientHandshake(
     })
     socket.once('data', (bytes: Buffer) => {
       if (!socket.authorized || bytes[0] !== acceptedByte) {
-        return reject(handshakeFailed(address, 'it is no Holdfast process of this version'))
+        return reject(handshakeFailed(address, 'it is not a Holdfast process of this version'))
       }
       socket.pause()
       if (bytes.length > 1) socket.unshift(bytes.subarray(1))

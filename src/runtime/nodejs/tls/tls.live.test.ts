@@ -165,7 +165,7 @@ describe.each([real, simulated])('TLS on a $name network', ({ run, valid, foreig
   it('SC-3: the listener names a pre-shared key, and refuses other keys and scopes', () =>
     run(async (runtime) => {
       const { ask, accepted } = await fixture(runtime, keys(1, 2))
-      const refusal = failure('configuration', /did not let us in/)
+      const refusal = failure('configuration', /rejected our credentials/)
       await expect(ask(keys(3, 1))).rejects.toMatchObject(refusal)
       await expect(ask({ ...keys(1), scope: 'other' })).rejects.toMatchObject(refusal)
       await expect(ask(order)).rejects.toMatchObject({ code: 'unavailable' })

@@ -4,10 +4,10 @@
 import { gathered, lineOf, linesOf } from '../../../../drivers/cluster/state-machine/snapshot.ts'
 import { CorruptDataError } from '../../../../errors.ts'
 import type { SessionPicture } from '../../../../protocols/sessions/sessions.ts'
+import type { State } from './contract.ts'
 import { keyspace } from './keyspace.ts'
 import type { LeaseRow } from './lease-table.ts'
 import type { CounterRow, RecordRow } from './record-table.ts'
-import type { State } from './state.ts'
 
 interface StoredLease extends Omit<LeaseRow, 'line' | 'endsMs'> {
   readonly endsMs?: number

@@ -3,25 +3,14 @@
  */
 import { unmarkedJson } from '../../../../drivers/cluster/connection/marked-json.ts'
 import type { Command } from '../../../../drivers/cluster/state-machine/command.ts'
-import {
-  type OrderedMap,
-  orderedMap,
-} from '../../../../drivers/cluster/state-machine/ordered-map.ts'
+import { orderedMap } from '../../../../drivers/cluster/state-machine/ordered-map.ts'
 import { requireText } from '../../../../ports/arguments.ts'
-import { type ClientSessions, clientSessions } from '../../../../protocols/sessions/sessions.ts'
-import { type Keyspace, keyspace, writeCalls } from './keyspace.ts'
+import { clientSessions } from '../../../../protocols/sessions/sessions.ts'
+import type { State } from './contract.ts'
+import { keyspace, writeCalls } from './keyspace.ts'
 import { loadText } from './snapshot.ts'
 
-export interface State {
-  clusterId: string
-  timeMs: number
-  clockTerm: number
-  readonly doors: Map<string, string>
-  readonly sessions: ClientSessions<string>
-  readonly keyspaces: OrderedMap<Keyspace>
-  /** A backup that is being restored. */
-  restoring: { readonly id: string; readonly texts: readonly string[] } | undefined
-}
+export type { State } from './contract.ts'
 
 const sessionLimits = { sessionsMax: 10_000, ttlMs: 600_000, idleMinMs: 120_000, openMax: 1_024 }
 const namespacesMax = 1_000

@@ -14,7 +14,7 @@ import { ClosedError, isHoldfastError, LeaseLostError } from '../../../../errors
 import { type Runtime, sleep, type Timer } from '../../../../runtime/index.ts'
 import type { Observer } from '../../../observer.ts'
 import type { Lease, LeaseStore } from '../../ports/lease-store.ts'
-import type { HeldLease } from './lease.ts'
+import type { HeldLease } from './held-lease.ts'
 import { isTransient } from './lease-acquire.ts'
 import { enrol } from './lease-roster.ts'
 
