@@ -108,7 +108,7 @@ export const engines = {
     start: () => redisPair(false),
   },
   'redis-cluster': {
-    about: `Three primaries. ${behind} So for each of them.`,
+    about: `Three primaries. ${behind} This is done for each primary.`,
     start: redisCluster,
   },
   redlock: {
@@ -130,9 +130,15 @@ export const engines = {
     about: leaderDies,
     start: async () => led(await kit.zookeeperEnsemble(), kit.zookeeperLeader),
   },
-  cluster: { about: `Our Raft. ${leaderDies}`, start: raftGroup },
+  cluster: { about: `Holdfast's Raft cluster. ${leaderDies}`, start: raftGroup },
   memcached: { about: 'One server.', start: single(kit.memcachedServer) },
   s3: { about: 'One MinIO server.', start: single(kit.s3Server) },
-  'planted-deadline': { about: 'A planted bug: SQLite, with deadlines an hour late.', start: file },
-  'planted-token': { about: 'A planted bug: SQLite, with a token that never grows.', start: file },
+  'planted-deadline': {
+    about: 'A mutant that tests the checker: SQLite, with deadlines an hour late.',
+    start: file,
+  },
+  'planted-token': {
+    about: 'A mutant that tests the checker: SQLite, with a token that never grows.',
+    start: file,
+  },
 }

@@ -65,33 +65,38 @@ export function pageOf(folder) {
       ...[questions.one, questions.many, ttlMinMs],
     ])
   })
-  return `# What each engine keeps, and what it can lose
+  return `# Lock guarantees under faults
 
-\`node tests/guarantees/matrix.mjs --into .\` printed this page from real servers and real processes. Process A holds a right, a fault
-comes, and process B asks for the same right. Then B writes through [the fence](../guides/fence.md), and A writes late. Each cell links to its
-history, in which \`claimed\` is the last time that \`isHeld()\` said yes. A cell is one run: it shows what can happen, and proves no "never".
+This page shows what locks, semaphores and leader election did on each engine under crashes, pauses, network partitions and failovers.
+\`node tests/guarantees/matrix.mjs --into .\` generates it from real servers and processes.
+
+In each test, process A holds a lease, a fault is injected, and process B asks for the same lease. B then writes through
+[a fence](../guides/fence.md), and A attempts a late write. Each cell links to its history, in which \`claimed\` is the last time that
+\`isHeld()\` returned true. A cell is one run: it shows what can happen, and does not prove that nothing worse can.
 
 | fault | what happens |
 | --- | --- |
-| kill, pause, partition | A gets SIGKILL or SIGSTOP, or none of its bytes arrive. \`ttlMs\` is ${ttlMs.holder}. |
-| restart | All servers get SIGKILL and start again with their files. This is no power cut. \`ttlMs\` is ${ttlMs.engine}. |
+| kill, pause, partition | A gets SIGKILL or SIGSTOP, or all its traffic is dropped. \`ttlMs\` is ${ttlMs.holder}. |
+| restart | All servers get SIGKILL and restart with their files. This does not simulate a power cut. \`ttlMs\` is ${ttlMs.engine}. |
 | failover | See [the deployments](#deployments). \`ttlMs\` is ${ttlMs.engine}. |
 
-| a cell says | the history shows |
+| verdict | meaning |
 | --- | --- |
-| passed on | A lost the right. B got it, and from then on \`isHeld()\` of A said no. |
-| kept | A held the right through the fault, and B got it only after A's release. |
-| **two holders** | B got the right while \`isHeld()\` of A still said yes. Only a fence protects your data here. |
-| **blocked** | B did not get the right in ${patienceMs.holder} ms, but only after A came back. |
-| fenced; **not fenced** | B's token was larger, and the late write of A, if it lived, was refused; or not so. |
-| no token | Nothing can refuse a late write. |
-| refused; – | The engine refuses the feature by name; the deployment has no such fault. |
+| passed on | A lost the lease and B got it. From then on, \`isHeld()\` was false in A. |
+| kept | A held the lease through the fault, and B got it only after A's release. |
+| **two holders** | B got the lease while \`isHeld()\` was still true in A. Only a fence protects your data here. |
+| **blocked** | B did not get the lease within ${patienceMs.holder} ms, but only after A resumed. |
+| fenced | B's fencing token was larger, and A's late write, if A survived, was rejected. |
+| **not fenced** | B's token was not larger, or A's late write was accepted. |
+| no token | The engine has no fencing tokens, so nothing can reject a late write. |
+| refused | The engine does not support the feature. |
+| – | The fault does not apply to this deployment. |
 
 ${matrices.join('\n\n')}
 
 ## Waiting
 
-The questions that one process asked its driver in ${waitersMs} ms while the key was held. Polls come at random times.
+The table counts the calls that one process made to its driver in ${waitersMs} ms while another held the key. Polls have jitter.
 
 ${table(['engine', 'waits by', '1 waiter', '10,000 waiters', 'shortest `ttlMs`'], costs)}
 
