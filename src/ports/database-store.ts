@@ -58,7 +58,7 @@ export interface BranchNotes {
 
 /**
  * A resource manager in the sense of XA. Guaranteed: a prepared branch survives its connection and its server, and keeps
- * its locks until somebody finishes it. After `finish` has returned, nobody can prepare that branch.
+ * its locks until it is finished. After `finish` has returned, no process can prepare that branch.
  */
 export interface BranchStore<Tx> extends BranchNotes {
   readonly prepares: true
@@ -66,7 +66,7 @@ export interface BranchStore<Tx> extends BranchNotes {
   begin(id: BranchId): Promise<Branch<Tx>>
   /**
    * Ends a branch from any process, and closes a connection that still has it. Safe to repeat.
-   * @returns how it really ended: somebody may have ended it the other way.
+   * @returns how it really ended: another process may have ended it the other way.
    */
   finish(id: BranchId, outcome: BranchOutcome): Promise<BranchOutcome>
   /** The branches of this database that are prepared now. */

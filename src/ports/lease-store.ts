@@ -1,21 +1,20 @@
 /**
- * LeaseStore is the promise under every lock, semaphore, election and ownership: for a while, this name
- * is yours, alone or together with a fixed number of others.
+ * Grants time-limited ownership of a name, exclusive or shared with a fixed number of holders. Locks, semaphores and
+ * elections are built on it.
  *
- * Guaranteed: by the store's clock a name never has more unexpired leases than its requests allow, and
- * each lease of a name has a larger token than all leases of that name before it, for as long as
- * `capabilities.fencing` says. An attempt has at most one lease at a time, however often it asks.
- * Not guaranteed: that a holder notices in time that its lease is gone. A process can be paused between
- * reading the clock and acting, so the thing protected must refuse old tokens.
+ * Guaranteed: by the store's clock, a name never has more unexpired leases than its requests allow. Each lease has a
+ * larger fencing token than all earlier leases of that name, within `capabilities.fencing`. An attempt holds at most
+ * one lease, however often it is repeated.
+ * Not guaranteed: that a holder notices in time that its lease is gone. A process can be paused between checking and
+ * acting, so the protected resource must reject old tokens.
  *
- * **Waiting costs nothing while nothing happens.** A refused caller may get a place in line, is woken when
- * its turn may have come, and asks again then, or at the latest after `askAgainInMs`: the store says when
- * the answer can first change unheard. One process needs one place per name, however many of its tasks
- * wait: `release(lease, next)` passes the name on within the process in one round trip.
+ * A refused caller may join a wait queue. It asks again when it is woken, or at the latest after `askAgainInMs`. A
+ * process needs one entry for each name, however many of its tasks wait: `release(lease, next)` hands the name over
+ * within the process in one round trip.
  *
- * Durations are whole milliseconds. Besides the errors named, every method throws `UnavailableError`
- * or `StoreBusyError` (nothing happened), `OutcomeUnknownError` (it may have happened),
- * `InvalidArgumentError` (out of range, or a name used in two ways) or `ClosedError`, and nothing else.
+ * Durations are whole milliseconds. Besides the errors that it names, a method throws only `UnavailableError` or
+ * `StoreBusyError` (nothing happened), `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (out of
+ * range, or a name used in two ways) or `ClosedError`.
  */
 export interface LeaseStore {
   readonly capabilities: LeaseCapabilities
@@ -29,25 +28,23 @@ export interface LeaseStore {
   acquire(request: LeaseRequest): Promise<LeaseAnswer>
 
   /**
-   * Moves the end to `ttlMs` from now, never earlier than it was. The token stays the same. Where
-   * `capabilities.ttlScope` is `session`, one sign of life renews all leases of the process.
-   * @throws {LeaseLostError} the lease ended or was taken over. Stop the protected work.
+   * Extends the lease to `ttlMs` from now, and never shortens it. The token stays the same. Where
+   * `capabilities.ttlScope` is `session`, one heartbeat renews all leases of the process.
+   * @throws {LeaseLostError} The lease expired or was taken over. Stop the protected work.
    */
   renew(lease: Lease, ttlMs: number): Promise<Lease>
 
   /**
-   * Gives the lease back if it is still held. Safe to repeat: it can never free a later lease. With
-   * `next`, a request for the same name, asks for it in the same step: in one round trip the name goes
-   * from one task of this process to another, under a new token, unless somebody in line is first.
-   * After an unknown outcome repeat the release, then `acquire(next)`.
+   * Releases the lease if it is still held. Idempotent: it never frees a later lease. With `next`, a request for the
+   * same name, it hands the name to another task of this process in the same round trip, under a new token, unless a
+   * waiter is ahead. After an unknown outcome, repeat the release and then call `acquire(next)`.
    */
   release(lease: Lease, next?: LeaseRequest): Promise<Released>
 
   /**
-   * This attempt is over: gives up its place in line and its lease, if it got one. Safe to repeat, and
-   * if there is neither. Call it whenever a waiting caller goes away. No wake comes afterwards.
-   * Not guaranteed: that a request still travelling is stopped. It can take the name afterwards and then
-   * blocks it for at most one time to live.
+   * Ends an attempt: removes it from the wait queue, and releases its lease if it has one. Idempotent. Call it
+   * whenever a waiter gives up; it is not woken afterwards. A request that is still in flight can take the name later,
+   * and then blocks it for at most one TTL.
    */
   withdraw(name: string, attemptId: string): Promise<void>
 
@@ -65,7 +62,7 @@ export interface LeaseRequest {
   /** 1 to 512 characters, not only white space; compared exactly. */
   readonly name: string
   /**
-   * How long the lease lives without a sign of life: from `capabilities.ttlMinMs` to 86_400_000 (one
+   * How long the lease lasts without a heartbeat: from `capabilities.ttlMinMs` to 86_400_000 (one
    * day), rounded up by the store to what it can keep. No default: only the caller knows how long a
    * pause can be.
    */
@@ -84,19 +81,19 @@ export interface LeaseRequest {
    * absent. Their line is always fair, so that no reader overtakes a writer who stands in it.
    */
   readonly shared?: boolean
-  /** If refused, take or keep a place in line. Absent: no place, no wake. */
+  /** Joins or stays in the wait queue if the request is refused. Without it, the caller is not woken. */
   readonly line?: PlaceInLine
 }
 
 export interface PlaceInLine {
   /**
-   * `true`: nobody who comes later gets the name first. `false`: woken in order, but whoever asks while
-   * the name is free may take it; faster, and enough for most.
+   * With `true`, the name is granted in FIFO order. With `false`, waiters are woken in order, but any caller may take
+   * a free name, which is faster.
    */
   readonly fair: boolean
   /**
-   * Called when it may be the turn of this attempt: a hint that can be lost, late or spurious. Ask again
-   * then. Goes to the first in line, not to everybody. Of a repeated request the last one counts.
+   * Called when this attempt should ask again. The call can be lost, late or spurious, and goes only to the head of
+   * the wait queue. For a repeated request, the last callback counts.
    */
   wake(): void
 }
@@ -149,9 +146,9 @@ export interface LeaseInspection {
   ): Promise<{ readonly names: readonly string[]; readonly next?: string }>
 
   /**
-   * Takes the name from all its holders, who find out by `LeaseLostError` or by their fence: later tokens
-   * are larger. Who stands in line keeps its place, and the first is woken.
-   * @returns `false` if it was free.
+   * Takes the name from all its holders, which find out by `LeaseLostError` or at their fence. The wait queue is kept,
+   * and its head is woken.
+   * @returns `false` if the name was free.
    */
   evict(name: string): Promise<boolean>
 }
@@ -163,8 +160,8 @@ export interface LeaseCapabilities {
    */
   readonly fencing: 'strict' | 'until-failover' | 'none'
   /**
-   * What keeps a place in line: the `session` of the process, nothing to do; or a lease of its own,
-   * kept by asking again as told (`leased`). `none`: whoever asks first after a release.
+   * What keeps an entry in the wait queue: the `session` of the process, or a lease that is renewed by asking again
+   * (`leased`). With `none` there is no wait queue, and the first request after a release wins.
    */
   readonly line: 'session' | 'leased' | 'none'
   /** How long a dead process at the head of the line can keep a free name from the next. */

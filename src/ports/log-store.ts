@@ -55,11 +55,11 @@ export interface LogStore {
   at(log: string, partition: number, time: Date): Promise<Position>
 
   /**
-   * Shares out the partitions among all members of `group`, as evenly as their number allows, and anew
-   * whenever a member comes, leaves or falls silent.
+   * Shares out the partitions among all members of `group`, as evenly as their number allows, and rebalances
+   * whenever a member joins, leaves or misses its heartbeats.
    * @param work is called for each partition given to this member, in parallel. When `part.revoked`
    * aborts it should commit what is done and return: another member waits for that, though no longer
-   * than `ttlMs`. If it returns or throws by itself, the partition is given out anew, after a pause.
+   * than `ttlMs`. If it returns or throws by itself, the partition is reassigned, after a pause.
    */
   join(
     log: string,
@@ -87,8 +87,8 @@ export interface LogShape {
    */
   readonly retainMs: number
   /**
-   * How many entries a partition keeps, however young they are: the oldest go first. A brake, looked at now and then, so
-   * that bursts may pass it. 1 to 1_000_000_000. Default 10_000_000.
+   * How many entries a partition keeps, however young they are: the oldest go first. A soft limit that is checked
+   * periodically, so bursts may exceed it. 1 to 1_000_000_000. Default 10_000_000.
    */
   readonly lengthMax: number
 }
@@ -135,7 +135,7 @@ export interface LogPage {
 export interface JoinOptions {
   /** How long a silent member keeps its partitions. `ttlMinMs` to 86_400_000. */
   readonly ttlMs: number
-  /** Where a group begins that nobody has ever joined; a `Date` as `at` finds it. Default `oldest`. */
+  /** Where a new group begins; a `Date` as `at` finds it. Default `oldest`. */
   readonly begin?: 'oldest' | 'newest' | Date
   /** Is told when heartbeats fail or get no answer, and when they work again. */
   readonly outage?: OutageReports | undefined

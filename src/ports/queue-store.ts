@@ -65,14 +65,14 @@ export interface QueueStore {
 }
 
 /**
- * `full`: the queue is at its limit and took nothing; a sender that waits for room asks again. `duplicate`: it
+ * `full`: the queue is at its limit and took nothing; a sender that waits for capacity asks again. `duplicate`: it
  * has this id already.
  */
 export type Published = 'stored' | 'duplicate' | 'full'
 
 export interface QueueSettings {
   /**
-   * Messages that wait. A brake, not a border: looked at now and then, so that bursts may pass it, and
+   * A soft limit on waiting messages. It is checked periodically, so bursts may exceed it, and
    * messages in flight or delayed may not count. 1 to 10_000_000. Default 1_000_000.
    */
   readonly lengthMax: number
@@ -112,7 +112,7 @@ export interface ReceiveOptions {
   readonly inFlightMax: number
   /**
    * How long a consumer may be silent before others get what it has in flight. Shorter: faster recovery,
-   * more signs of life, and less patience with a blocked event loop. An engine with one lease for the
+   * more heartbeats, and less tolerance for a blocked event loop. An engine with one lease for the
    * whole queue takes the longest that was asked for. `ttlMinMs` to 86_400_000.
    */
   readonly ttlMs: number
@@ -131,11 +131,11 @@ export interface Receiver {
 
 export interface Inflow {
   /**
-   * Ends a delivery and makes room, so that the next message can come along with the answer.
+   * Ends a delivery and frees capacity, so that the next message can come along with the answer.
    * Call it once for each delivery, also for a lost one. It is retried until the store has answered or
    * the delivery is lost, and rejects only what is out of range.
    * @returns `lost` if it is known to have changed nothing: another consumer has the message, or will.
-   * After `settled` it may still come again, if the engine breaks down at that moment.
+   * After `settled` it may still be redelivered, if the engine crashes at that moment.
    */
   settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
 
@@ -152,8 +152,8 @@ export interface Delivery {
   /** Names this delivery of this message, and no other. */
   readonly receipt: string
   /**
-   * How often the message was given to somebody, this time included, so 1 at first. It may be too high
-   * by what nobody began to work on, and too low after a breakdown of the engine itself.
+   * How often the message was delivered, this time included, so 1 at first. It may be too high
+   * by deliveries whose handler never started, and too low after a crash of the engine itself.
    */
   readonly attempt: number
   /** Wall time of the sender, for people and for measures. */
@@ -166,7 +166,7 @@ export type Settlement =
   | {
       readonly outcome: 'retry'
       readonly delayMs: number
-      /** Does this attempt count? `false` if nobody worked on it: a shutdown, an unknown version. Default `true`. */
+      /** Whether this attempt counts. `false` if no handler ran: a shutdown, an unknown version. Default `true`. */
       readonly counts?: boolean
     }
   /** To the dead letters. */
@@ -217,7 +217,7 @@ export interface QueueCapabilities {
   readonly lease: 'timed' | 'connection'
   /**
    * `fenced`: the engine refuses to settle a lost delivery. `timed`: the driver does, by its own clock;
-   * a process that is paused between that look and the sending can end somebody else's delivery.
+   * a process that is paused between that check and the request can settle another consumer's delivery.
    */
   readonly receipts: 'fenced' | 'timed'
   /** What a resolved `publish` survives, for people: "fsync on one disk", "memory of two of three nodes". */

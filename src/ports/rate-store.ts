@@ -1,13 +1,13 @@
 /**
- * RateStore counts what was taken in a time, by one clock for all processes: the ground under rate limiters.
+ * RateStore counts what was taken in a time, by one clock for all processes: the basis of rate limiters.
  *
  * Guaranteed: a question about several limits is answered for all of them in one step: either each gives, or none has
  * lost anything. Over any time of length `t`, a `bucket` gives at most `burst + count · t / everyMs`. What was refused is
- * granted after `retryAfterMs`, if nobody else has taken it by then.
- * Not guaranteed: that what was taken is remembered over a breakdown of the engine. A limit begins anew then. Nor that a
- * `fixed-window` gives less than twice its `count` around a border: that is its price for being simple.
+ * granted after `retryAfterMs`, if no other caller has taken it by then.
+ * Not guaranteed: that what was taken is remembered across a crash of the engine. A limit then resets. Nor that a
+ * `fixed-window` gives less than twice its `count` around a window boundary: that is its price for being simple.
  *
- * There is nothing to declare, and nothing to clean up: a limit that is full again takes no room.
+ * There is nothing to declare, and nothing to clean up: a limit that is full again uses no storage.
  * Errors as in `QueueStore`. After `OutcomeUnknownError` it may have been taken.
  */
 export interface RateStore {
@@ -59,6 +59,6 @@ export interface RateLeft {
 }
 
 export interface RateCapabilities {
-  /** What makes a limit begin anew, for people. */
+  /** Describes the failures that reset a limit. */
   readonly forgets: string
 }

@@ -1,7 +1,7 @@
 /**
  * RecordStore keeps small documents by key, each with a version that changes on every write, so that
- * "write only if nobody wrote since I looked" is one call, and hands out those whose time has come.
- * Here lives what outlives its process: decisions, sagas, idempotency keys, counters, configuration, the maps
+ * compare-and-set is one call, and hands out those that are due. It holds what outlives its process: decisions,
+ * sagas, idempotency keys, counters, configuration, the maps
  * of shards, rollouts, the rounds of a barrier.
  *
  * Guaranteed: reads and writes of one record are linearizable; a write that returned is durable as
@@ -34,8 +34,8 @@ export interface RecordStore {
   add(space: string, key: string, addition: Addition): Promise<bigint | undefined>
 
   /**
-   * Takes records whose time has come, about earliest first: in one step each gets a new version and
-   * becomes due again `holdMs` from now. Whoever took it before is refused at the next write. Several
+   * Takes due records, roughly earliest first: in one step each gets a new version and
+   * becomes due again `holdMs` from now. Its previous taker is refused at the next write. Several
    * callers get different records and do not wait for each other.
    */
   take(space: string, options: TakeOptions): Promise<Taken>
@@ -65,7 +65,8 @@ export interface RecordWrite {
   readonly value?: string
   /**
    * In how many milliseconds the record becomes due, by the store's clock: 0 to 100 years. `never`: not at
-   * all. Absent: stays as it is; a new record is never due. With no `value`, a small write: a sign of life.
+   * all. Absent: stays as it is; a new record is never due. With no `value`, this is a small write that serves as a
+   * heartbeat.
    */
   readonly dueInMs?: number | 'never'
   /**
@@ -73,7 +74,7 @@ export interface RecordWrite {
    * record is kept.
    */
   readonly expiresInMs?: number
-  /** Somebody else should look at once. Without it nobody is woken, and no one pays for idle processes. */
+  /** Notifies other processes at once. Without it, they find the change at their next poll. */
   readonly wakes?: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * Registry is the list of who is here: entries bound to the session of a process, which vanish when the
- * process stops giving signs of life, and watches that tell everyone else.
+ * Lists the running processes: entries bound to the session of a process, which vanish when the
+ * process stops sending heartbeats, and watches that notify the others.
  *
  * Guaranteed: an entry vanishes at the latest when its session ends by the store's clock, plus
  * `capabilities.noticeMs`; only the session that made an entry can change or remove it, so a late
@@ -24,7 +24,7 @@ export interface Registry {
 
   /**
    * What is there and how it changes, until `signal` aborts; then it ends without error. Never throws
-   * because the registry is out of reach: it says so, tries again, and goes on with a new snapshot.
+   * because the registry is unavailable: it reports that, retries, and continues with a new snapshot.
    * A slow reader gets fewer, larger changes, never a longer queue.
    */
   watch(prefix: string, signal: AbortSignal): AsyncIterable<RegistryNews>
@@ -39,11 +39,11 @@ export type RegistryNews =
       readonly put: readonly RegistryEntry[]
       readonly gone: readonly string[]
     }
-  /** Out of reach: keep what you have, it is growing old. A snapshot follows when it is back. */
+  /** The registry is unavailable, so the last state may be stale. A snapshot follows when it recovers. */
   | { readonly kind: 'silence' }
 
 export interface SessionOptions {
-  /** How long after the last sign of life the entries vanish. `capabilities.ttlMinMs` to 3_600_000. */
+  /** How long after the last heartbeat the entries vanish. `capabilities.ttlMinMs` to 3_600_000. */
   readonly ttlMs: number
   /** For people; at most 200 characters. */
   readonly owner: string

@@ -68,8 +68,10 @@ export function requireSchema(subject: string, schema: Schema<unknown> | undefin
 }
 
 /**
- * @param subject what is being read, for the message: `payload of queue "orders"`.
- * @throws {SchemaMismatchError} with at most 20 issues in `details.issues`, or with what the schema threw as its cause.
+ * Validates a value with a Standard Schema, and returns the schema's output. Without a schema it returns the value.
+ * @param subject Names the value in the error message, such as `payload of queue "orders"`.
+ * @throws {SchemaMismatchError} With at most 20 issues in `details.issues`, or with what the schema threw as its
+ * cause.
  */
 export async function parseWith<Output>(
   schema: Schema<Output> | undefined,

@@ -78,7 +78,7 @@ export interface ServiceRecord {
   /** The name of a host. */
   readonly target: string
   readonly port: number
-  /** The lowest goes first; the others are for when nobody of it can be reached. */
+  /** Targets with the lowest priority are tried first; the others are fallbacks. */
   readonly priority: number
   /** The share among those of one priority, 0 to 65_535. */
   readonly weight: number
@@ -142,7 +142,7 @@ export interface ByteStream {
 
 export interface StreamReceiver {
   data(bytes: Uint8Array): void
-  /** The other side ended in good order. */
+  /** The other side closed the connection gracefully. */
   ended(): void
   /** The connection broke: reset, unreachable, or this side's own send failed. */
   failed(error: Error): void

@@ -1,7 +1,7 @@
 /**
- * SqlEngine is SQLite behind an asynchronous door. A batch goes in whole and its results come out, so
- * no transaction ever spans an `await`: nobody can hold the write lock while their event loop is busy
- * or their process is stopped by a debugger.
+ * SqlEngine is SQLite behind an asynchronous interface. A batch goes in whole and its results come out, so
+ * no transaction ever spans an `await`: no process holds the write lock while its event loop is busy or it is
+ * stopped by a debugger.
  *
  * A batch is atomic. Several batches may share one commit (group commit), each in its own savepoint,
  * so one that is refused or fails does not touch its neighbours. Batches that one process sends to one

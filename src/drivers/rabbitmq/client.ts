@@ -62,7 +62,7 @@ export interface AmqpConnection extends Emitter {
 }
 
 /**
- * Opens a connection with this heartbeat, in seconds: how long the server waits for signs of life.
+ * Opens a connection with this heartbeat, in seconds. The server closes a connection that misses its heartbeats.
  * `(heartbeat) => amqplib.connect({ hostname: 'broker', heartbeat })`
  */
 export type ConnectAmqp = (heartbeat: number) => Promise<AmqpConnection>

@@ -1,10 +1,10 @@
 /**
- * CacheStore keeps copies for a while, and gives one caller at a time the right to fill a key: the leases of Nishtala et
- * al., "Scaling Memcache at Facebook" (NSDI 2013).
+ * Stores cached values, and gives one caller at a time a lease to fill a key, as in Nishtala et al., "Scaling Memcache
+ * at Facebook" (NSDI 2013).
  *
- * Guaranteed: `drop` and `put` take back every earlier right of their keys. So a reader that loaded before a change cannot
- * put the old value back after it.
- * Not guaranteed: that anything stays. An engine may evict a value or a right at any time.
+ * Guaranteed: `drop` and `put` revoke every earlier lease of their keys, so a reader that loaded before a change
+ * cannot store the old value after it.
+ * Not guaranteed: that anything stays. An engine may evict a value or a lease at any time.
  *
  * A `space` has 1 to 100 characters and a `key` 1 to 512. Every method throws `UnavailableError` or `StoreBusyError`
  * (nothing happened), `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` or `ClosedError`.
@@ -13,19 +13,20 @@ export interface CacheStore {
   readonly capabilities: CacheCapabilities
 
   /**
-   * Without a claim it only looks; the looks of one turn of the event loop travel together. After `OutcomeUnknownError` a
-   * claimed right may stay taken, by nobody, for its `ttlMs`.
+   * Reads a key, and with `claim` asks for the lease to fill it. Plain reads from one turn of the event loop are
+   * batched. After `OutcomeUnknownError`, a claimed lease may block the key for its `ttlMs`.
    */
   read(space: string, key: string, claim?: CacheClaim): Promise<CacheAnswer>
 
   /**
-   * Stores the value and ends the right. Watchers do not hear of it.
+   * Stores the value and ends the lease. Watchers are not notified.
    * @param retainMs 1 to 2_592_000_000 (30 days).
-   * @returns `false` if the right was taken back or used: nothing was stored. An expired right may be refused, too.
+   * @returns `false` if the lease was revoked or already used, and nothing was stored. An expired lease may be
+   * refused, too.
    */
   fill(right: FillRight, value: string, retainMs: number): Promise<boolean>
 
-  /** Gives up a right, so that the next caller need not wait for its end. Safe to repeat. */
+  /** Releases a lease, so that the next caller need not wait for its expiry. Idempotent. */
   release(right: FillRight): Promise<void>
 
   /** Stores the value whatever is there. */
@@ -36,15 +37,15 @@ export interface CacheStore {
 
   /**
    * Reports the keys of every `drop` and `put`, this process's too. Reports `all` when it has begun to follow, after any
-   * gap, and every few seconds while the engine is out of reach. The callback must not throw.
+   * gap, and every few seconds while the engine is unavailable. The callback must not throw.
    * @returns stops.
    */
   watch(space: string, changed: (keys: readonly string[] | 'all') => void): () => void
 }
 
-/** Asks for the right to fill. It is given if nobody has it, and there is no value with more than `staleMs` left. */
+/** Asks for the lease to fill a key. It is granted if it is free and no value has more than `staleMs` left. */
 export interface CacheClaim {
-  /** How long after my death may somebody else fill? 1 to 86_400_000. */
+  /** How long the lease blocks other loaders if its holder crashes, 1 to 86_400_000. */
   readonly ttlMs: number
   /** 0 to 2_592_000_000. */
   readonly staleMs: number
@@ -67,7 +68,7 @@ export interface FillRight {
 export interface CacheCapabilities {
   /** In UTF-8. A value is valid Unicode without U+0000. */
   readonly valueMaxBytes: number
-  /** Times are kept to this many milliseconds. A right may last two steps longer than asked. */
+  /** Times are kept to this many milliseconds. A lease may last two steps longer than asked. */
   readonly stepMs: number
   /** Watchers look this often, and sooner where the engine has change notifications. */
   readonly watchEveryMs: number

@@ -19,7 +19,7 @@ export interface Encryption {
   decrypt(stored: string, place: readonly string[]): string
   /** Was it written with the first of the secrets? */
   isCurrent(stored: string): boolean
-  /** An HMAC of `text` under the secret that encrypted `stored`. Anybody can compute that of a plain value. */
+  /** An HMAC of `text` under the secret that encrypted `stored`. That of a plain value needs no secret. */
   digest(text: string, stored: string): string
 }
 

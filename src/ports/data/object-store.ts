@@ -20,7 +20,7 @@ export interface ObjectStorage {
   objectStore(): Promise<ObjectStore>
 }
 
-/** Files that somebody else has written, read in ranges: the input of a job. */
+/** Files that another program has written, read in ranges: the input of a job. */
 export interface FileSource {
   /** The files that match a glob pattern, in no order. */
   find(pattern: string): AsyncIterable<SourceFile>

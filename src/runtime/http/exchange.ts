@@ -17,7 +17,7 @@ export interface HttpServerOptions extends ExchangeLimits {
 export interface ExchangeLimits {
   /** Of a request body that is forwarded. */
   readonly bodyBytesMax: number
-  /** An exchange or a tunnel on which no byte moves for so long is broken off. */
+  /** An exchange or a tunnel on which no byte moves for this long is closed. */
   readonly idleMs: number
 }
 

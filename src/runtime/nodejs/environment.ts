@@ -3,7 +3,7 @@
  */
 import process from 'node:process'
 
-/** `NODE_ENV=production`: then nothing is put where nobody asked for it. */
+/** Whether `NODE_ENV` is `production`, where the default SQLite file is refused. */
 export function isProduction(): boolean {
   // Not `process.env.NODE_ENV`, which webpack replaces with the mode of the build.
   return Reflect.get(process.env, 'NODE_ENV') === 'production'

@@ -45,6 +45,10 @@ export interface NodeRuntime extends Runtime, AsyncDisposable {
   close(): Promise<void>
 }
 
+/**
+ * Creates the `Runtime` of Node.js: real clocks, timers, randomness, network, disk and SQLite. `holdfast()` creates
+ * its own.
+ */
 export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
   const random = nodeRandom()
   const timers = nodeTimers()

@@ -13,7 +13,7 @@ export interface Tls {
   readonly key?: string
 }
 
-/** A function is called anew for each connection, so that certificates can change. */
+/** A function is called for each new connection, so that certificates can change. */
 export type Reloadable<Value> = Value | (() => Value | Promise<Value>)
 
 /** Both sides show a certificate. */

@@ -27,6 +27,7 @@ type SpanChannels = Readonly<Record<'start' | 'end' | 'asyncStart' | 'asyncEnd' 
 /** Names are for code. Should one hold data, memory stays bounded: Node itself forgets unused channels. */
 const channelsMax = 2_000
 
+/** Creates an observer that publishes events and spans on `node:diagnostics_channel`, as `holdfast:NAME`. */
 export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
   const events = remembered((name) => channel(`holdfast:${name}`))
   const spans = remembered(spanChannels)

@@ -12,6 +12,7 @@ export type EventWriter = Pick<Observer, 'event'>
 /** One for the process, so that ten nodes do not write ten times as much. */
 let shared: EventWriter | undefined
 
+/** Returns the default observer, which writes log lines to standard error. All nodes of a process share it. */
 export function standardErrorEvents(): EventWriter {
   shared ??= eventWriter(process.stderr)
   return shared
