@@ -112,10 +112,7 @@ export function etcdLeases(
     }
     if (line === undefined) {
       await withdraw(name, attemptId).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(
-          `"${name}" was refused, but its entry in the wait queue could not be removed`,
-          { cause },
-        )
+        throw new OutcomeUnknownError(`"${name}" was refused, but is still queued`, { cause })
       })
       return { askAgainInMs: 1_000 }
     }
@@ -163,10 +160,7 @@ export function etcdLeases(
       return { held, next: await acquire(next) }
     } catch (cause) {
       // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
-      throw new OutcomeUnknownError(
-        `"${next.name}" was released, but not handed to the next holder`,
-        { cause },
-      )
+      throw new OutcomeUnknownError(`"${next.name}" was released, but not handed over`, { cause })
     }
   }
 

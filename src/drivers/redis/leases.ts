@@ -173,10 +173,9 @@ export function redisLeases(
           return { held, next: await store.acquire(next) }
         } catch (cause) {
           // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
-          throw new OutcomeUnknownError(
-            `"${next.name}" was released, but not handed to the next holder`,
-            { cause },
-          )
+          throw new OutcomeUnknownError(`"${next.name}" was released, but not handed over`, {
+            cause,
+          })
         }
       }
       if (kind === 'shared') return releaseShared()

@@ -85,10 +85,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       if (me < 0) continue // its session has just ended, and the next call says so
       if (place === undefined) {
         await withdraw(name, attemptId).catch((cause: unknown) => {
-          throw new OutcomeUnknownError(
-            `"${name}" was refused, but its entry in the wait queue could not be removed`,
-            { cause },
-          )
+          throw new OutcomeUnknownError(`"${name}" was refused, but is still queued`, { cause })
         })
         return { askAgainInMs: 1_000 }
       }
@@ -165,7 +162,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       const [released, answer] = await Promise.allSettled([releasing, acquire(next)])
       if (released.status === 'rejected') throw released.reason
       if (answer.status === 'fulfilled') return { held: released.value, next: answer.value }
-      const words = `"${next.name}" was released, but not handed to the next holder`
+      const words = `"${next.name}" was released, but not handed over`
       throw new OutcomeUnknownError(words, { cause: answer.reason })
     },
 
