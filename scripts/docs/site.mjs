@@ -19,7 +19,7 @@ function writeReference() {
   const folder = join(root, 'build/reference')
   const entryPoints = Object.entries(JSON.parse(read('package.json')).exports).flatMap(
     ([path, target]) => {
-      const types = target.types ?? target.import?.types
+      const types = target.default?.types
       if (types === undefined || types.includes('/compat/paths/')) return []
       const name = `holdfast${path.slice(1)}`
       const note = isLowLevel(name)
