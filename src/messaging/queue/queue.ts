@@ -109,7 +109,7 @@ export interface Queue<Payload, Input = Payload> {
   consumeAll(handler: BatchHandler<Payload>, options: ConsumeAllOptions): Running
   /**
    * Removes a waiting message and frees its `id`, so that `send` can use it again.
-   * @returns `false` if the message was already delivered, or is unknown.
+   * @returns `false` if the message is unknown, in flight or finished.
    */
   cancel(id: string): Promise<boolean>
   /** Lists dead letters, oldest first. */
