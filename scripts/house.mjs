@@ -89,7 +89,7 @@ export const areas = {
         imports: [
           ...underFeatures,
           ...features.slice(0, index),
-          // docs/decisions/0074-sessions-and-caches-write-through-a-leader.md
+          // docs/internals/design/data.md, "Replicated sessions and caches"
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
           // The output of an input schema is stored in the lossless encoding.
           ...(name === 'transactions' ? ['codecs'] : []),

@@ -167,7 +167,7 @@ export function queryCases({ engine, databases, open, records }: Fixture): void 
     expect(await read({ databases: { a } })).toHaveLength(8)
     await expect(read({ placement: byHash({ buckets: 8 }) })).rejects.toThrow('expected hash of 32')
     await expect(read({ tables: { orders: 'id' } })).rejects.toThrow('expected user_id')
-    await expect(read({ databases: { a: b, b: a } })).rejects.toThrow('does not know its buckets')
+    await expect(read({ databases: { a: b, b: a } })).rejects.toThrow('has no bucket assignments')
     await expect(read({ databases: { b } })).rejects.toThrow('add it to the databases')
     expect(await read({}, `${records()}-new`)).toHaveLength(8)
   })

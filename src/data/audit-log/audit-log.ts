@@ -36,7 +36,10 @@ import {
 import { hashChain } from './hash-chain.ts'
 
 export interface AuditLog {
-  /** Adds the entry if your transaction commits. It has 1 to 100 fields, and 65_536 characters as JSON. */
+  /**
+   * Adds the entry if your transaction commits. `tx` must belong to the node's `database`, which is not checked.
+   * @param entry 1 to 100 fields, and at most 65_536 characters as JSON.
+   */
   append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>): Joined<Tx, void>
   /** The oldest first; `after` is a `number` in digits. It does not verify the chain. */
   list(page?: Page): AsyncIterable<AuditEntry>
@@ -56,7 +59,7 @@ export interface AuditVerdict {
   readonly entries: number
   /** The number of the first entry that is wrong or missing. */
   readonly brokenAt?: number
-  /** Of a sound log with entries. Keep it outside this database. */
+  /** Present if the log is intact and not empty. Store it outside this database, and pass it as `atLeast`. */
   readonly checkpoint?: string
 }
 
@@ -69,7 +72,17 @@ const verifyNames = optionNames<NonNullable<Parameters<AuditLog['verify']>[0]>>(
   { checkpoint: 'atLeast' },
 )
 
-/** Defines an audit log in your database. Opens nothing. */
+/**
+ * Defines a tamper-evident audit log in the node's `database`.
+ *
+ * Entries commit with your transaction and form a hash chain. `verify` detects changed, missing, added and reordered
+ * entries. Other writers of the log wait from `append` until your transaction ends, so append last.
+ *
+ * @example
+ * const refunds = auditLog(node, 'refunds')
+ * await node.start()
+ * await refunds.append(tx, { by: 'ada', order: order.id })
+ */
 export function auditLog(node: HoldfastNode, name: string): AuditLog {
   requireNode(node)
   requireText('name of the audit log', name, 100)

@@ -29,24 +29,35 @@ import { backupStatus } from './status.ts'
 export interface RestoreOptions extends Waiting {
   /** The path of a new SQLite file or Postgres data folder, or `postgres(pool)` of an empty database. */
   readonly into: BackupSource | string
-  /** Commits from this moment on are left out, by the database's clock. Default: the latest moment in the archive. */
+  /**
+   * Commits from this time on are left out, by the database's clock. Always set it after a data loss: the latest backup
+   * may be one of a new, empty database.
+   * @defaultValue the latest time in the archive
+   */
   readonly at?: Date
 }
 
 export interface Restored {
   /** Each commit that had returned before it is there. On Postgres it is `at`; on SQLite, the last sample before `at`. */
   readonly reached: Date
-  /** Grows with each restore, by the clock. Positions and counters have gone back: keep it beside those that others hold. */
+  /**
+   * A number that grows with each restore. Positions and counters have gone back, so store it with those that other
+   * systems hold.
+   */
   readonly epoch: bigint
 }
 
 export interface Backup extends Running {
   /**
-   * Needs neither `node.start()` nor the database of `from`, and only reads the archive.
-   * @throws {CorruptDataError} names the gap, also in `details`: `after`, `before`, `object`.
+   * Restores the database to a point in time. It only reads the archive, and needs neither `node.start()` nor the
+   * database of `from`.
+   * @throws {CorruptDataError} the archive has a gap; `details` has `after`, `before` and `object`.
    */
   restore(options: RestoreOptions): Promise<Restored>
-  /** A drill: restores into a scratch folder and has the database read everything. Also runs after each base backup. */
+  /**
+   * Runs a restore drill: restores into a scratch folder and has the database read everything. One runs after each base
+   * backup.
+   */
   verify(options?: Omit<RestoreOptions, 'into'>): Promise<Verified>
   /** Waits until the archive has all that was committed before the call. @returns a moment that can be restored. */
   wait(options?: Waiting): Promise<Date>
@@ -75,7 +86,16 @@ const restoreNames = optionNames<RestoreOptions>(
 
 const verifyNames = optionNames<Omit<RestoreOptions, 'into'>>({ at: true, signal: true })
 
-/** Defines a backup. From `node.start()` on, one of the processes that define it makes it. */
+/**
+ * Defines a continuous backup of SQLite or Postgres with point-in-time recovery.
+ *
+ * After `node.start()`, one of the processes that define it uploads base backups and the write-ahead log. Give every
+ * database server or file its own backup name: two that share a name and a namespace are not told apart.
+ *
+ * @example
+ * const nightly = backup(node, 'order-db', { from: postgres(pool), to: files('/mnt/backups'), everyMs: 86_400_000, retainMs: 30 * 86_400_000 })
+ * await nightly.restore({ into: '/var/lib/restored', at: new Date('2026-11-27T09:59:00Z') })
+ */
 export function backup(node: HoldfastNode, name: string, options: BackupOptions): Backup {
   requireNode(node)
   const settings = settingsOf(name, options)

@@ -17,15 +17,25 @@ export interface BackupOptions {
   readonly from: BackupSource
   /** `s3(client, { bucket })` or `files(folder)`. */
   readonly to: ObjectStorage
-  /** Between two base backups, 100 to a year. Shorter: faster restores, more space. */
+  /** The interval between full base backups, 100 to a year. A shorter one makes restores faster and uses more space. */
   readonly everyMs: number
-  /** How far back a restore must reach, 0 to a hundred years. */
+  /** The retention period: how far back a restore must be possible. 0 to 100 years. */
   readonly retainMs: number
-  /** Between two uploads of the log: what is lost with the machine. 10 to 3_600_000. Default 5_000. Each is an object. */
+  /**
+   * The interval between log uploads, and so the data lost with the machine (RPO). Each upload is one object. 10 to
+   * 3_600_000.
+   * @defaultValue 5_000
+   */
   readonly logEveryMs?: number
-  /** How long after the death of the process may another take over? 100 to 3_600_000. Default 15_000. */
+  /**
+   * The lease: how long after a crash of the archiving process another takes over. 100 to 3_600_000.
+   * @defaultValue 15_000
+   */
   readonly ttlMs?: number
-  /** Drills need room there for the database and the log of one generation. Default: the temporary folder. */
+  /**
+   * Where drills restore. It needs space for the database and the log of one `everyMs`.
+   * @defaultValue the system's temporary folder
+   */
   readonly scratchFolder?: string
   /** Postgres: unlogged tables that may come back empty, as `public.visits`. Any other is refused. */
   readonly unloggedTables?: readonly string[]

@@ -38,26 +38,32 @@ import { cancelled, untilAborted } from './single-flight.ts'
 import { sourceOf } from './source.ts'
 import { type WarmOptions, warmUp } from './warm-up.ts'
 
-/** A key has 1 to 512 characters. `get` gives a `Value`, the same on a hit and on a miss; `set` takes an `Input`. */
+/**
+ * A cache with string keys of 1 to 512 characters. `get` returns a `Value`, in the same form on a hit and on a miss.
+ * `set` takes an `Input`.
+ */
 export interface Cache<Value, Miss, Input = Value> {
-  /** @throws the error of `load`, if nothing stale is left. Without `load`, that of the store. */
+  /**
+   * Returns the cached value. On a miss it calls `load`, or returns `undefined` if the cache has none.
+   * @throws the error of `load`, if no stale value is left. Without `load`, the error of the engine.
+   */
   get(key: string, options?: Waiting): Promise<Value | Miss>
   /**
-   * With `save`: writes the source, then drops all copies. Without: replaces them.
-   * @throws the error of `save` (a Holdfast error other than a refusal has the outcome `unknown`); or
-   * `outcome-unknown` with `details.saved`, if old copies may be left.
+   * With `save`, writes the source and then removes the entry in all processes. Without `save`, replaces the entry.
+   * @throws the error of `save` (a Holdfast error other than a refusal has the outcome `unknown`); or `outcome-unknown`
+   * with `details.saved`, if the old entry may still be cached.
    */
   set(key: string, value: Input): Promise<void>
-  /** Drops all copies. The source stays as it is. */
+  /** Removes the entry in all processes. It changes neither the source nor a pending write-behind value. */
   delete(key: string): Promise<void>
-  /** Gone everywhere, soon after, if and only if your transaction commits. Needs `node.start()`. */
+  /** Removes the entry in all processes soon after your transaction commits, and only then. Requires `node.start()`. */
   invalidate<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
-  /** Loads up to 1_000_000 keys ahead, without overwriting anything newer. */
+  /** Preloads up to 1_000_000 keys. It never overwrites a newer value, and stops at the first failure. */
   warm(keys: readonly string[], options?: WarmOptions): Promise<void>
   stats(): CacheStats
 }
 
-/** Of this process, since the cache was defined. Each `get` is one of the three hits, or a miss. */
+/** Counters of this process since the cache was defined. Each `get` counts as one of the three hits, or as a miss. */
 export interface CacheStats extends Readonly<Counts> {
   readonly nearEntries: number
 }
@@ -75,9 +81,16 @@ type JsonOptions<Value> = OptionsFor<NoInfer<AsJson<Value>>, Value> & {
 const warmNames = optionNames<WarmOptions>({ count: true, everyMs: true, signal: true })
 
 /**
- * Defines a cache. Opens nothing. Values are stored as JSON, so a `Date` comes back as a string, unless the cache has a
- * `codec`, or a `schema` that converts it. `load` may read any cache, including this one.
+ * Defines a distributed cache with a TTL, stampede protection and an optional in-process tier.
+ *
+ * Of all callers in all processes that miss a key, one runs `load`. A load that began before a change cannot put the
+ * old value back. Values are stored as JSON, so a `Date` comes back as a string unless the cache has a `codec` or a
+ * `schema` that converts it.
+ *
  * @param name 1 to 60 characters.
+ * @example
+ * const products = cache(node, 'products', { freshMs: 60_000, load: (sku) => loadProduct(sku) })
+ * const product = await products.get('kelp-soap')
  */
 export function cache<Value, Input = Value>(
   node: HoldfastNode,
@@ -170,7 +183,7 @@ function cachePart<Value>(
     return drop([key]).catch((error: unknown) => {
       if (outcomeOf(error) === 'invalid') throw error
       shared.dropLater(key)
-      const message = `old copies may be left in the cache "${name}" until its store answers`
+      const message = `the cache "${name}" may serve the old value until its store answers`
       throw new OutcomeUnknownError(message, { cause: error })
     })
   }

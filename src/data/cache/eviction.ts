@@ -11,7 +11,7 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import { frequencySketch } from './frequency-sketch.ts'
 
 export interface EvictionOptions {
-  /** 2 to 10_000_000. Room for their references is taken at once. */
+  /** The capacity of the in-process tier, 2 to 10_000_000 entries. Its index is allocated up front. */
   readonly entriesMax: number
 }
 
@@ -24,12 +24,12 @@ const evictionNames = optionNames<EvictionOptions>(
   { max: 'entriesMax', maxSize: 'entriesMax' },
 )
 
-/** Keeps what was asked for last. */
+/** Least-recently-used eviction for the `near` tier of a cache. */
 export function lru(options: EvictionOptions): Eviction {
   return evictionOf('lru', options)
 }
 
-/** Keeps what was asked for most often lately, so that a scan over many keys does not push out the hot ones. */
+/** Least-frequently-used eviction (W-TinyLFU) for the `near` tier of a cache. A scan does not evict the hot keys. */
 export function lfu(options: EvictionOptions): Eviction {
   return evictionOf('lfu', options)
 }

@@ -23,7 +23,7 @@ import { type Eviction, requireEviction } from './eviction.ts'
 export type Load<Value> = (key: string, options: Required<Waiting>) => Promise<Value>
 
 export interface SaveOptions extends Required<Waiting> {
-  /** With `saveEveryMs`: grows with each save of the key. A source that refuses smaller ones is safe from a paused process. */
+  /** With `saveEveryMs`: a fencing token that grows with each save of the key. Reject smaller ones in the source. */
   readonly token?: bigint
 }
 
@@ -37,27 +37,58 @@ export type Saves<Given, Read> =
 export interface CacheOptions<Value> extends Versioned<Value>, Partial<CopiesOptions> {
   /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */
   readonly codec?: Codec
-  /** How long a value is given out without a look at its source; loaded ones up to a tenth less. 1 ms to 30 days. */
+  /**
+   * The TTL: how long a value is served without reloading it. Loaded values get up to 10 % less, as jitter. 1 ms to 30
+   * days.
+   */
   readonly freshMs: number
-  /** How much longer it may be given out while a new one is loaded, or cannot be. At most 30 days with `freshMs`. Default 0. */
+  /**
+   * Stale-while-revalidate: how much longer a value is served while it is reloaded, or while `load` fails. Requires
+   * `load`. Together with `freshMs` at most 30 days.
+   * @defaultValue 0
+   */
   readonly staleMs?: number
-  /** How long `null` or `undefined` from `load` is given out. 1 to `freshMs`. Default 5_000, or `freshMs` if that is less. */
+  /**
+   * Negative caching: how long `null` or `undefined` from `load` is served. 1 to `freshMs`.
+   * @defaultValue 5_000, or `freshMs` if that is less
+   */
   readonly absentMs?: number
-  /** Copies in this process. Plain values are frozen and shared; any other value is decoded for each caller. */
+  /**
+   * Adds an in-process tier: `lru(…)` or `lfu(…)`. Plain values are frozen and shared; other values are decoded for
+   * each caller.
+   */
   readonly near?: Eviction
-  /** `invalidate`, the default: other copies go soon. `mesi`: the processes keep the values, and no read is old. */
+  /**
+   * With `invalidate`, in-process entries are removed shortly after a change. With `mesi`, the processes hold the
+   * values themselves and no read is stale.
+   * @defaultValue 'invalidate'
+   */
   readonly coherence?: 'invalidate' | 'mesi'
-  /** With `mesi`: the lease of the directory; a reader's is a third of it. 300 to 600_000. Default 6_000. */
+  /**
+   * Only with `mesi`: the lease of the directory. A reader's lease is a third of it. 300 to 600_000.
+   * @defaultValue 6_000
+   */
   readonly ttlMs?: number
-  /** Writes to the source first. */
+  /** Write-through: `set` calls it to write the source. Requires `load`. */
   readonly save?: Save<Value>
-  /** Writes to the source later, the last value of each key. 1 to 86_400_000. */
+  /**
+   * Write-behind: `set` writes a journal, and the last value of each key is saved after this delay. 1 to 86_400_000.
+   */
   readonly saveEveryMs?: number
-  /** How long a load or a save may take; after that another process loads. 100 to 3_600_000. Default 10_000. */
+  /**
+   * The time limit of a load or a save. After it, another process may load the key. 100 to 3_600_000.
+   * @defaultValue 10_000
+   */
   readonly timeoutMs?: number
-  /** Loads at a time in this process; the others wait, within `timeoutMs`. Loads that wait for a load do not hold it up. 1 to 10_000. Default 32. */
+  /**
+   * The maximum number of concurrent loads in this process. Others wait, within `timeoutMs`. 1 to 10_000.
+   * @defaultValue 32
+   */
   readonly concurrency?: number
-  /** `false`: there is no `invalidate`, and `node.start()` leaves your database alone. Default `true`. */
+  /**
+   * Whether `node.start()` creates and polls the outbox table in the node's database. Only `invalidate` needs it.
+   * @defaultValue true
+   */
   readonly outbox?: boolean
 }
 

@@ -31,7 +31,7 @@ export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
 
   function begin(key: string, work: (signal: AbortSignal) => Promise<Result>): Flight<Result> {
     if (running.size >= flightsMax) {
-      throw new LimitExceededError(`${flightsMax} keys wait for their load already`)
+      throw new LimitExceededError(`${flightsMax} keys are already waiting to be loaded`)
     }
     const unwanted = new AbortController()
     running.add(unwanted)

@@ -8,9 +8,12 @@ import { sleep } from '../../runtime/sleep.ts'
 import { cancelled, untilAborted } from './single-flight.ts'
 
 export interface WarmOptions extends Waiting {
-  /** With `everyMs`: so many keys in each such time. 1 to 1_000_000. Default: as fast as `concurrency` allows. */
+  /**
+   * The number of keys to load in each `everyMs`, 1 to 1_000_000. Set both or neither.
+   * @defaultValue as fast as `concurrency` allows
+   */
   readonly count?: number
-  /** 1 to 3_600_000. */
+  /** The interval for `count`, 1 to 3_600_000. */
   readonly everyMs?: number
 }
 

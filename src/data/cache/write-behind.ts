@@ -165,7 +165,7 @@ export function journal({ node, name }: CacheContext, options: JournalOptions): 
       await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
     }
     throw new StoreBusyError(
-      `others set this key of the cache "${name}" first, ${attemptsMax} times`,
+      `set() of the cache "${name}" conflicted with other writers of the key ${attemptsMax} times; retry it`,
     )
   }
 

@@ -40,16 +40,19 @@ type Decide<State, Event> = (state: State) => readonly Event[] | Refusal
 
 export interface Aggregate<State, Event> {
   /**
-   * Decides on the newest state; again if somebody was faster. What `decide` throws passes through.
-   * @param key 1 to 200 characters, and so is `id`.
-   * @param decide pure and synchronous; at most 1_000 events, 262_144 characters of JSON together.
-   * @throws `outcome-unknown`: run it again with the same `id`, which `details.id` has. `busy`: too many want this key.
+   * Runs a command: calls `decide` with the latest state and appends the events that it returns. After a conflict with
+   * another process, `decide` runs again. An error that it throws reaches the caller.
+   * @param key 1 to 200 characters, like the idempotency key `id`.
+   * @param decide pure and synchronous. It returns at most 1_000 events, with 262_144 characters of JSON in total.
+   * @throws `outcome-unknown`: repeat the call with the id in `details.id`. `busy`: too many commands compete for this
+   * key.
    */
   run(
     key: string,
     decide: Decide<State, Event>,
     options?: { readonly id?: string } & Waiting,
   ): Promise<Decided<State>>
+  /** Returns the latest state of a key. */
   get(key: string): Promise<State>
 }
 
@@ -75,8 +78,14 @@ const runNames = optionNames<NonNullable<Parameters<Aggregate<unknown, unknown>[
 )
 
 /**
- * Defines an aggregate, whose events are stored in the node's `database`. Opens nothing. Events reach `apply` as JSON leaves
- * them, so an event with a `Date` needs a `codec`, or a `schema` that converts it.
+ * Defines an event-sourced aggregate, whose events are stored in the node's `database`.
+ *
+ * The events of a command are appended atomically, and once for each key and `id`. They reach `apply` in their JSON
+ * form, so an event with a `Date` needs a `codec` or a `schema` that converts it.
+ *
+ * @example
+ * const accounts = aggregate(node, 'account', { initial: 0, apply: (sum, event: { cents: number }) => sum + event.cents })
+ * await accounts.run('ann', (sum) => (sum < 499 ? refuse('insufficient funds') : [{ cents: -499 }]), { id: order.id })
  */
 export function aggregate<State, Event>(
   node: HoldfastNode,

@@ -108,7 +108,7 @@ export function eventStore<Event>(
       try {
         return Promise.all((JSON.parse(text) as StoredValue[]).map(values.read))
       } catch (cause) {
-        const message = `revision ${revision} of key "${key}" of ${subject} is no list of events`
+        const message = `revision ${revision} of key "${key}" of ${subject} is not a list of events`
         throw new CorruptDataError(message, { cause })
       }
     },

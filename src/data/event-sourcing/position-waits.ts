@@ -65,7 +65,7 @@ export function positionWaits(
         reject(new CancelledError('the wait was aborted', { cause: signal?.reason }))
       if (signal?.aborted) return cancel()
       if (stops.size >= waitersMax) {
-        throw new LimitExceededError(`${waitersMax} calls wait for ${subject} already`)
+        throw new LimitExceededError(`${waitersMax} calls are already waiting for ${subject}`)
       }
       const late = `${subject} has not reached position ${seq} within ${timeoutMs} ms; the command is stored`
       const timer = timers.schedule(timeoutMs, () =>

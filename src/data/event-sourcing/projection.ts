@@ -35,21 +35,31 @@ import { follow, type Projector, rebuild } from './projector.ts'
 import { type ReadModelOptions, readModel } from './read-model.ts'
 
 export interface ProjectionOptions<Tx, State, Event, Table extends string = never> {
+  /** The aggregate whose events are applied. */
   readonly from: Aggregate<State, Event>
   /** `postgres(pool)` or `sqlite(connection)`. It may be another database than that of the events. */
   readonly into: Database<Tx>
-  /** All tables that `apply` writes. They are created at the first start, and replaced by `rebuild`, which needs them. */
+  /**
+   * All tables that `apply` writes. They are created at the first start and replaced by `rebuild`. No other projection
+   * may write them, and the names of their indexes must contain the table name that the function is given.
+   */
   readonly tables?: ReadModelTables<Table>
-  /** Synchronous on SQLite. `tables` has the names to use: during a rebuild they are others. */
+  /** Applies one event inside `tx`; synchronous on SQLite. Use the names in `tables`, which differ during a rebuild. */
   readonly apply: (
     tx: Tx,
     event: Event,
     key: string,
     tables: Readonly<Record<Table, string>>,
   ) => unknown
-  /** Of `tables` and `apply`. A process writes only a read model of its own version. 1 to 1_000_000. Default 1. */
+  /**
+   * The version of `tables` and `apply`. A process updates only a read model of its own version. 1 to 1_000_000.
+   * @defaultValue 1
+   */
   readonly version?: number
-  /** How long after the death or pause of its process another takes over. 1_000 to 86_400_000. Default 10_000. */
+  /**
+   * The lease: how long after a crash or stall of the projecting process another takes over. 1_000 to 86_400_000.
+   * @defaultValue 10_000
+   */
   readonly ttlMs?: number
 }
 
@@ -59,7 +69,10 @@ export interface Projection extends Running {
    * @param options `timeoutMs`: 1 to 86_400_000. Default 30_000; then it throws `deadline-exceeded`.
    */
   wait(position: string, options?: { readonly timeoutMs?: number } & Waiting): Promise<void>
-  /** Builds it anew beside the old one, then swaps them. Continues an unfinished rebuild of the same version. */
+  /**
+   * Replays all events into new tables and swaps them in, or resumes an unfinished rebuild of the same version. The old
+   * tables are dropped, with any rows, indexes and grants that this projection does not create.
+   */
   rebuild(options?: Waiting): Promise<void>
 }
 
@@ -76,7 +89,21 @@ const waitNames = optionNames<NonNullable<Parameters<Projection['wait']>[1]>>({
   signal: true,
 })
 
-/** Defines a projection. Opens nothing; from `node.start()` on one of all processes that define it applies events. */
+/**
+ * Defines a projection: a CQRS read model that follows the events of an aggregate.
+ *
+ * After `node.start()`, one process applies the events. Each takes effect once, because the checkpoint moves in the
+ * same transaction.
+ *
+ * @example
+ * const accounts = aggregate(node, 'account', { initial: 0, apply: (sum, event: { cents: number }) => sum + event.cents })
+ * projection(node, 'statement', {
+ *   from: accounts,
+ *   into: postgres(pool),
+ *   tables: { line: (name) => `CREATE TABLE ${name} (owner text, cents int)` },
+ *   apply: (tx, { cents }, owner, { line }) => tx.query(`INSERT INTO ${line} VALUES ($1, $2)`, [owner, cents]),
+ * })
+ */
 export function projection<Tx, State, Event, Table extends string = never>(
   node: HoldfastNode,
   name: string,

@@ -16,8 +16,8 @@ export interface StateDefinition<State, Event> {
   /** Pure and synchronous. It runs again whenever the state is read. */
   readonly apply: (state: State, event: Event) => State
   /**
-   * Turns snapshots on; the state must then be JSON. Raise it whenever `initial`, `apply` or `upgrade` give another state
-   * than before. 1 to 1_000_000. Absent: each call reads all events of its key.
+   * Enables snapshots, for which the state must be JSON. Raise it whenever a change to `initial`, `apply` or `upgrade`
+   * gives a different state. 1 to 1_000_000. Without it, each call replays all events of its key.
    */
   readonly snapshotVersion?: number
 }

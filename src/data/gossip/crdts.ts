@@ -128,19 +128,22 @@ const maps = crdtOf(
   }),
 )
 
-/** An observed-remove set. */
+/** An observed-remove set, a CRDT for `gossip`. An addition wins over a concurrent deletion. */
 export function orSet<Item>(...none: IfJsonChanges<Item, []>): Crdt<OrSet<AsJson<Item>, Item>>
 export function orSet<Item>(): Crdt<OrSet<Item>>
 export function orSet<Item>(): Crdt<OrSet<Item>> {
   return sets as Crdt<OrSet<Item>>
 }
 
-/** A counter that goes up and down. It keeps one entry for each start of a process that has counted. */
+/**
+ * A counter that goes up and down, a CRDT for `gossip`. It keeps one entry for each run of a process that has changed
+ * it.
+ */
 export function pnCounter(): Crdt<PnCounter> {
   return counters
 }
 
-/** A last-writer-wins map. */
+/** A last-writer-wins map, a CRDT for `gossip`. Wall clocks decide between concurrent writes. */
 export function lwwMap<Value>(...none: IfJsonChanges<Value, []>): Crdt<LwwMap<AsJson<Value>, Value>>
 export function lwwMap<Value>(): Crdt<LwwMap<Value>>
 export function lwwMap<Value>(): Crdt<LwwMap<Value>> {

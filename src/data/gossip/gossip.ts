@@ -23,12 +23,17 @@ import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Crdt, ReplicatedCrdt } from './crdts.ts'
 
 export interface GossipOptions<State> {
+  /** The data type: `orSet()`, `pnCounter()` or `lwwMap()`. */
   readonly state: Crdt<State>
-  /** The time between two rounds: 10 to 60_000, default 200. A change needs about log₂ n rounds. */
+  /**
+   * The interval between gossip rounds, 10 to 60_000. A change reaches n processes in about log₂ n rounds.
+   * @defaultValue 200
+   */
   readonly everyMs?: number
   /**
-   * How long a deletion is remembered: a minute to ten years, default 7 days. A process that is cut off for longer, and
-   * is not restarted, brings back what was deleted meanwhile.
+   * How long the tombstone of a deletion is kept, one minute to ten years. A process that is partitioned for longer,
+   * and is not restarted, brings deleted entries back.
+   * @defaultValue 7 days
    */
   readonly retainMs?: number
 }
@@ -48,6 +53,17 @@ const gossipNames = optionNames<GossipOptions<unknown>>(
   { interval: 'everyMs', intervalMs: 'everyMs' },
 )
 
+/**
+ * Replicates a CRDT in the memory of all processes that define it.
+ *
+ * Reads and writes are local and never wait. The replicas converge, even after a network partition. Nothing is stored
+ * on disk.
+ *
+ * @example
+ * const openTills = gossip(node, 'open-tills', { state: orSet<string>() })
+ * await node.start()
+ * openTills.state.add('till-7')
+ */
 export function gossip<State>(
   node: HoldfastNode,
   name: string,

@@ -30,9 +30,12 @@ import type { HashTableMember } from './member.ts'
 const memberCode = lazyModule(() => import('./member.ts'))
 
 export interface DhtOptions<Value, Input = unknown> extends VersionedOptions<Value, Input> {
-  /** How many processes keep each value. 1 to 16. */
+  /** The replication factor: the number of processes that keep each value, 1 to 16. */
   readonly copies: number
-  /** How long a value is kept after its `set`. 1 to 31_622_400_000 (366 days). Default 86_400_000 (one day). */
+  /**
+   * The TTL of a value, counted from its `set`. 1 to 31_622_400_000 (366 days).
+   * @defaultValue 86_400_000
+   */
   readonly retainMs?: number
 }
 
@@ -57,7 +60,17 @@ const dhtNames = optionNames<DhtOptions<unknown>>(
   { ttl: 'retainMs', ttlMs: 'retainMs', replicas: 'copies' },
 )
 
-/** Defines a hash table. This process takes part from `node.start()` or its first call on, until it stops. */
+/**
+ * Defines a distributed hash table (Kademlia) in the memory of the processes that define it.
+ *
+ * This process holds values from `node.start()`, or its first call, until it stops. Nothing is stored on disk, so use
+ * it only for values that you can compute again.
+ *
+ * @example
+ * const thumbnails = dht<string>(node, 'thumbnails', { copies: 3 })
+ * await thumbnails.set('kelp-soap', 'a small picture')
+ * const thumbnail = await thumbnails.get('kelp-soap')
+ */
 export function dht<Value = unknown>(
   node: HoldfastNode,
   name: IfJsonChanges<Value, string>,

@@ -91,7 +91,7 @@ export async function openMember(
     return new Promise((resolve, reject) => {
       if (isLeaving) throw new ClosedError(`${subject} was stopped`)
       if (calls.size >= callsMax)
-        throw new LimitExceededError(`${callsMax} calls wait for ${subject} already`)
+        throw new LimitExceededError(`${callsMax} calls are already waiting for ${subject}`)
       const id = ++lastId
       const Failure = type === 'got' ? ClosedError : OutcomeUnknownError
       calls.set(id, {

@@ -10,24 +10,16 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import type { Answer, KeyspaceSettings, Request } from '../../protocols/keyspace/contract.ts'
+import type { Answer, Request } from '../../protocols/keyspace/contract.ts'
 import { type Vector, zeroVector } from '../../protocols/keyspace/vector.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { cancelled, untilAborted } from '../cache/single-flight.ts'
+import type { CopiesDefinition } from './copies-definition.ts'
 import type { CopiesHost } from './copies-host.ts'
-import { type CopiesOptions, shardsOf } from './placement.ts'
-
-export interface CopiesDefinition
-  extends CopiesOptions,
-    Pick<KeyspaceSettings, 'timeoutMs' | 'quorum' | 'keepsSiblings' | 'sizeMax' | 'evicts'> {
-  readonly kind: string
-  readonly name: string
-  /** Without it the copies are in memory only. */
-  readonly folder?: string
-}
+import { shardsOf } from './placement.ts'
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined
@@ -84,13 +76,15 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
     if (status === 'full')
       return new LimitExceededError(`${subject} is full, or the key has too many siblings`)
     if (status === 'unknown')
-      return new OutcomeUnknownError(`too few copies of ${subject} have confirmed the write`)
+      return new OutcomeUnknownError(`too few replicas of ${subject} have confirmed the write`)
     if (signal?.aborted) return cancelled(signal)
     const awaited = opened.current?.awaited().join(', ')
-    const reason = awaited ? `; the copy here is new, and waits to hear from ${awaited}` : ''
+    const reason = awaited
+      ? `; the replica in this process is new, and is waiting to synchronize with ${awaited}`
+      : ''
     return (
       stopping.reason ??
-      new UnavailableError(`too few current copies of ${subject} answer${reason}`)
+      new UnavailableError(`too few up-to-date replicas of ${subject} answer${reason}`)
     )
   }
 

@@ -93,7 +93,7 @@ it(
     const other = { ...options, members: [...members, 'd'] }
     expect(await code(keyspace(named('c'), 'k', other).get('x'))).toBe('configuration')
     const stranger = keyspace(named('c'), 'k', { ...other, folder: '/new' })
-    await expect(stranger.get('x')).rejects.toThrow('waits to hear from a, b')
+    await expect(stranger.get('x')).rejects.toThrow('waiting to synchronize with a, b')
     expect(await code(a.set('x', 2))).toBe('unavailable')
     expect(await a.get('x')).toBe(1)
   }),

@@ -34,23 +34,37 @@ export type { Consistency }
 export interface KeyspaceOptions<Value, Input = unknown>
   extends VersionedOptions<Value, Input>,
     CopiesOptions {
-  /** Where a member keeps its file. */
+  /** The directory in which each member keeps its file. It must survive restarts. */
   readonly folder: string
-  /** Of the calls that name none. */
+  /** The default consistency level of calls. */
   readonly consistency: Consistency
-  /** The fewest copies that a call involves. It never lowers what the consistency needs. */
+  /**
+   * The minimum number of replicas for a read and a write, each 1 to `copies`. It never lowers what the consistency
+   * level needs.
+   */
   readonly quorum?: { readonly read: number; readonly write: number }
-  /** For values that were written without knowing of each other. Default: the later one wins, by the members' clocks. */
+  /** Resolves concurrent writes. Without it the last write wins, by the members' clocks. */
   readonly merge?: (one: Value, other: Value) => Value
-  /** Of a call. 100 to 600_000. Default 5_000. */
+  /**
+   * The time limit of a call, 100 to 600_000.
+   * @defaultValue 5_000
+   */
   readonly timeoutMs?: number
-  /** Of one member: the characters of keys and values, and 200 for each. All of it is in memory. Default 268_435_456. */
+  /**
+   * The capacity of one member in characters of keys and values, plus 200 for each key. All of it is in memory. 1_000
+   * to 2 ** 31.
+   * @defaultValue 268_435_456
+   */
   readonly sizeMax?: number
 }
 
 export interface KeyspaceCallOptions extends Waiting {
+  /**
+   * The consistency level of this call.
+   * @defaultValue that of the keyspace
+   */
   readonly consistency?: Consistency
-  /** What `position()` gave in any process. The call comes after all of that. */
+  /** A result of `position()` from any process. The call sees everything that this process had seen. */
   readonly atLeast?: string | undefined
 }
 
@@ -101,7 +115,16 @@ const callNames = optionNames<KeyspaceCallOptions>(
   { position: 'atLeast' },
 )
 
-/** Defines a keyspace. Opens nothing; a member serves from `node.start()` on. @param name 1 to 60 characters. */
+/**
+ * Defines a replicated key-value store with tunable consistency, kept on the disks of your own processes.
+ *
+ * Every member accepts writes, and the replicas converge. A member serves after `node.start()`.
+ *
+ * @param name 1 to 60 characters.
+ * @example
+ * const carts = keyspace<string[]>(node, 'carts', { members: ['shop-1', 'shop-2', 'shop-3'], copies: 3, folder: 'data', consistency: 'causal' })
+ * await carts.set('ann', ['soap'])
+ */
 export function keyspace<Value>(
   node: HoldfastNode,
   name: IfJsonChanges<Value, string>,

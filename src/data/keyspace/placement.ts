@@ -8,7 +8,7 @@ import { requireInteger, requireList, requireText } from '../../ports/arguments.
 export interface CopiesOptions {
   /** The `process` names of the 1 to 32 nodes that keep the data. Every other process can call them. */
   readonly members: readonly string[]
-  /** Each key is on so many members: 1 to 7. */
+  /** The replication factor: 1 to 7, and at most the number of members. */
   readonly copies: number
 }
 

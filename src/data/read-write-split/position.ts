@@ -41,7 +41,7 @@ function countersOf(texts: readonly string[]): Position {
 export function positionOf([row]: PartAnswer['rows']): Position {
   if (row !== undefined) return countersOf(String(row.position).split(','))
   throw new UnavailableError(
-    'the server does not have the role that it is named for, or keeps no log',
+    'the server does not have its configured role (primary or replica), or has no binary log',
   )
 }
 

@@ -34,13 +34,22 @@ import { answerMs, type PoolSettings, ReplicaPool } from './replica-pool.ts'
 export interface ReadWriteSplitOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
   readonly primary: Database<Tx>
-  /** 1 to 32. */
+  /** The 1 to 32 read replicas, each a pool that leads to one server. */
   readonly replicas: readonly Database<Tx>[]
-  /** A replica that lacks a commit of this age gets no reads. 50 to 3_600_000. Default 1_000. */
+  /**
+   * The replication lag above which a replica gets no reads. 50 to 3_600_000.
+   * @defaultValue 1_000
+   */
   readonly lagMaxMs?: number
-  /** One for each replica, 1 to 1_000. Default: equal shares. */
+  /**
+   * The relative share of reads for each replica, 1 to 1_000.
+   * @defaultValue equal shares
+   */
   readonly weights?: readonly number[]
-  /** Reads of this process that may fall back to the primary at a time. 0 to 100_000. Default 1_000. */
+  /**
+   * The maximum number of concurrent reads of this process that fall back to the primary. 0 to 100_000.
+   * @defaultValue 1_000
+   */
   readonly primaryReadsMax?: number
 }
 
@@ -72,6 +81,16 @@ const readNames = optionNames<NonNullable<Parameters<ReadWriteSplit<unknown>['re
   { position: 'atLeast' },
 )
 
+/**
+ * Routes writes to the primary and reads to replicas, with read-your-writes consistency.
+ *
+ * A read with `atLeast` includes the write that returned this position, in any process.
+ *
+ * @example
+ * const catalogue = readWriteSplit(node, 'catalogue', { primary: postgres(pool), replicas: [postgres('postgres://replica/shop')] })
+ * const { position } = await catalogue.write((tx) => tx.query("INSERT INTO products VALUES ('Kelp soap')"))
+ * await catalogue.read((tx) => tx.query('SELECT name FROM products'), { atLeast: position })
+ */
 export function readWriteSplit<Tx>(
   node: HoldfastNode,
   name: string,

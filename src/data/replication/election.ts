@@ -61,7 +61,7 @@ export async function switchOver(
     await group.server(winner.name).lead(term + 1)
     if (winner.name === target) return
   } catch (cause) {
-    const message = `the switch to "${target}" was interrupted; an election ends it`
+    const message = `the switch to "${target}" was interrupted; the next election chooses a primary`
     throw new OutcomeUnknownError(message, { cause })
   }
   throw behind

@@ -1,6 +1,6 @@
 /**
  * Quorum rules of a failover, as pure functions of what the servers say. The proof is in
- * docs/decisions/0058-the-servers-keep-the-terms.md.
+ * docs/internals/design/data.md, "Postgres failover".
  */
 import type { ServerGroup, ServerStatus } from './server.ts'
 

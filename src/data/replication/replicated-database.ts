@@ -24,8 +24,10 @@ export interface Replication<Tx>
     Database<Tx>,
     Observed<{ readonly primary: string }> {
   /**
-   * Moves the primary and loses no commit, also with `confirmedBy: 0`. The former primary stays read-only until it is rewound.
-   * @throws {UnavailableError} the server is away or behind. @throws {OutcomeUnknownError} it was interrupted.
+   * Switchover: makes this server the primary without losing a commit, even with `confirmedBy: 0`. The former primary
+   * stays read-only until it is rewound.
+   * @throws {UnavailableError} the server is unavailable or lags.
+   * @throws {OutcomeUnknownError} the switchover was interrupted.
    */
   switchTo(server: string): Promise<void>
 }

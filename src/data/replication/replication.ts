@@ -26,11 +26,17 @@ import type { ReplicatedServer } from './server.ts'
 export interface ReplicationOptions<Tx> {
   /** A primary and its standbys, 2 to 9, each `postgres(pool)` of a superuser. One connection of each pool is reserved. */
   readonly servers: Readonly<Record<string, Database<Tx>>>
-  /** Standbys that must have a commit before it counts. 0: asynchronous. 1: semi-synchronous. `all`: synchronous. */
+  /**
+   * The number of standbys that must have a commit before it is acknowledged. 0 is asynchronous, and `all` fully
+   * synchronous.
+   */
   readonly confirmedBy: number | 'all'
-  /** How long the primary may be silent before it is replaced. 100 to 3_600_000. */
+  /** The failover timeout: how long the primary may be unresponsive before it is replaced. 100 to 3_600_000. */
   readonly ttlMs: number
-  /** `host:port` at which the other servers reach each. Default: where the server says that it took our connection. */
+  /**
+   * The `host:port` at which the other servers reach each server.
+   * @defaultValue the address on which the server accepted this process's connection
+   */
   readonly addresses?: Readonly<Record<string, string>>
 }
 
@@ -41,6 +47,17 @@ const replicationNames = optionNames<ReplicationOptions<unknown>>({
   addresses: true,
 })
 
+/**
+ * Adds automatic failover to a Postgres primary and its streaming standbys, and routes transactions to the primary.
+ *
+ * With `confirmedBy` of 1 or more, a failover loses nothing that a completed transaction has written or read. A former
+ * primary rejoins only after you run `pg_rewind`.
+ *
+ * @example
+ * const at = (host: string) => postgres(`postgres://postgres@${host}/shop`)
+ * const orderDb = replication(node, 'order-db', { servers: { a: at('db-a'), b: at('db-b'), c: at('db-c') }, confirmedBy: 1, ttlMs: 10_000 })
+ * await orderDb.transaction((tx) => tx.query('INSERT INTO orders VALUES (1) ON CONFLICT DO NOTHING'))
+ */
 export function replication<Tx>(
   node: HoldfastNode,
   name: string,

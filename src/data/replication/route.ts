@@ -50,16 +50,19 @@ export function routeTo<Tx>(
           if (!hasBegun || outcome === 'unknown') throw cause
           // An error is an answer, too: "duplicate key" tells a caller who tries again that the order is stored.
           if (await isConfirmed(signal)) throw cause
-          throw new UnavailableError(`nothing was committed: ${subject} is gone or alone`, {
-            cause,
-          })
+          throw new UnavailableError(
+            `nothing was committed: ${subject} is unavailable or has too few standbys`,
+            {
+              cause,
+            },
+          )
         }
         const done = await server.database
           .transaction(admitted, { ...options, signal })
           .catch(failed)
         if (done === undefined || (await isConfirmed(signal))) return done
         throw new OutcomeUnknownError(
-          `the commit on ${subject} was not confirmed; it may last or not`,
+          `the commit on ${subject} was not confirmed by enough standbys; a failover may lose it`,
         )
       }),
   }

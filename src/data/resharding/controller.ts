@@ -162,5 +162,5 @@ async function conclude(
 export function endOf(outcome: End, state: ReshardingState | null): End {
   if (outcome.status === 'committed') return committed
   if (state?.stuck === undefined) return outcome
-  return { status: 'mixed', reason: `${outcome.reason}; turning back failed: ${state.stuck}` }
+  return { status: 'mixed', reason: `${outcome.reason}; the rollback failed: ${state.stuck}` }
 }

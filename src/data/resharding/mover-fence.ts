@@ -84,7 +84,7 @@ export async function transition(
       WHERE scope = ? AND bucket IN (${buckets}) AND state = ?`
     const text = dialect.name === 'mysql' ? limit + update : update
     const { changed } = yield sql(text, state, peer, moveId, scope, from)
-    if (changed !== buckets.length) throw exceeded('the last copy held up a write')
+    if (changed !== buckets.length) throw exceeded('the final copy blocked a write')
     for (const more of then) yield* more
   }
 

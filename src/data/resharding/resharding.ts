@@ -24,9 +24,12 @@ import { openMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
 import { controlResharding, endOf, type ReshardingState } from './controller.ts'
 
 export interface ReshardingInput {
-  /** Those that are to hold buckets afterwards. */
+  /** The databases that hold buckets afterwards. One that is left out ends up empty. */
   readonly databases: readonly string[]
-  /** A write that has waited so long ends the pause, and the mover tries again. 10 to 10_000, default 1_000. */
+  /**
+   * The longest time that a write waits for a move. After it, the write proceeds and the move is retried. 10 to 10_000.
+   * @defaultValue 1_000
+   */
   readonly pauseMaxMs?: number
 }
 
@@ -96,7 +99,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     async run(input, options) {
       const { id } = await verbs.begin(input, options)
       return verbs.wait(id, options).catch((cause: unknown) => {
-        const message = `the wait has ended, and the resharding "${id}" goes on`
+        const message = `stopped waiting; the resharding "${id}" continues`
         throw new OutcomeUnknownError(message, { cause, details: { id } })
       })
     },

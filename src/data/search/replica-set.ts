@@ -82,7 +82,7 @@ function hedgedReads(
           const answer = await copy.use(
             async ({ shard, isFilled }) => isFilled && { value: await ask(shard) },
           )
-          if (!answer) throw new UnavailableError(`a copy of shard ${name} is still being filled`)
+          if (!answer) throw new UnavailableError(`a replica of shard ${name} is still catching up`)
           if (!isAnswered) quickest = copy
           isAnswered = true
           timer.cancel()
@@ -134,7 +134,7 @@ function confirmedWrites(
     }
     if (!mayStand) throw cause
     throw new OutcomeUnknownError(
-      `"${content.id}" was not confirmed by ${confirmedBy} of the copies of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
+      `"${content.id}" was not confirmed by ${confirmedBy} of the replicas of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
       { cause },
     )
   }

@@ -7,9 +7,12 @@ import { requireList, shownValue } from '../../ports/arguments.ts'
 import type { Driver, DriverContext, DriverStores } from '../../ports/driver.ts'
 
 /**
- * For `holdfast({ search: searchEngines([postgres(one), postgres(two)]) })`.
- * @param engines 1 to 64, in the same order in all processes. Each is opened when it is needed, so one may be down.
+ * Spreads the shards and replicas of search indexes over several SQLite files or Postgres servers.
+ *
+ * @param engines 1 to 64, in the same order in all processes. Each is opened on first use, so one may be down.
  * @experimental
+ * @example
+ * holdfast({ namespace: 'shop', search: searchEngines([postgres('postgres://one/search'), postgres('postgres://two/search')]) })
  */
 export function searchEngines(engines: readonly Driver<'search'>[]): Driver<'search'> {
   requireList('engines of searchEngines()', engines, 64)

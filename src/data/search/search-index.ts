@@ -46,15 +46,22 @@ import { cursorOf } from './ranking.ts'
 /** `fields`, `shards` and `copies` are stored with the index, and cannot be changed. */
 export interface SearchIndexOptions<Document, Input = unknown>
   extends VersionedOptions<Document, Input> {
-  /** What is not named here is stored, but not searched. All `text` fields are ranked as one text. */
+  /** The 1 to 64 indexed fields. Other fields are stored but not searched. All `text` fields are ranked as one text. */
   readonly fields: { readonly [Field in keyof NoInfer<Document>]?: FieldKind }
-  /** 1 to 64. Default 1. More of them help where they lie on more engines, or on more cores of Postgres. */
+  /**
+   * The number of shards, 1 to 64. More shards help with several engines, or several cores of Postgres.
+   * @defaultValue 1
+   */
   readonly shards?: number
-  /** 1 to 5, each on an engine of its own. Default 1. */
+  /**
+   * The number of replicas of each shard, 1 to 5. Each needs an engine of its own.
+   * @defaultValue 1
+   */
   readonly copies?: number
   /**
-   * How many copies must have a write before it counts? Default: all. With fewer, writes go on while a copy is down, and a
-   * search may miss them until that copy has caught up. With half or fewer, clocks can decide which write is the later one.
+   * The write quorum, 1 to `copies`. With fewer than all, writes continue while a replica is down, and a search may
+   * miss them until it has caught up. With half or fewer, clocks can decide which write is the later one.
+   * @defaultValue `copies`
    */
   readonly confirmedBy?: number
 }
@@ -66,7 +73,7 @@ export interface FieldRange<Value> {
 }
 
 export interface FindOptions<Document> extends Waiting {
-  /** All must hold. Of a list of keywords, the document must have each. */
+  /** Filters, all of which must match. Given a list of keywords, a document must have each of them. */
   readonly where?: {
     readonly [Field in keyof Document]?: Document[Field] | FieldRange<Document[Field]>
   }
@@ -74,13 +81,22 @@ export interface FindOptions<Document> extends Waiting {
   readonly facets?: readonly (keyof Document & string)[]
   /** The `text` fields in which to mark the words. */
   readonly highlight?: readonly (keyof Document & string)[]
-  /** 1 to 1_000. Default 10. */
+  /**
+   * The page size, 1 to 1_000.
+   * @defaultValue 10
+   */
   readonly limit?: number
-  /** The `next` of the page before. */
+  /** The pagination cursor: `next` of the previous page. */
   readonly after?: string | undefined
-  /** Answer without the shards that fail, or are silent for half of the time that is left. One must answer. */
+  /**
+   * Leaves out shards that fail, or do not answer in half of the remaining time. One shard must answer.
+   * @defaultValue false
+   */
   readonly partial?: boolean
-  /** For the answers of the shards. 1 to 600_000. Default 10_000. */
+  /**
+   * The time limit of the search, 1 to 600_000.
+   * @defaultValue 10_000
+   */
   readonly timeoutMs?: number
 }
 
@@ -103,10 +119,16 @@ export interface Found<Document> {
 }
 
 export interface SearchIndex<Document, Input = Document> {
-  /** Adds or replaces. Safe to repeat. Calls of one turn of the event loop share a commit. @param id 1 to 128 characters. */
+  /**
+   * Adds or replaces a document. Idempotent. Calls in one turn of the event loop share a commit.
+   * @param id 1 to 128 characters.
+   */
   set(id: string, document: Input): Promise<void>
   delete(id: string): Promise<void>
-  /** The documents that have all words of `text`; all documents if it has none. @param text up to 32 words, no operators. */
+  /**
+   * Finds the documents that contain all words of `text`. A text without letters or digits matches every document.
+   * @param text up to 32 words and 1_000 characters, without operators.
+   */
   find(text: string, options?: FindOptions<Document> | FindOptions<Input>): Promise<Found<Document>>
 }
 
@@ -138,7 +160,18 @@ const findNames = optionNames<FindOptions<unknown>>(
   { filter: 'where', size: 'limit', cursor: 'after', offset: 'after' },
 )
 
-/** Defines a search index. Opens nothing. @param name 1 to 60 characters. @experimental */
+/**
+ * Defines a full-text search index with BM25 ranking, filters and facets.
+ *
+ * A write that has returned is durable, and the next search sees it. Several shards rank as one index.
+ *
+ * @param name 1 to 60 characters.
+ * @experimental
+ * @example
+ * const catalogue = searchIndex(node, 'products', { fields: { name: 'text', category: 'keyword' } })
+ * await catalogue.set('soap-1', { name: 'Kelp soap', category: 'bath' })
+ * const { hits } = await catalogue.find('soap', { where: { category: 'bath' } })
+ */
 export function searchIndex<Document = Record<string, unknown>>(
   node: HoldfastNode,
   name: IfJsonChanges<Document, string>,

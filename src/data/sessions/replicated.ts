@@ -12,7 +12,7 @@ import { type CopiesOptions, placementOf } from '../keyspace/placement.ts'
 import { central, type SessionStorage, type SessionStore } from './session-store.ts'
 
 export interface ReplicatedOptions extends CopiesOptions {
-  /** Where a member keeps its file. */
+  /** The directory in which each member keeps its file. It must survive restarts. */
   readonly folder: string
 }
 
@@ -22,7 +22,10 @@ const replicatedNames = optionNames<ReplicatedOptions>({
   folder: true,
 })
 
-/** The id is a random number, as with `central()`. Three copies outlive one member; two need both. */
+/**
+ * A session store that is replicated on the disks of the named processes. Each call needs a majority of the replicas:
+ * three tolerate the loss of one member, and two tolerate none.
+ */
 export function replicated(options: ReplicatedOptions): SessionStore {
   requireGiven('options of replicated()', options)
   const placement = placementOf('replicated()', options)

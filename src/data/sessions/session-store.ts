@@ -8,7 +8,7 @@ import type { StoredValue } from '../../ports/versioned.ts'
 
 export interface SessionStore {
   readonly store: string
-  /** Does the data travel in the id? */
+  /** Whether the session id contains the data. */
   readonly carriesData: boolean
   encode(claims: Claims, context: IdContext): Promise<string>
   /** Takes any text from a client. */
@@ -27,7 +27,7 @@ export interface SessionStorage extends Pick<RecordStore, 'get' | 'put'> {
 export interface Claims {
   /** Finds the record, and stays for the life of the session. 128 random bits. */
   readonly handle: string
-  /** Proves the right to the session, and changes at `renew`. 128 random bits. */
+  /** Authenticates the client, and changes at `renew`. 128 random bits. */
   readonly secret: string
   /** Counts the tokens of this secret. Always 0 if the id carries no data. */
   readonly revision: number
@@ -55,7 +55,7 @@ const centralStore: SessionStore = {
   },
 }
 
-/** The data stays in the node's records, and the id is a random number. */
+/** The default session store: the data stays in the node's records, and the id is a random number. */
 export function central(): SessionStore {
   return centralStore
 }

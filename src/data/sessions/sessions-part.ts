@@ -10,10 +10,10 @@ import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
+import type { Session, Sessions, SessionsOptions } from './contract.ts'
 import { firstRevision, revised, type SessionRecord, used } from './session-record.ts'
 import { digest, type Found, type RefusalReason, sessionRecords } from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
-import type { Session, Sessions, SessionsOptions } from './sessions.ts'
 import { writeQueue } from './write-queue.ts'
 
 /** For requests that were under way during a `renew`. */
@@ -64,7 +64,7 @@ export function sessionsPart<Data>(
 
   async function decode(id: string): Promise<Claims | undefined> {
     if (typeof id !== 'string') {
-      throw new InvalidArgumentError(`id of ${subject} is ${shownValue(id)}; expected a text`)
+      throw new InvalidArgumentError(`id of ${subject} is ${shownValue(id)}; expected a string`)
     }
     const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
     return typeof claims === 'string' ? refused(claims) : claims

@@ -18,53 +18,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
-import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
-import { central, type SessionStore } from './session-store.ts'
+import { requireVersioned } from '../../ports/versioned.ts'
+import type { Sessions, SessionsOptions } from './contract.ts'
+import { central } from './session-store.ts'
 import { sessionsPart } from './sessions-part.ts'
-
-export interface Session<Data> {
-  /** A secret. With `sealedCookie` and `jwt` any call may give a new one: always send the latest to the client. */
-  readonly id: string
-  readonly data: Data
-  readonly owner: string | undefined
-}
-
-export interface SessionsOptions<Data, Input = unknown> extends VersionedOptions<Data, Input> {
-  /** It ends after this long without use, or up to a tenth later. 1_000 to 400 days. */
-  readonly idleMs: number
-  /** It ends this long after the login, however much it is used. 1_000 to 400 days. Default: 30 days, or `idleMs` if longer. */
-  readonly ageMaxMs?: number
-  /** Whose session it is: 1 to 200 characters, or `undefined` for a guest. Needed for `deleteAll`. */
-  readonly owner?: (data: Data) => string | undefined
-  /** Default `central()`. */
-  readonly store?: SessionStore
-}
-
-/** `undefined` means that the id is unknown, changed, expired or logged out. The event `sessionRefused` says which. */
-export interface Sessions<Data, Input = Data> {
-  readonly name: string
-  readonly ageMaxMs: number
-  /** @param data JSON of at most 65_536 characters. In a token about 2_500 bytes have room. */
-  create(data: Input): Promise<Session<Data>>
-  /** Counts as use. @throws `schema-mismatch`, `format-too-new`: the session stays as it is. */
-  get(id: string): Promise<Session<Data> | undefined>
-  /**
-   * @param change runs again if another process was faster. It must keep the owner.
-   * @throws `outcome-unknown`: the change may be stored, so read before you repeat it.
-   */
-  update(id: string, change: (data: Data) => Input): Promise<Session<Data> | undefined>
-  /**
-   * Gives the session a new id and makes the change in the same step: at every login and change of privileges. For
-   * ten seconds the old id can still log out and read the data as it was before. It never sees the change.
-   */
-  renew(id: string, change?: (data: Data) => Input): Promise<Session<Data> | undefined>
-  /** A name of the session that stays when its id changes. It is no secret, and does not say that the session is valid. */
-  identify(id: string): Promise<string | undefined>
-  /** Safe to repeat. */
-  delete(id: string): Promise<void>
-  /** Logs an owner out everywhere with one write, however many sessions there are. Safe to repeat. */
-  deleteAll(owner: string): Promise<void>
-}
 
 const dayMs = 86_400_000
 /** Browsers keep no cookie longer. */
@@ -84,7 +41,17 @@ const sessionsNames = optionNames<SessionsOptions<unknown>>(
   { ttl: 'idleMs', ttlMs: 'idleMs', maxAge: 'ageMaxMs' },
 )
 
-/** Defines a kind of session. Opens nothing. @param name 1 to 60 characters. */
+/**
+ * Defines login sessions that all processes share.
+ *
+ * Concurrent updates of a session are all applied, and a late request cannot revive a session that has ended.
+ *
+ * @param name 1 to 60 characters.
+ * @example
+ * const logins = sessions<{ userId: string }>(node, 'logins', { idleMs: 1_800_000, owner: (data) => data.userId })
+ * const session = await logins.create({ userId: 'ann' })
+ * await logins.delete(session.id)
+ */
 export function sessions<Data>(
   node: HoldfastNode,
   name: IfJsonChanges<Data, string>,

@@ -15,12 +15,12 @@ import type { StoredValue } from '../../ports/versioned.ts'
 import type { Claims, SessionStore } from './session-store.ts'
 
 export interface SealedCookieOptions {
-  /** 1 to 10 random texts of 32 to 1_024 characters: the newest first, older ones are still accepted. */
+  /** 1 to 10 random strings of 32 to 1_024 characters. The first protects new tokens, and all are accepted. */
   readonly secrets: readonly string[]
 }
 
 export interface JwtOptions extends SealedCookieOptions {
-  /** 1 to 200 characters. */
+  /** The `iss` claim, 1 to 200 characters. */
   readonly issuer: string
 }
 
@@ -42,7 +42,9 @@ function jose(): Promise<typeof import('jose')> {
   return loaded
 }
 
-/** The client holds the data and can neither read nor change it: AES-256-GCM. */
+/**
+ * A session store that keeps the data in an encrypted cookie (AES-256-GCM). The client can neither read nor change it.
+ */
 export function sealedCookie(options: SealedCookieOptions): SessionStore {
   requireGiven('options of sealedCookie', options)
   const keys = keyRing(options.secrets, (secret) => {
@@ -74,8 +76,9 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
 }
 
 /**
- * The client holds the data and can read it: HS256. Another service with the secret can check the token without the
- * records, but then accepts it after a logout until it expires, about `idleMs` after it was made.
+ * A session store that keeps the data in a signed JWT (HS256), which the client can read. Another service with the
+ * secret can verify the token by itself, but then accepts it after a logout until it expires, about `idleMs` after it
+ * was issued.
  */
 export function jwt(options: JwtOptions): SessionStore {
   requireGiven('options of jwt', options)
@@ -118,12 +121,12 @@ interface KeyRing {
 function keyRing(secrets: readonly string[], load: (secret: Bytes) => Promise<CryptoKey>): KeyRing {
   // The usual messages show the value, which must not happen to a secret.
   if (typeof secrets === 'string')
-    throw new InvalidArgumentError('secrets is a text; expected a list')
+    throw new InvalidArgumentError('secrets is a string; expected a list')
   requireList('secrets', secrets, 10)
   const keys = secrets.map(
     (secret, index): { id: string; bytes: Bytes; key?: Promise<CryptoKey> } => {
       if (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_024) {
-        const is = typeof secret === 'string' ? `${secret.length} characters long` : 'no text'
+        const is = typeof secret === 'string' ? `${secret.length} characters long` : 'not a string'
         throw new InvalidArgumentError(`secrets[${index}] is ${is}; expected 32 to 1024 characters`)
       }
       const bytes = Uint8Array.from(utf8ToBytes(secret))
@@ -175,6 +178,6 @@ function refusalOf(error: { readonly code?: string }): 'not-authentic' | 'expire
 function fitting(token: string): string {
   if (token.length <= tokenLengthMax) return token
   throw new InvalidArgumentError(
-    `the session's token is ${token.length} characters long; expected at most ${tokenLengthMax}: keep less, or use central()`,
+    `the session's token is ${token.length} characters long; expected at most ${tokenLengthMax}: store less data, or use central()`,
   )
 }

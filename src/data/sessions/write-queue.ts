@@ -26,13 +26,15 @@ export function writeQueue({ timers, random }: Runtime, subject: string): WriteQ
       if (result !== 'conflict') return result
       await sleep(timers, backoffMs(backoff, random, 'session-conflict', failures))
     }
-    throw new StoreBusyError(`others changed ${subject} during each of ${attemptsMax} attempts`)
+    throw new StoreBusyError(
+      `other processes changed ${subject} during each of ${attemptsMax} attempts; retry the call`,
+    )
   }
 
   return async (key, attempt) => {
     const queue = queues.get(key) ?? { last: Promise.resolve(), waiters: 0 }
     if (queue.waiters >= waitersMax) {
-      throw new StoreBusyError(`${waitersMax} changes of ${subject} wait already`)
+      throw new StoreBusyError(`${waitersMax} changes of ${subject} are already waiting`)
     }
     const leave = (): void => {
       queue.waiters -= 1

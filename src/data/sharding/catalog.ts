@@ -78,7 +78,7 @@ export function* readKeyKinds(
       }
       if (isLoose || (isSqlite && (yield* isLooseOnSqlite(shard, table, key)))) {
         throw new ConfigurationError(
-          `${subject} has a collation that takes different texts for equal; expected a binary one, such as utf8mb4_bin`,
+          `${subject} has a collation that treats different strings as equal; expected a binary one, such as utf8mb4_bin`,
         )
       }
       kinds[at] = kind

@@ -94,6 +94,6 @@ export async function fencedTransaction<Result>(
   } while (clock.monotonicMs() - startMs < set.timeoutMs)
   throw new DeadlineExceededError(
     'not-applied',
-    `bucket ${bucket} of "${set.name}" took no transaction within ${set.timeoutMs} ms`,
+    `bucket ${bucket} of "${set.name}" accepted no transaction within ${set.timeoutMs} ms`,
   )
 }

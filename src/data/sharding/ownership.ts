@@ -115,7 +115,7 @@ export async function readHoldings(shard: Shard): Promise<Holdings> {
 
 export function notAShard({ name, scope }: Shard, cause?: unknown): ConfigurationError {
   return new ConfigurationError(
-    `the database given as "${name}" does not know its buckets of ${scope}; expected the one that had this name before${cause ? ` (${errorText(cause)})` : ''}`,
+    `the database given as "${name}" has no bucket assignments for ${scope}; expected the one that had this name before${cause ? ` (${errorText(cause)})` : ''}`,
     { cause },
   )
 }

@@ -36,7 +36,10 @@ const bucketsMax = 4_096
 
 const hashNames = optionNames<{ buckets: number }>({ buckets: true }, { shards: 'buckets' })
 
-/** Spreads keys evenly. Resharding moves as few buckets as it can. @param options `buckets`: 1 to 4_096, for good. */
+/**
+ * Hash sharding: spreads keys evenly, and resharding moves as few buckets as possible.
+ * @param options `buckets` is 1 to 4_096, and cannot be changed later.
+ */
 export function byHash(options: { readonly buckets: number }): ShardPlacement {
   requireGiven('options of byHash()', options)
   const { buckets } = options
@@ -58,7 +61,9 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
   return keepUnknownOptions('byHash()', options, hashNames, made)
 }
 
-/** Puts 1,024 buckets on a hash ring: less even than `byHash`, but the names of the databases alone decide. */
+/**
+ * Consistent hashing of 1,024 buckets. It is less even than `byHash`, but depends only on the names of the databases.
+ */
 export function byRing(): ShardPlacement {
   const buckets = 1_024
   return hashed(buckets, (nodes) => {
@@ -75,7 +80,10 @@ function hashed(buckets: number, assign: Placement['assign']): Placement {
 
 type Range = readonly [from: string, before: string]
 
-/** One range for each database; `''` is an open end. Integer keys are compared as numbers, others by UTF-16 units. */
+/**
+ * Range sharding: one range `[from, before]` for each database, where `''` is an open end. Integer keys are compared as
+ * numbers, others by UTF-16 code units. The ranges cannot be changed later, so start with empty databases.
+ */
 export function byRange(ranges: Readonly<Record<string, Range>>): ShardPlacement {
   const entries = listsOf('byRange()', ranges).map(([database, range]) => {
     requireInteger(`number of bounds of "${database}" in byRange()`, range.length, 2, 2)
@@ -106,12 +114,12 @@ function areDisjoint(ranges: readonly Range[], read: (bound: string) => string |
 
 type Lists = Readonly<Record<string, readonly string[]>>
 
-/** Names the keys of each database. Each key is a bucket; any other is refused. */
+/** List sharding: names the keys of each database. Each key is one bucket, and any other key is rejected. */
 export function byList(lists: Lists): ShardPlacement {
   return listed('list', entriesOf('byList()', lists), (key, buckets) => buckets.get(String(key)))
 }
 
-/** The longest prefix wins; `''` takes the rest. Each prefix is a bucket. */
+/** Prefix sharding: the longest matching prefix wins, and `''` matches all other keys. Each prefix is one bucket. */
 export function byPrefix(prefixes: Lists): ShardPlacement {
   return listed('prefix', entriesOf('byPrefix()', prefixes), (key, buckets) => {
     let prefix = String(key)

@@ -17,7 +17,7 @@ const lengthMax = 255
 const forms: Record<KeyKind, readonly [RegExp, expected: string]> = {
   integer: [/^-?\d{1,20}$/, 'a whole number'],
   // MariaDB ignores spaces at the end when it compares.
-  text: [/^[^\0\t]+(?<! )$/, 'a text that is not empty, without tabs or a space at its end'],
+  text: [/^[^\0\t]+(?<! )$/, 'a non-empty string without tabs or a trailing space'],
   uuid: [/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i, 'a UUID with hyphens'],
   date: [/^\d{4}-\d\d-\d\d$/, 'a day as YYYY-MM-DD'],
 }

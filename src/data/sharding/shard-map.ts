@@ -83,7 +83,9 @@ export async function openMap(set: ShardSet): Promise<StoredMap> {
   } catch (cause) {
     if (outcomeOf(cause) !== 'unknown') throw cause
     // What the caller asked for has not begun.
-    throw new UnavailableError(`the map of the shards "${set.name}" gave no answer`, { cause })
+    throw new UnavailableError(`the map of the shards "${set.name}" could not be read or written`, {
+      cause,
+    })
   }
   throw new UnavailableError(`the map of the shards "${set.name}" keeps changing`)
 }
@@ -104,7 +106,7 @@ async function completed(set: ShardSet, map: ShardMap): Promise<ShardMap | undef
   const tables = [...new Map([...map.tables, ...set.tables])]
   if (map.isEnrolled && tables.length === map.tables.length) return undefined
   if (map.resharding !== undefined) {
-    throw new UnavailableError(`the shards "${set.name}" take no new table during a resharding`)
+    throw new UnavailableError(`the shards "${set.name}" cannot add a table during a resharding`)
   }
   for (const name of new Set(map.owners)) {
     const shard = shardNamed(set, name)

@@ -37,14 +37,25 @@ import { canonicalKey, type ShardKey } from './shard-key.ts'
 import { bucketsAt, openMap, type ShardSet } from './shard-map.ts'
 
 export interface ShardsOptions<Tx> {
-  /** 1 to 64, of one engine. The first start spreads the buckets over all; one that is added later waits for a resharding. */
+  /**
+   * 1 to 64 databases of one engine. The first start spreads the buckets over all. One that is added later stays empty
+   * until a resharding.
+   */
   readonly databases: Readonly<Record<string, Database<Tx>>>
+  /** Maps keys to buckets, and buckets to databases. The buckets cannot be changed later. */
   readonly placement: ShardPlacement
   /** The columns of the shard key in each table. Name a table after those that its foreign keys refer to. */
   readonly tables: Readonly<Record<string, string | readonly string[]>>
-  /** How many rows or groups one shard may give to a merge. 1 to 100_000, default 10_000. */
+  /**
+   * The maximum number of rows or groups that one shard contributes to a merge. 1 to 100_000.
+   * @defaultValue 10_000
+   */
   readonly rowsMax?: number
-  /** For one answer of a shard, and for the search for a moving bucket; not for your work. 100 to 3_600_000, default 30_000. */
+  /**
+   * The time limit for one answer of a shard, and for locating a moving bucket. It does not limit your transaction. 100
+   * to 3_600_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
 }
 
@@ -72,6 +83,10 @@ export interface Shards<Tx> {
     build: (tables: Builder) => { execute(): Promise<Row[]> },
     options?: Waiting,
   ): Promise<readonly Row[]>
+  /**
+   * Moves buckets between databases online. Experimental: row-level security, foreign keys that do not follow the shard
+   * key, and triggers on DELETE can lose or duplicate rows. Read the resharding guide first.
+   */
   readonly resharding: Resharding
 }
 
@@ -88,6 +103,20 @@ const transactionNames = optionNames<DatabaseTransactionOptions>(
   { isolationLevel: 'isolation' },
 )
 
+/**
+ * Shards SQL tables over several databases by a key.
+ *
+ * `shard(key)` runs transactions in the database of that key, and `query` reads across shards. The SQL inside a
+ * transaction is not checked: it must touch only rows of its key.
+ *
+ * @example
+ * const orders = shards(node, 'orders', {
+ *   databases: { a: postgres('postgres://db-a/shop'), b: postgres('postgres://db-b/shop') },
+ *   placement: byHash({ buckets: 1_024 }),
+ *   tables: { orders: 'customer_id' },
+ * })
+ * await orders.shard(order.customerId).transaction((tx) => tx.query('INSERT INTO orders VALUES ($1, $2)', [order.customerId, order.cents]))
+ */
 export function shards<Tx>(
   node: HoldfastNode,
   name: string,

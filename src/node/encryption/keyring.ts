@@ -21,14 +21,14 @@ const header = /^hf1\.([0-9a-f]{8})\.([0-9a-f]{32})\./
 /** No message shows a value. @throws {InvalidArgumentError} */
 export function requireSecrets(secrets: readonly string[]): void {
   if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax) {
-    const found = Array.isArray(secrets) ? `has ${secrets.length} entries` : 'is no list'
+    const found = Array.isArray(secrets) ? `has ${secrets.length} entries` : 'is not a list'
     throw new InvalidArgumentError(`secrets ${found}; expected a list of 1 to ${secretsMax}`)
   }
   const { min, max } = secretLength
   for (const [index, secret] of secrets.entries()) {
     const isText = typeof secret === 'string'
     if (secret === unencrypted || (isText && secret.length >= min && secret.length <= max)) continue
-    const found = isText ? `has ${secret.length} characters` : 'is no text'
+    const found = isText ? `has ${secret.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
       `secrets[${index}] ${found}; expected ${min} to ${max} random characters, as from "openssl rand -hex 32"`,
     )
@@ -80,7 +80,7 @@ export function keyring(
       if (!isEncrypted(stored)) {
         if (acceptsPlain) return stored
         throw new CorruptDataError(
-          `${shown(place)} is not encrypted; expected '${unencrypted}' among the secrets if it is older than they are`,
+          `${shown(place)} is not encrypted; expected '${unencrypted}' among the secrets if it was written before encryption was enabled`,
         )
       }
       const { start, secret, salt } = parse(stored, place)

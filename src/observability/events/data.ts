@@ -4,13 +4,19 @@
 import { debug, error, info, recovery, type Section, warn } from './description.ts'
 
 export const eventSourcing: Section = {
-  aggregateSnapshotFailed: warn('{aggregate}: no snapshot of {key}[: {error}]; it is replayed'),
-  projectionFailed: warn('{projection}: events were not applied[: {error}][; {next}]'),
-  projectionBlocked: error('{projection}: command {id} of {key} failed[: {error}]; the rest waits'),
-  crashLoopPaused: error(
-    '{task}: {crashes} processes died at the same place[, in {suspect}]; nothing is skipped, and it pauses for {pauseMs} ms',
+  aggregateSnapshotFailed: warn(
+    '{aggregate}: the snapshot of {key} failed[: {error}]; its events are replayed',
   ),
-  projectionVersionDiffered: warn('{projection} is of version {stored}; {version} needs a rebuild'),
+  projectionFailed: warn('{projection}: events were not applied[: {error}][; {next}]'),
+  projectionBlocked: error(
+    '{projection}: command {id} of {key} failed[: {error}]; later events are blocked',
+  ),
+  crashLoopPaused: error(
+    '{task}: {crashes} processes crashed at the same position[, in {suspect}]; nothing is skipped, and the next attempt is in {pauseMs} ms',
+  ),
+  projectionVersionDiffered: warn(
+    '{projection}: the read model has version {stored}; call rebuild() to move to version {version}',
+  ),
   projectionRebuilt: info('{projection} was rebuilt in version {version}'),
 }
 
@@ -24,39 +30,47 @@ export const logs: Section = {
 
 export const sessions: Section = {
   sessionRefused: {
-    ...debug('{name}: a session was refused as {reason}; its request has no session'),
+    ...debug('{name}: a session id was rejected as {reason}; the request has no session'),
     except: { field: 'reason', value: 'replayed', level: 'warn' },
   },
 }
 
 export const backups: Section = {
   backupTaken: info('{name}: base backup {generation} is complete[ and restores from {since} on]'),
-  backupVerified: info('{name}: a drill has restored the backup[ to {reached}]'),
+  backupVerified: info('{name}: a restore drill verified the backup[ to {reached}]'),
   backupRestored: info('{name}: the backup was restored[ to {reached}]'),
   backupExpired: info('{name}: base backup {generation} and its log were deleted'),
-  backupInterrupted: warn('{name}: no moment between {after} and {before} can be restored'),
+  backupInterrupted: warn(
+    '{name}: the backup has a gap; no time between {after} and {before} can be restored',
+  ),
   backupUnbounded: warn('{name}: if the backup stops, the log fills the disk; set {setting}'),
-  backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; tried again'),
+  backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; retrying'),
 }
 
 export const replicas: Section = {
   primaryChanged: warn('{name}: the primary moved from {from} to {to}; transactions follow it'),
-  failoverDelayed: error('{name}: a step of the failover failed[: {error}]; tried again'),
-  serverDiverged: error('{name}: {server} cannot follow {primary}; rewind it, or copy it anew'),
-  serverLost: warn('{name}: {server} fails its health check[: {error}]; checked again'),
+  failoverDelayed: error('{name}: a step of the failover failed[: {error}]; retrying'),
+  serverDiverged: error(
+    '{name}: {server} cannot follow {primary}; run pg_rewind on it, or recreate it from the primary',
+  ),
+  serverLost: warn('{name}: {server} fails its health check[: {error}]; the checks continue'),
   serverFound: recovery('{name}: {server} passes its health check again'),
   replicaCaughtUp: recovery('{name}: {server} has caught up, and gets reads again'),
   replicaLagged: warn('{name}: {server} lags by more than {lagMaxMs} ms; it gets no reads'),
 }
 
 export const caches: Section = {
-  cacheLost: warn('{cache}: its store does not answer[: {error}]; each process loads for itself'),
+  cacheLost: warn(
+    '{cache}: its store does not answer[: {error}]; each process loads from the source',
+  ),
   cacheFound: recovery('{cache}: its store answers again'),
-  cacheValueRefused: warn('{cache}: a copy is refused[: {error}]; the source answers instead'),
-  cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the old value is given out'),
-  cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; tried again'),
+  cacheValueRefused: warn(
+    '{cache}: a value cannot be cached or decoded[: {error}]; it is loaded from the source',
+  ),
+  cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the stale value is served'),
+  cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; retrying'),
   cacheSaveParked: error(
-    '{cache}: {crashes} processes died while saving {key}; it stays in the journal, and is retried hourly or when it is set',
+    '{cache}: {crashes} processes crashed while saving {key}; it stays in the journal, and is retried hourly or when it is set',
   ),
   cacheSaveFailed: error('{cache}: a save[ of {key}] failed[: {error}]; it stays in the journal'),
 }

@@ -39,9 +39,9 @@ export const node: Section = {
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingEnded: info('{name}: the resharding has ended as {status}[: {reason}]'),
   searchCopyLost: warn(
-    '{index}: copy {copy} of shard {shard} failed[: {error}]; the other copies answer until it has caught up',
+    '{index}: replica {copy} of shard {shard} failed[: {error}]; the other replicas answer until it has caught up',
   ),
-  searchCopyRecovered: recovery('{index}: copy {copy} of shard {shard} has caught up'),
+  searchCopyRecovered: recovery('{index}: replica {copy} of shard {shard} has caught up'),
   ratesLost: warn(
     'the rate limit store is unavailable[: {error}]; until it recovers, each limiter follows its outage option',
   ),

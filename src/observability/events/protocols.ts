@@ -38,9 +38,9 @@ const consensus: Section = {
     '{name}: this member has stopped[: {error}]; fix the cause and restart the process',
   ),
   cacheDirectoryBegan: info('{cache}: this process is the directory now, and the cache is empty'),
-  cacheDirectoryNotElected: warn('{cache}: cannot stand for the directory[: {error}]; tried again'),
+  cacheDirectoryNotElected: warn('{cache}: the directory election failed[: {error}]; retrying'),
   cacheLinesLost: warn(
-    '{cache}: the lease of {owner} ran out; the {lines} keys that it owned are misses now',
+    '{cache}: the lease of {owner} expired; the {lines} keys that it owned are lost',
   ),
 }
 
@@ -56,7 +56,7 @@ const gossip: Section = {
     '{name}: this process was paused for {forMs}; other members are not suspected for that time',
   ),
   gossipStateFull: error(
-    '{name}: no room for the entries of {peer}; the replicas differ until you delete some',
+    '{name}: the state is too large to merge the entries of {peer}; the replicas differ until you delete entries',
   ),
   gossipNotHandedOver: warn(
     '{name}: stopped before another process had the same state; the last changes may be lost',
@@ -74,7 +74,7 @@ const hashTables: Section = {
     '{table}: this process is full, and new values go to others; add processes or shorten retainMs',
   ),
   hashTableHandoverCut: warn(
-    '{table}: drainMs ended before {values} values were handed over; each has one copy less',
+    '{table}: drainMs ended before {values} values were handed over; each has lost a replica',
   ),
 }
 

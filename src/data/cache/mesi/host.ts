@@ -165,7 +165,9 @@ function requestsOf<Value>(
       new Promise<Value | undefined>((resolve, reject) => {
         if (closed) throw closed
         if (pending.size >= pendingMax)
-          throw new LimitExceededError(`${pendingMax} calls wait for the cache "${name}" already`)
+          throw new LimitExceededError(
+            `${pendingMax} calls are already waiting for the cache "${name}"`,
+          )
         const id = `${++count}`
         function giveUp(error: Error): void {
           remove(id)

@@ -1,0 +1,14 @@
+/**
+ * The definition of a replicated store, which its part and its host share.
+ */
+import type { KeyspaceSettings } from '../../protocols/keyspace/contract.ts'
+import type { CopiesOptions } from './placement.ts'
+
+export interface CopiesDefinition
+  extends CopiesOptions,
+    Pick<KeyspaceSettings, 'timeoutMs' | 'quorum' | 'keepsSiblings' | 'sizeMax' | 'evicts'> {
+  readonly kind: string
+  readonly name: string
+  /** Without it the copies are in memory only. */
+  readonly folder?: string
+}
