@@ -50,10 +50,9 @@ export {
   type SearchIndexOptions,
   searchIndex,
 } from './search/search-index.ts'
-export type { Session, Sessions, SessionsOptions } from './sessions/contract.ts'
 export { type ReplicatedOptions, replicated } from './sessions/replicated.ts'
 export { central, type SessionStore } from './sessions/session-store.ts'
-export { sessions } from './sessions/sessions.ts'
+export { type Session, type Sessions, type SessionsOptions, sessions } from './sessions/sessions.ts'
 export {
   type JwtOptions,
   jwt,

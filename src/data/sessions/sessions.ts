@@ -23,6 +23,8 @@ import type { Sessions, SessionsOptions } from './contract.ts'
 import { central } from './session-store.ts'
 import { sessionsPart } from './sessions-part.ts'
 
+export type { Session, Sessions, SessionsOptions } from './contract.ts'
+
 const dayMs = 86_400_000
 /** Browsers keep no cookie longer. */
 const lifeMsMax = 400 * dayMs
