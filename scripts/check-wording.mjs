@@ -13,7 +13,7 @@ import { privateTerms } from './docs/vocabulary.mjs'
 import { isLowLevel, publicApi } from './public-api.mjs'
 import { finish, isTest, parse, read, root, sourceFiles } from './sources.mjs'
 
-const asked = process.argv.slice(2)
+const asked = process.argv.splice(2) // removed, because `sourceFiles` would take them for files
 const isAsked = (path) => asked.length === 0 || asked.some((start) => path.startsWith(start))
 /** The API of 0.1 keeps its words, and scenarios are not shipped. */
 const isExempt = (path) => /^src\/(compat|testing\/scenarios)\//.test(path)

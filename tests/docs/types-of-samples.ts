@@ -27,7 +27,10 @@ const options: ts.CompilerOptions = {
   checkJs: true,
 }
 
-/** An `@example` takes a name from the entry point of its own folder, or else from the first that exports it. */
+/**
+ * An `@example` takes a name from the entry point of its own folder, or else from the first that exports it. `Order` is the one
+ * of `surroundings.ts`.
+ */
 function importsOf({ place, code }: Sample): string {
   const exported = [
     ...read('tests/api/current.txt').matchAll(/^(\S+) (\w+) is a (?:value|type)$/gm),
@@ -41,7 +44,7 @@ function importsOf({ place, code }: Sample): string {
       `\\b(const|let|function|class|interface|type|import) (\\{[^}]*)?\\b${name}\\b`,
     ).test(code)
     const paths = current.filter((line) => line[2] === name).map(([, path]) => path)
-    if (isDeclared || paths.length === 0) return []
+    if (isDeclared || name === 'Order' || paths.length === 0) return []
     return [`import { ${name} } from '${paths.find(isOwn) ?? paths[0]}'`]
   })
   return lines.join('\n')
