@@ -10,14 +10,14 @@ const formatVersion = 2
 export interface DecisionDocument {
   readonly format: 2
   readonly status: 'open' | 'resolved' | 'settled'
-  /** Counts the owners so far; 0 while nobody has owned it. Grows by one with every takeover. */
+  /** Counts the owners so far; 0 until the first. Grows by one with every takeover. */
   readonly epoch: number
   /**
    * Names the last write by an owner, so that a writer who got no answer can look whether it was theirs. Requests from
    * outside leave it as it is.
    */
   readonly stamp: string
-  /** Absent while nobody owns it. */
+  /** Absent while it has no owner. */
   readonly owner?: string | undefined
   /** What outsiders asked of the owner, oldest first. */
   readonly requests: readonly StoredRequest[]

@@ -11,7 +11,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { type DecisionRunner, decisionRunner } from './decision-runner.ts'
 
 export interface NodeRunner extends Part {
-  /** Opened by whoever needs it first. It is started by its features. */
+  /** Opens the runner on first use. The features that use it start it. */
   runner(): Promise<DecisionRunner>
 }
 
