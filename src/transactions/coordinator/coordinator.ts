@@ -12,6 +12,7 @@ import {
 } from '../../primitives/decision/completion-waiters.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
+import { type ParkedWatch, parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -53,6 +54,7 @@ export class Coordinator {
   /** As they were left here. Those that ended do not push out those that wait. */
   readonly #ended = new Map<string, Round['own']>()
   readonly #waiting = new Map<string, Round['own']>()
+  readonly #parked: ParkedWatch<CommitState | null, Verdict>
   readonly #withdraw: () => void
   #unclaimable: Record<string, number> = {}
 
@@ -60,6 +62,11 @@ export class Coordinator {
     this.#node = node
     this.#runner = runner
     this.#log = log
+    this.#parked = parkedWatch<CommitState | null, Verdict>(
+      log,
+      commitPrefix,
+      ({ state }) => state?.parked !== undefined && state.endedAtMs === undefined,
+    )
     this.waiters = completionWaiters({
       runtime: node.runtime,
       isHere: (key) => runner.owned(key) !== undefined,
@@ -211,11 +218,16 @@ export class Coordinator {
     await settledWithin(this.#node.runtime.timers, 100, Promise.allSettled(checks))
     const shown = (own: Round['own'], state = own.state) =>
       snapshotOf(idOf(own.key), own.epoch, state, own.outcome)
+    const here = [...this.#ended.values(), ...this.#waiting.values()]
+    const others = this.#parked
+      .snapshot()
+      .filter(({ key }) => !this.#ended.has(key) && !this.#waiting.has(key))
+      .map(({ key, epoch, state, outcome }) =>
+        snapshotOf(idOf(key), epoch, state as CommitState, outcome),
+      )
     return {
       running: [...this.#rounds].slice(0, shownMax).map(({ own, state }) => shown(own, state)),
-      recent: [...this.#ended.values(), ...this.#waiting.values()]
-        .map((own) => shown(own))
-        .reverse(),
+      recent: [...here.map((own) => shown(own)).reverse(), ...others],
       unclaimable: this.#unclaimable,
     }
   }

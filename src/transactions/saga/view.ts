@@ -5,6 +5,7 @@ import type { Observer } from '../../observability/observer.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { Decision, Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
+import { parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import type { SagaOutcome, SagaView } from './contract.ts'
 import { type Definitions, resultReader } from './definitions.ts'
 import type { SagaOwnership } from './executor.ts'
@@ -141,12 +142,17 @@ interface SnapshotSources {
   readonly known: Definitions
 }
 
-/** Publishes the snapshot `sagas`: what runs here, and what has ended or was parked here lately. */
+/** Publishes the snapshot `sagas`: what runs here, what has ended here lately, and what is parked. */
 export function sagaSnapshots(
   observer: Observer,
   { runner, stored, known }: SnapshotSources,
 ): { left(own: SagaOwnership): void; withdraw(): void } {
   const recent: StoredSaga[] = []
+  const parked = parkedWatch<SagaState | null, SagaEnd>(
+    stored,
+    sagaPrefix,
+    ({ outcome, state, epoch }) => outcome === undefined && parkedOf(state, epoch) !== undefined,
+  )
   let isRereading = false
 
   /** An operator, or another process, may have ended what was parked here. The next snapshot shows it. */
@@ -162,16 +168,19 @@ export function sagaSnapshots(
 
   return {
     left(own) {
-      recent.push(lastOf(own))
+      const last = lastOf(own)
+      parked.add(last)
+      recent.push(last)
       if (recent.length > recentMax) recent.shift()
     },
     withdraw: observer.snapshot('sagas', () => {
       if (!isRereading) void rereadParked()
       const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
+      const older = parked.snapshot().filter(({ key }) => !recent.some((last) => last.key === key))
       return {
         running: running.slice(0, snapshotMax).map((own) => viewOf(own as SagaOwnership)),
         unclaimable: known.unclaimable(),
-        recent: recent.map(viewOf).reverse(),
+        recent: [...older, ...recent].map(viewOf).reverse(),
       }
     }),
   }
