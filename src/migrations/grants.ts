@@ -14,6 +14,9 @@ import { allStatementsOf } from '../runtime/migrations/sql-statements.ts'
 
 const readOnly = ['holdfast_format', ledger]
 
+const privilegesOn = (table: string): readonly string[] =>
+  readOnly.includes(table) ? ['SELECT'] : ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
+
 /** @throws {InvalidArgumentError} the role is not a plain name, or the engine has no roles. */
 export function grantsOf(
   dialect: Dialect,
@@ -34,15 +37,14 @@ export function grantsOf(
   ]
   const grantee = dialect === 'postgres' ? `"${role}"` : mysqlAccount(role)
   const onTables = named('table').map(
-    (table) =>
-      `GRANT ${readOnly.includes(table) ? 'SELECT' : 'SELECT, INSERT, UPDATE, DELETE'} ON ${table} TO ${grantee}`,
+    (table) => `GRANT ${privilegesOn(table).join(', ')} ON ${table} TO ${grantee}`,
   )
   const onRoutines = (['function', 'procedure'] as const).flatMap((kind) =>
     named(kind).map((name) => `GRANT EXECUTE ON ${kind.toUpperCase()} ${name} TO ${grantee}`),
   )
   const onSequences =
     dialect === 'postgres'
-      ? [postgresUsage(role)]
+      ? [postgresUsage(role), postgresCheck(role, named('table'))]
       : named('sequence').map((name) => `GRANT SELECT, INSERT ON ${name} TO ${grantee}`)
   return [...onTables, ...onRoutines, ...onSequences]
 }
@@ -63,3 +65,19 @@ LOOP
   EXECUTE format('GRANT USAGE, SELECT ON SEQUENCE %s TO %I', found, '${role}');
 END LOOP;
 END $holdfast$`
+
+/** Postgres only warns when a user grants a privilege that it holds but may not pass on, so the result is checked. */
+function postgresCheck(role: string, tables: readonly string[]): string {
+  const wanted = tables.map((table) => `('${table}', '{${privilegesOn(table)}}'::text[])`)
+  return `DO $holdfast$ DECLARE missing text; BEGIN
+SELECT privilege || ' on ' || name INTO missing
+  FROM (VALUES ${wanted.join(',\n    ') || '(NULL, NULL::text[])'}) AS wanted (name, privileges), unnest(privileges) AS privilege
+  WHERE NOT has_table_privilege('${role}', name, privilege);
+IF NOT has_schema_privilege('${role}', current_schema(), 'USAGE') THEN
+  missing := 'USAGE on schema ' || current_schema();
+END IF;
+IF missing IS NOT NULL THEN
+  RAISE EXCEPTION 'user % may not grant % to %; run this as its owner', current_user, missing, '${role}';
+END IF;
+END $holdfast$`
+}

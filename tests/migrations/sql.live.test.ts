@@ -199,6 +199,25 @@ for (const engine of sqlEngines) {
 
     if (engine !== 'postgres') return
 
+    test('a role without grants is told about --grant', async () => {
+      const database = await newDatabase()
+      await migrate(driverAt(engine, database.url))
+      await database.sql(`GRANT USAGE ON SCHEMA public TO ${database.role}`)
+      await expect(serve(driverAt(engine, database.service.url))).rejects.toThrow(
+        /permission denied.*holdfast migrate URL --grant ROLE/,
+      )
+    })
+
+    test('a grant by a user who does not own the tables fails', async () => {
+      const database = await newDatabase()
+      const other = `${database.role}_other`
+      await database.sql(`CREATE ROLE ${other}; GRANT USAGE ON SCHEMA public TO ${other}`)
+      await migrate(driverAt(engine, database.url), { grant: database.role })
+      await expect(
+        migrate(driverAt(engine, database.service.url), { grant: other }),
+      ).rejects.toThrow(/may not grant \w+ on holdfast_\w+ to \w+_other/)
+    })
+
     test('advisory locks need no DDL rights either', async () => {
       const database = await newDatabase()
       await migrate(driverAt(engine, database.url), { grant: database.role })
