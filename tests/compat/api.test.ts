@@ -1,7 +1,7 @@
 /**
  * The API of 0.1 keeps its behaviour, and shares its data with the current features.
  */
-import { holdfast, isHoldfastError } from 'holdfast'
+import { refuse as currentRefuse, holdfast, isHoldfastError } from 'holdfast'
 import { listLocks, lock, withLock } from 'holdfast/coordination'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { queue, RejectMessageError } from 'holdfast/messaging'
@@ -216,6 +216,24 @@ describe('behaviour of 0.1', () => {
     ])
     expect(await failureOf(buy('inner'))).toMatchObject({ code: 'unavailable', outcome: 'unknown' })
     expect(await failureOf(buy('bug'))).toMatchObject({ code: 'internal', outcome: 'unknown' })
+  })
+
+  test('a caller gets the same RPC error after the handler was ported', async (node) => {
+    const shop = service('shop', { version: 1, procedures: { buy: procedure() } })
+    serve(node, shop, { buy: (details) => currentRefuse('no soap', details) })
+    await node.start()
+    const { buy } = node.client(shop, { timeoutMs: 5_000 })
+    const error = await failureOf(buy({ code: 'sold-out', sku: 'soap' }))
+    expect(error).toBeInstanceOf(RpcApplicationError)
+    expect([error.code, error.outcome, error.details]).toEqual([
+      'sold-out',
+      'invalid',
+      { sku: 'soap' },
+    ])
+    expect(await failureOf(buy({ code: 7 }))).toMatchObject({
+      code: 'refused',
+      details: { code: 7 },
+    })
   })
 
   test('putAll writes all or none, and records show their due time', async (node, pass) => {

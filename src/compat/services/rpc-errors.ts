@@ -147,6 +147,8 @@ function received(error: HoldfastError): HoldfastError {
 }
 
 function formerCode(error: HoldfastError): string {
+  // A ported handler throws `refuse(message, { code })`.
+  if (error.code === 'refused' && typeof error.details.code === 'string') return error.details.code
   if (error instanceof current.OverloadedError) return 'overloaded'
   if (error instanceof current.UnimplementedError) return 'unimplemented'
   if (error instanceof current.RpcProtocolError) return 'rpc-protocol'
