@@ -8,6 +8,13 @@ import { ConfigurationError } from '../../../errors.ts'
 /** @param driver `postgres()` */
 export function missingPackage(driver: string, name: string, cause: unknown): ConfigurationError {
   const [reason] = errorMessage(cause).split('\n')
+  // esbuild's ES module output cannot load Node's own modules from a bundled CommonJS package.
+  if (reason?.startsWith('Dynamic require of')) {
+    return new ConfigurationError(
+      `${driver} cannot load the CommonJS package "${name}" from an ES module bundle: build with --format=cjs or --external:${name}, or define require with createRequire in a banner (${reason})`,
+      { cause },
+    )
+  }
   return new ConfigurationError(
     `${driver} needs the package "${name}" to connect to a URL: run "npm install ${name}", or pass your own client (${reason})`,
     { cause },
