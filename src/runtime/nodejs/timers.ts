@@ -59,6 +59,8 @@ export function nodeTimers(): NodeTimers {
     },
     deferIsolated: (callback) => void origin.runInAsyncScope(setImmediate, undefined, callback),
     close() {
+      // Otherwise `jest --detectOpenHandles` reports it until it is garbage-collected.
+      if (!closed) origin.emitDestroy()
       closed = true
       for (const { handle } of pending) clearTimeout(handle)
       pending.clear()
