@@ -46,6 +46,16 @@ const everywhere = [
   [/\.(only)\(/, 'a run of the whole suite'],
 ]
 
+const errorAsText = [
+  /\bString\((error|cause|thrown)\)|instanceof Error \? \w+\.message/,
+  'errorText() or errorMessage(), which cannot throw and hide credentials',
+]
+/** Code restored from 0.1 keeps its texts, and scenarios are not shipped. */
+const describesErrors = (path) =>
+  path.startsWith('src/') &&
+  !isTest(path) &&
+  !/^src\/(compat\/restored|testing\/scenarios)\//.test(path)
+
 const isFunction = (node) => ts.isFunctionLike(node) && node.body !== undefined
 
 const isComment = (line) => /^\s*(\/\/|\*|\/\*)/.test(line)
@@ -53,6 +63,7 @@ const isComment = (line) => /^\s*(\/\/|\*|\/\*)/.test(line)
 function lineProblems(path) {
   const rules = [...everywhere]
   if (path.startsWith('src/') && !meetsTheMachine(path)) rules.push(...realTime)
+  if (describesErrors(path)) rules.push(errorAsText)
   if (isPure(path) && !isTest(path)) {
     rules.push([/\basync\b|\bawait\b|new Promise/, 'a pure, synchronous function'])
   }

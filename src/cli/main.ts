@@ -1,10 +1,11 @@
 #!/usr/bin/env node
-/**
- * The `holdfast` command: finds the command that is meant, and turns errors into one line and an exit code.
- */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import { exitCodeFor } from '../compat/features/command-line.ts'
+/**
+ * The `holdfast` command: finds the command that is meant, and turns errors into one line and an exit code.
+ */
+import { errorMessage } from '../errors/describe-error.ts'
 import { nearest } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
@@ -20,7 +21,7 @@ try {
   const code = await run(args[0] === 'help' ? [...args.slice(1), '--help'] : args)
   process.exitCode = exitCodeFor(code, process.env)
 } catch (error) {
-  const message = error instanceof Error ? error.message : String(error)
+  const message = isHoldfastError(error) ? error.message : errorMessage(error)
   process.stderr.write(`holdfast: ${message.replace(/\s*\n\s*/g, ' ')}\n`)
   process.exit(exitCodeFor(isHoldfastError(error) ? exitCodeOf[error.outcome] : 1, process.env))
 }

@@ -7,6 +7,7 @@ import process from 'node:process'
 import { offerOperatorCommands } from '../console/publishing/operator-commands.ts'
 import { publishActivity } from '../console/publishing/publish-activity.ts'
 import { processUsage } from '../console/server/process-usage.ts'
+import { errorText } from '../errors/describe-error.ts'
 import { ConfigurationError } from '../errors.ts'
 import { type Observer, tellAll } from '../observability/observer.ts'
 import { type Publications, publications } from '../observability/publications.ts'
@@ -94,7 +95,7 @@ function leaving(closers: readonly (() => Promise<void> | void)[]): (why: string
     close().then(
       () => process.exit(0),
       (error: unknown) => {
-        process.stderr.write(`leaving (${why}) failed: ${String(error)}\n`)
+        process.stderr.write(`leaving (${why}) failed: ${errorText(error)}\n`)
         process.exit(1)
       },
     )

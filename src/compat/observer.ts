@@ -1,6 +1,7 @@
 /**
  * Observers of 0.1 have no spans and no commands, and know some events under other names.
  */
+import { errorText } from '../errors/describe-error.ts'
 import {
   type Observer as CurrentObserver,
   type Fields,
@@ -17,7 +18,7 @@ const renamed = new Map<string, (fields: Fields) => readonly [string, Fields]>([
     'callFailed',
     ({ service, procedure, error }) => [
       'rpcProcedureFailed',
-      { service, procedure, message: String(error).replace(/^\w*Error: /, '') },
+      { service, procedure, message: errorText(error).replace(/^\w*Error: /, '') },
     ],
   ],
   ['registrySessionLost', (fields) => ['registrationLost', fields]],

@@ -15,6 +15,7 @@ it('each kind of jitter has its range, and the cap holds', () => {
   expect(range({ ...limits, jitter: 'equal' }, 3)).toEqual([20, 40])
   expect(range({ ...limits, jitter: 'equal' }, 9)).toEqual([50, 100])
   expect(range({ ...limits, jitter: 'decorrelated' }, 1)).toEqual([10, 30])
+  expect(range({ ...limits, jitter: 'decorrelated' }, 3)).toEqual([10, 60])
   expect(range({ ...limits, jitter: 'decorrelated' }, 5, 80)).toEqual([10, 100])
 })
 

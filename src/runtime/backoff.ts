@@ -25,13 +25,14 @@ export interface Backoff {
  * @param stream labels the random draws: it is part of every recorded run.
  * @param failures how many attempts have failed so far, 1 or more.
  * @param lastMs the pause before the attempt that just failed; 0 if there was none.
+ * A caller that does not remember it, as after a redelivery, leaves it out.
  */
 export function backoffMs(
   backoff: Backoff,
   random: RandomSource,
   stream: string,
   failures: number,
-  lastMs = 0,
+  lastMs: number = failures > 1 ? grownMs(backoff, failures - 1) : 0,
 ): number {
   const { baseMs, capMs, jitter = 'full' } = backoff
   const share = random.fraction(stream)

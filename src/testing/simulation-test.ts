@@ -5,9 +5,11 @@
  * Vitest, `node:test` and Bun are started alike, by a name, options with a timeout, and a function; so you
  * hand over `test`, and we depend on none of them.
  */
+
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
+import { errorText } from '../errors/describe-error.ts'
 import { InvalidArgumentError } from '../errors.ts'
 import { expectClean, failureText, SimulationError } from './simulator/expect-clean.ts'
 import type { SimulateOptions, SimulationFailure, SimulationReport } from './simulator/world.ts'
@@ -113,7 +115,7 @@ async function drawn(failure: SimulationFailure, name: string, folder: string): 
     return `picture: ${file}`
   } catch (error) {
     // Nothing about a picture may hide the failure that it shows.
-    return `no picture: ${String(error)}`
+    return `no picture: ${errorText(error)}`
   }
 }
 

@@ -2,9 +2,11 @@
  * `holdfast check`: a recorded history in, one line of JSON and an exit code out, for people and for
  * continuous integration alike. 0: ok. 1: violation. 2: the history or the command is wrong. 3: unknown.
  */
+
 import { writeFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import { type EdnValue, readEdn } from '../../verification/formats/edn.ts'
@@ -68,7 +70,7 @@ function judged(request: CheckRequest): CheckResult {
       throw new InvalidArgumentError(`${path}: ${(error as Error).message}`)
     }
     // No verdict was reached, and 1 would be read as one.
-    const words = error instanceof Error ? error.message : String(error)
+    const words = errorMessage(error)
     return { verdict: 'unknown', operations: 0, evidence: { error: words } }
   }
 }

@@ -2,10 +2,12 @@
  * `holdfast cluster`: runs a member, and does for a running cluster what its operator can do. Every command says
  * what it did in words or, with `--json`, as one line of JSON.
  */
+
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import type { ClusterCredentials } from '../../drivers/cluster/index.ts'
+import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
@@ -63,7 +65,7 @@ function read(flag: string, path: string): string {
   try {
     return readFileSync(path, 'utf8')
   } catch (cause) {
-    throw new InvalidArgumentError(`${flag} ${path} cannot be read: ${String(cause)}`)
+    throw new InvalidArgumentError(`${flag} ${path} cannot be read: ${errorText(cause)}`)
   }
 }
 

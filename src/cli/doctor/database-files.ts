@@ -2,10 +2,12 @@
  * Findings about SQLite files: readable, whole, of a known format, and in whose hands. All is read beside SQLite,
  * which would finish a log that a crash has left; the doctor changes nothing.
  */
+
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import { migrations } from '../../drivers/sqlite/migrations.ts'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { checkSqliteFile } from '../../runtime/nodejs/index.ts'
 import { hasWalResetBug, loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { checkHeader } from '../../runtime/nodejs/sqlite/sqlite-open.ts'
@@ -47,7 +49,7 @@ function fileFinding(path: string, holders: readonly string[], everyPage: boolea
     const remedy = `this Holdfast knows formats up to ${known}; unless the tables are your own, upgrade it`
     return { verdict: 'doubtful', subject, text, remedy }
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error)
+    const text = errorMessage(error)
     return { verdict: 'bad', subject, text }
   }
 }

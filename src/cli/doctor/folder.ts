@@ -2,11 +2,13 @@
  * Findings about the folder of the data: is its file system one that keeps promises, is there space, and does a
  * sync reach the disk?
  */
+
 import { statfsSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { refuseNetworkFileSystem } from '../../runtime/nodejs/sqlite/file-systems.ts'
 import { type Finding, sizeText } from './finding.ts'
 
@@ -18,7 +20,7 @@ export function fileSystemFinding(folder: string): Finding {
   try {
     refuseNetworkFileSystem(folder)
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error)
+    const text = errorMessage(error)
     return { verdict: 'bad', subject, text }
   }
   if (process.platform === 'linux' && inMemory.includes(statfsSync(folder).type >>> 0)) {
@@ -68,7 +70,7 @@ export async function syncFinding(folder: string): Promise<Finding> {
       await rm(path)
     }
   } catch (error) {
-    const text = `"${folder}" cannot be written: ${error instanceof Error ? error.message : error}`
+    const text = `"${folder}" cannot be written: ${errorMessage(error)}`
     return { verdict: 'bad', subject, text }
   }
   return syncVerdict(tookMs)

@@ -1,10 +1,12 @@
 /**
  * Findings about the machine: Node, SQLite, clocks, open files.
  */
+
 import { execFileSync } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   hasWalResetBug,
   loadSqlite,
@@ -27,7 +29,7 @@ export function sqliteFinding(load: () => SqliteLibrary = loadSqlite): Finding {
   try {
     library = load()
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error)
+    const why = errorMessage(error)
     return { verdict: 'bad', subject, text: 'without an engine nothing can be stored', remedy: why }
   }
   const text = `SQLite ${library.version} of ${library.name}`

@@ -2,7 +2,9 @@
  * The logs of `holdfast up`: the output of each instance goes to `logs/<instance>.log` in the data folder. The files are
  * collected from the first search on, so a system that nobody looks at pays only for writing them.
  */
+
 import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs'
+import { errorText } from '../../errors/describe-error.ts'
 import { parseLine } from '../../observability/logs/line-parser.ts'
 import type { Supervisor } from '../up/supervisor.ts'
 
@@ -45,7 +47,7 @@ export function processLogs(planName: string, dataFolder: string): ProcessLogs {
       isFailing = false
     } catch (error) {
       // A full disk must not end the supervisor; the line is on its standard output, too.
-      if (!isFailing) process.stderr.write(`holdfast: cannot write ${path}: ${String(error)}\n`)
+      if (!isFailing) process.stderr.write(`holdfast: cannot write ${path}: ${errorText(error)}\n`)
       isFailing = true
     }
   }

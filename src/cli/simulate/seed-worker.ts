@@ -2,7 +2,9 @@
  * A thread that runs the seeds it is given, one by one, and says which one it is at: if it hangs, whoever
  * watches it knows where.
  */
+
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
+import { errorMessage } from '../../errors/describe-error.ts'
 import type { SimulateOptions, SimulationReport } from '../../testing/simulator/world.ts'
 import { simulate } from '../../testing/world.ts'
 import type { SimulateRequest } from './command-line.ts'
@@ -57,7 +59,7 @@ async function serve(port: MessagePort, request: SimulateRequest): Promise<void>
   }
   function broken(error: unknown): void {
     const outcome = (error as { readonly outcome?: unknown } | null)?.outcome
-    const message = error instanceof Error ? error.message : String(error)
+    const message = errorMessage(error)
     tell({ kind: 'broken', message, isUsage: outcome === 'invalid' })
   }
 

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { consoleAccess } from '../../console/server/index.ts'
+import { errorMessage, errorText } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import { processLogs } from '../logs/process-logs.ts'
 import { consoleToken, consoleUrl } from './console-token.ts'
@@ -88,7 +89,7 @@ export async function bringUp(request: UpRequest): Promise<void> {
     if (token.made)
       log(`open the console with its token: ${consoleUrl(front.address, token.value)}`)
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error)
+    const message = errorMessage(error)
     process.stderr.write(`holdfast: ${message}\n`)
     await leave(1)
   }
@@ -96,7 +97,7 @@ export async function bringUp(request: UpRequest): Promise<void> {
 
 async function loadPlan(path: string): Promise<Plan> {
   const loaded: unknown = await import(pathToFileURL(path).href).catch((cause: unknown) => {
-    throw new ConfigurationError(`cannot load the plan ${path}: ${String(cause)}`, { cause })
+    throw new ConfigurationError(`cannot load the plan ${path}: ${errorText(cause)}`, { cause })
   })
   if (typeof loaded === 'object' && loaded !== null && 'plan' in loaded) return loaded.plan as Plan
   throw new ConfigurationError(`${path} does not export "plan"`)

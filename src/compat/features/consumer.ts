@@ -2,6 +2,7 @@
  * The consumer of 0.1 on the current port, which pushes deliveries and renews their leases itself. A store that a
  * program wrote or wrapped gets the original consumer, which claims.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { ClosedError, LeaseLostError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { Delivery, Settlement } from '../../ports/queue-store.ts'
@@ -44,7 +45,7 @@ export function consumer<Payload>(
   async function settle(receipt: string, how: Settlement): Promise<void> {
     await inflow.settle(receipt, how).catch((error: unknown) => {
       // Only a delay out of range is rejected, and the delivery must still end.
-      observer.event('settlementFailed', { queue, error: String(error), outcome: 'invalid' })
+      observer.event('settlementFailed', { queue, error: errorText(error), outcome: 'invalid' })
       return inflow.settle(receipt, { outcome: 'retry', delayMs: leaseMs })
     })
   }

@@ -1,6 +1,7 @@
 /**
  * Registration, discovery and balancers of 0.1 on the current ones, so both find each other's instances.
  */
+import { errorText } from '../../errors/describe-error.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import { sharedSession } from '../../primitives/registration/shared-session.ts'
 import type { RandomSource } from '../../runtime/random.ts'
@@ -114,7 +115,7 @@ export async function registration(
   }
   async function close(): Promise<void> {
     await deregister().catch((error: unknown) => {
-      observer.event('registrationFailed', { service, instance, error: String(error) })
+      observer.event('registrationFailed', { service, instance, error: errorText(error) })
     })
   }
   return {

@@ -15,7 +15,7 @@ import { requireLength } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { PartAnswer, PartValue, SqlDialect } from '../../ports/transaction.ts'
 import { type StoredValue, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
-import { openedOnce } from '../../primitives/join/ensure-tables.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { assignPositions, eventSchema, pageMax, statements } from './event-tables.ts'
@@ -83,7 +83,7 @@ export function eventStore<Event>(
     if (outcomeOf(cause) !== 'unknown') throw cause
     throw new UnavailableError(`${subject} could not be read: ${errorText(cause)}`, { cause })
   }
-  const open = openedOnce(async () => {
+  const open = openOnce(async () => {
     const database = await node.port('database').catch(notApplied)
     const sql = statements[supportedDialect(`the database of ${subject}`, database.dialect)]
     await ensureSchema(node, database, eventSchema).catch(notApplied)

@@ -1,6 +1,7 @@
 /**
  * The read model of a projection: applies a batch of events and moves the checkpoint in one transaction.
  */
+
 import { describeError, errorText } from '../../errors/describe-error.ts'
 import {
   CorruptDataError,
@@ -9,9 +10,9 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { isolated } from '../../runtime/lifecycle/async-context.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
@@ -70,7 +71,7 @@ export function readModel<Tx, Event>(
 ): ReadModel {
   const { store, into, path, aborted } = model
   const { timers } = context.runtime
-  const open = openedOnce(async () => {
+  const open = openOnce(async () => {
     const run = async ({ text }: { readonly text: string }) => ({ rows: await query(text) })
     const { dialect, migrate } = into
     await ensureSchema(context, { dialect, migrate, run }, projectionSchema)

@@ -30,11 +30,11 @@ import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { openedOnce } from '../../primitives/join/ensure-tables.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
@@ -167,7 +167,7 @@ function outboxPart(
   let leases: LeaseHolder | undefined
   let relaying: Promise<void> | undefined
 
-  const open = openedOnce(async (): Promise<DatabaseStore> => {
+  const open = openOnce(async (): Promise<DatabaseStore> => {
     const database = await store()
     await ensureSchema(node, database, outboxSchema)
     identity = await identityOf(database, runtime.random.id('database'))
