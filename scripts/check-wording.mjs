@@ -39,8 +39,11 @@ function messageProblems(path) {
   const visit = (node) => {
     const isText =
       ts.isStringLiteralLike(node) || ts.isTemplateLiteralToken(node) || ts.isJsxText(node)
-    // Comments inside SQL and Lua are not shown, and released SQL must not change.
-    const text = isText ? node.text.replace(/--\s.*/g, '') : ''
+    // Lua and the comments inside SQL are not shown, and what is released must not change.
+    const text =
+      isText && !/\bredis\.call\(|^\s*local /m.test(node.text)
+        ? node.text.replace(/--\s.*/g, '')
+        : ''
     for (const term of /\w \w/.test(text) ? privateTerms(text) : []) {
       problems.push(
         `${path}:${file.getLineAndCharacterOfPosition(node.getStart()).line + 1}: ${term}`,

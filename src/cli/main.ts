@@ -1,10 +1,10 @@
 #!/usr/bin/env node
-import { readFileSync } from 'node:fs'
-import process from 'node:process'
-import { exitCodeFor } from '../compat/features/command-line.ts'
 /**
  * The `holdfast` command: finds the command that is meant, and turns errors into one line and an exit code.
  */
+import { readFileSync } from 'node:fs'
+import process from 'node:process'
+import { exitCodeFor } from '../compat/features/command-line.ts'
 import { errorMessage } from '../errors/describe-error.ts'
 import { nearest } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'

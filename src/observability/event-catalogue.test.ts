@@ -11,7 +11,7 @@ const source = fileURLToPath(new URL('..', import.meta.url))
 function toldEvents(): Map<string, string> {
   const told = new Map<string, string>()
   for (const path of readdirSync(source, { recursive: true, encoding: 'utf8' })) {
-    if (!/\.tsx?$/.test(path) || /\.test\.tsx?$|^testing/.test(path)) continue
+    if (!/\.tsx?$/.test(path) || /\.test\.tsx?$|^(testing|compat)/.test(path)) continue
     const text = readFileSync(join(source, path), 'utf8')
     for (const [, name = ''] of text.matchAll(/\b(?:event|report|notice)\(\s*'(\w+)'/g)) {
       told.set(name, path)

@@ -10,6 +10,7 @@ import { kafka } from '../../src/drivers/kafka/index.ts'
 import { sqlite, sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
 import * as zookeeperDriver from '../../src/drivers/zookeeper/index.ts'
 import { refuse } from '../../src/errors.ts'
+import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
 import { holdfast } from '../../src/node/index.ts'
 import {
   logger,
@@ -190,6 +191,7 @@ function ofTransactions(node: HoldfastNode): { calls: Calls; objects: Record<str
     'saga().find': row(order.find, () => [text()]),
     'saga().cancel': row(order.cancel, () => [text(), text('why')]),
     'saga().retry': row(order.retry, () => [text()]),
+    'saga().rollBack': row(order.rollBack, () => [text(), text('why')]),
     'saga().force': row(order.force, () => [text(), text('why')]),
     'saga().parallel': row(
       (branches: never) => fresh().parallel(branches),
@@ -273,6 +275,7 @@ function ofNode(node: HoldfastNode): { calls: Calls; objects: Record<string, obj
     refuse: row(refuse, () => [any('sold out'), any({})]),
     'node.on': row(node.on, () => [text(), only(work)]),
     'node.emit': row(node.emit, () => [any('a'), any({})]),
+    'node.hasEngine': row(node.hasEngine, () => [any('queues')]),
     'node.findPart': row(node.findPart, () => [any('queue'), any('orders')]),
     'node.ask': row(node.ask, () => [
       notYet(text(runtime.identity.process)),
@@ -336,8 +339,14 @@ function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
   const { etcd, etcdClient, fenceCondition, keysBelow } = etcdDriver
   const { zookeeper, zookeeperClient } = zookeeperDriver
   const [urls, hosts] = [only(['http://127.0.0.1:2379']), only(['127.0.0.1:2181'])]
+  // A single string is a host name.
+  const orHost = (place: Place): Place => ({ ...place, either: ['"__proto__"'] })
+  const migration = () => [only(sqlite('/migrated.db')), options({ tables: absent })]
   const calls = {
-    etcd: row(etcd, () => [urls, options(credentials)]),
+    migrate: row(migrate, () => migration().map(notYet)),
+    pendingMigrations: row(pendingMigrations, () => migration().map(notYet)),
+    migrationSql: row(migrationSql, () => [only('postgres'), options({ tables: absent })]),
+    etcd: row(etcd, () => [orHost(urls), options(credentials)]),
     etcdClient: row(etcdClient, () => [only(runtime), urls, options(credentials)]),
     fenceCondition: row(fenceCondition, () => [
       only(etcdClient(runtime, urls.good as string[])),
@@ -346,10 +355,10 @@ function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
     ]),
     keysBelow: row(keysBelow, () => [any('a')]),
     kafka: row(kafka, () => [
-      hosts,
+      orHost(hosts),
       options({ ...credentials, mechanism: optional(only('PLAIN')) }),
     ]),
-    zookeeper: row(zookeeper, () => [hosts, options(credentials)]),
+    zookeeper: row(zookeeper, () => [orHost(hosts), options(credentials)]),
     zookeeperClient: row(zookeeperClient, () => [
       only(runtime),
       hosts,

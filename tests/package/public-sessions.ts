@@ -103,6 +103,7 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     'sessions().get': row(logins.get, () => [id]),
     'sessions().update': row(logins.update, () => [id, only(work)]),
     'sessions().renew': row(logins.renew, () => [id, callback]),
+    'sessions().identify': row(logins.identify, () => [id]),
     'sessions().delete': row(logins.delete, () => [id]),
     'sessions().deleteAll': row(logins.deleteAll, () => [text()]),
   }
