@@ -341,11 +341,12 @@ function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
   const [urls, hosts] = [only(['http://127.0.0.1:2379']), only(['127.0.0.1:2181'])]
   // A single string is a host name.
   const orHost = (place: Place): Place => ({ ...place, either: ['"__proto__"'] })
-  const migration = () => [only(sqlite('/migrated.db')), options({ tables: absent })]
+  const tables: Place = { ...absent, either: ['undefined', 'a list'] }
+  const migration = () => [only(sqlite('/migrated.db')), options({ tables })]
   const calls = {
     migrate: row(migrate, () => migration().map(notYet)),
     pendingMigrations: row(pendingMigrations, () => migration().map(notYet)),
-    migrationSql: row(migrationSql, () => [only('postgres'), options({ tables: absent })]),
+    migrationSql: row(migrationSql, () => [only('postgres'), options({ tables })]),
     etcd: row(etcd, () => [orHost(urls), options(credentials)]),
     etcdClient: row(etcdClient, () => [only(runtime), urls, options(credentials)]),
     fenceCondition: row(fenceCondition, () => [

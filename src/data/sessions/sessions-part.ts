@@ -62,10 +62,13 @@ export function sessionsPart<Data>(
     observer.event('sessionRefused', { name, reason })
   }
 
+  function requireId(id: string): void {
+    if (typeof id === 'string') return
+    throw new InvalidArgumentError(`id of ${subject} is ${shownValue(id)}; expected a string`)
+  }
+
   async function decode(id: string): Promise<Claims | undefined> {
-    if (typeof id !== 'string') {
-      throw new InvalidArgumentError(`id of ${subject} is ${shownValue(id)}; expected a string`)
-    }
+    requireId(id)
     const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
     return typeof claims === 'string' ? refused(claims) : claims
   }
@@ -200,6 +203,7 @@ export function sessionsPart<Data>(
     update: (id, change) => write(id, change, updated),
     renew: (id, change) => write(id, change, renewed),
     async identify(id) {
+      requireId(id)
       const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
       return typeof claims === 'string' ? undefined : digest(`identity/${claims.handle}`)
     },

@@ -18,7 +18,9 @@ const decoder = new TextDecoder()
 /** `vouched`: the outcome of the error holds for the whole call. */
 export function encodeError(error: unknown, vouched: boolean): Uint8Array {
   return encoder.encode(
-    JSON.stringify(describe(error, vouched || error instanceof DeclaredOutcomeError)),
+    JSON.stringify(
+      describe(error, vouched || (isHoldfastError(error) && error instanceof DeclaredOutcomeError)),
+    ),
   )
 }
 

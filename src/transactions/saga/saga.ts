@@ -222,6 +222,7 @@ function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definiti
     },
     async rollBack(id, reason) {
       requireText('id', id, 200)
+      requireText('reason', reason, 500)
       return accepted(name, id, await (await all.engine()).rollBack(name, id, reason))
     },
     async force(id, reason) {
