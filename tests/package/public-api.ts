@@ -10,7 +10,6 @@ import { kafka } from '../../src/drivers/kafka/index.ts'
 import { sqlite, sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
 import * as zookeeperDriver from '../../src/drivers/zookeeper/index.ts'
 import { refuse } from '../../src/errors.ts'
-import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
 import { holdfast } from '../../src/node/index.ts'
 import {
   logger,
@@ -38,6 +37,7 @@ import { ofKeyspaces } from './public-keyspaces.ts'
 import { ofLimits } from './public-limits.ts'
 import { ofLogs } from './public-logs.ts'
 import { ofMetrics } from './public-metrics.ts'
+import { ofMigrations } from './public-migrations.ts'
 import { ofNotifications } from './public-notifications.ts'
 import { ofQueues } from './public-queues.ts'
 import { ofReplicas } from './public-replicas.ts'
@@ -339,14 +339,9 @@ function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
   const { etcd, etcdClient, fenceCondition, keysBelow } = etcdDriver
   const { zookeeper, zookeeperClient } = zookeeperDriver
   const [urls, hosts] = [only(['http://127.0.0.1:2379']), only(['127.0.0.1:2181'])]
-  // A single string is a host name.
-  const orHost = (place: Place): Place => ({ ...place, either: ['"__proto__"'] })
-  const tables: Place = { ...absent, either: ['undefined', 'a list'] }
-  const migration = () => [only(sqlite('/migrated.db')), options({ tables })]
+  const orHost = (list: Place): Place => ({ ...list, either: ['"__proto__"'] }) // a host name
   const calls = {
-    migrate: row(migrate, () => migration().map(notYet)),
-    pendingMigrations: row(pendingMigrations, () => migration().map(notYet)),
-    migrationSql: row(migrationSql, () => [only('postgres'), options({ tables })]),
+    ...ofMigrations(),
     etcd: row(etcd, () => [orHost(urls), options(credentials)]),
     etcdClient: row(etcdClient, () => [only(runtime), urls, options(credentials)]),
     fenceCondition: row(fenceCondition, () => [

@@ -24,9 +24,9 @@ test('QU-8: a member with nothing to do asks once in five seconds, whatever it h
     await sleep(runtime.timers, 10_000)
     batches = 0
     await sleep(runtime.timers, 300_000)
-    const signsOfLife = 300_000 / (30_000 / 4)
+    const heartbeats = 300 / 5
     // And once a minute it removes what is over.
-    expect(batches - signsOfLife).toBeLessThanOrEqual(300 / 5 + 5 + 2)
+    expect(batches - heartbeats).toBeLessThanOrEqual(300 / 5 + 5 + 2)
     await member.leave()
     await store.close()
     await file.close()

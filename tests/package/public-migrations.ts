@@ -1,0 +1,16 @@
+/**
+ * The migration functions, for the table in `public-api.ts`.
+ */
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
+import { type Call, notYet, only, options, type Place, row } from './public-api.ts'
+
+export function ofMigrations(): Record<string, Call> {
+  const tables: Place = { good: undefined, legal: [], either: ['undefined', 'a list'] }
+  const migration = () => [only(sqlite('/migrated.db')), options({ tables })]
+  return {
+    migrate: row(migrate, () => migration().map(notYet)),
+    pendingMigrations: row(pendingMigrations, () => migration().map(notYet)),
+    migrationSql: row(migrationSql, () => [only('postgres'), options({ tables })]),
+  }
+}
