@@ -4,19 +4,17 @@ import { defineConfig, type ViteUserConfig } from 'vitest/config'
 const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, import.meta.url))
 
 /**
- * `unit` needs no server and waits for no clock (`npm test`). `simulations` has the slower simulated tests, over a few seeds, and
- * `trials` all simulated tests, over many. `live` uses real engines and real processes. The build runs first, because a worker
+ * `unit` needs no server and waits for no clock (`npm test`). `simulations` has the simulated scenarios over a few seeds, and
+ * `trials` the same over many. `live` uses real engines and real processes. The build runs first, because a worker
  * thread on Node 20 loads JavaScript only.
  */
 const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
 
-/** Searches over all orders, over planted bugs, and of the layers below the features: minutes that `npm test` does not have. */
-const searches = [
+/** Simulated scenarios, and searches over all orders or over mutants: minutes that `npm test` does not have. */
+const simulations = [
+  '{src,examples}/**/*.sim.test.ts',
   'src/protocols/paxos/{multi-paxos,single-decree}.test.ts',
   'src/protocols/raft/{small-scope,planted-bugs}.test.ts',
-  'examples/shop/simulation/planted-bugs.sim.test.ts',
-  'src/testing/scenarios/{cluster,raft,verification,wal}/**/*.sim.test.ts',
-  'src/testing/scenarios/{paxos/paxos,mesi/small-scope,consensus/consensus}.sim.test.ts',
 ]
 
 /**
@@ -52,19 +50,19 @@ const config: ViteUserConfig = defineConfig({
         test: {
           name: 'unit',
           include: ['{src,tests,examples}/**/*.test.ts'],
-          exclude: ['**/*.{live,long}.test.ts', ...searches, ...elsewhere],
+          exclude: ['**/*.{live,long}.test.ts', ...simulations, ...elsewhere],
           ...inVirtualTime,
         },
       },
       {
         extends: true,
-        test: { name: 'simulations', include: searches, exclude: elsewhere, ...inVirtualTime },
+        test: { name: 'simulations', include: simulations, exclude: elsewhere, ...inVirtualTime },
       },
       {
         extends: true,
         test: {
           name: 'trials',
-          include: ['{src,examples}/**/*.sim.test.ts', ...searches],
+          include: simulations,
           exclude: elsewhere,
           env: { HOLDFAST_TRIALS: 'long' },
           ...inVirtualTime,

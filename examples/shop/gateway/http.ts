@@ -131,7 +131,8 @@ function describe(error: unknown): Pick<HttpError, 'status' | 'code' | 'outcome'
   if (!isHoldfastError(error)) return { status: 500, code: 'internal', outcome, message }
   const { code } = error
   if (code.startsWith('session-')) return { status: 401, code, outcome, message }
-  if (code === 'id-reused') return { status: 422, code, outcome, message }
+  // Beginning the saga is the only write of `place`, so this request has changed nothing.
+  if (code === 'id-reused') return { status: 422, code, outcome: 'invalid', message }
   if (code === 'limit-exceeded') return { status: 429, code, outcome, message }
   return { status: outcome === 'invalid' ? 400 : 503, code, outcome, message }
 }

@@ -100,8 +100,8 @@ function keyOf(c: ShopRequest): string | undefined {
 }
 
 function text(value: string): string {
-  if (value.length <= 100) return value
-  throw new HttpError(404, 'not-found', 'invalid', 'no id is that long')
+  if (/^[^\p{C}]{1,100}$/u.test(value) && value.trim() !== '') return value
+  throw new HttpError(404, 'not-found', 'invalid', 'an id has 1 to 100 printable characters')
 }
 
 export function parse<Output>(schema: z.ZodType<Output>, body: unknown): Output {

@@ -1,5 +1,5 @@
 /**
- * The seed budget of a simulated test: few seeds in `npm test`, which must end in three minutes, many in
+ * The seed budget of a simulated test: few seeds in `npm run test:simulations`, which CI runs, and many in
  * `npm run test:trials`. `HOLDFAST_SEEDS=N` overrules both.
  */
 import { env } from 'node:process'
