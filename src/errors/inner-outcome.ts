@@ -18,6 +18,12 @@ export function escapedError(error: unknown): unknown {
   return isRefusal(error) ? error : withUnknownOutcome(error)
 }
 
+/** The result of a user's function. A refusal that it returns is thrown, so that both forms mean the same. */
+export function unlessRefusal<Result>(result: Result): Result {
+  if (isRefusal(result)) throw result
+  return result
+}
+
 /** The error of an operation of which another attempt may have taken effect. Even a refusal does not undo that. */
 export function afterPossibleEffect(error: unknown): unknown {
   if (!isRefusal(error)) return withUnknownOutcome(error)

@@ -18,6 +18,7 @@ it.each([
   ['{"user":"app","password":"s3cret"}', '{"user":"app","password":"***"}'],
   ["{ apiKey: 's3cret' }", "{ apiKey: '***' }"],
   ['Authorization: Bearer sk_live_0123456789', 'Authorization: Bearer ***'],
+  ['authorization: Basic dXNlcjpwYXNz', 'authorization: Basic ***'],
   ['bad eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxIn0.c2ln token', 'bad *** token'],
   ['key -----BEGIN PRIVATE KEY-----\nMIIEvQ==\n-----END', 'key ***-----END'],
 ])('hides the credential in %s', (text, expected) => expect(redact(text)).toBe(expected))

@@ -27,12 +27,14 @@ const quoted = new RegExp(
   'gi',
 )
 const authorization = /\b(Bearer|Basic) (?=[A-Za-z]{0,64}[\d+/=._~-])[\w+/=.~-]{12,}/g
+/** After the name of the header, a value of any length and alphabet is a credential. */
+const authorizationHeader = /(authorization: ?(?:Bearer|Basic)) [\w+/=.~-]+/gi
 const jsonWebToken = /\beyJ[\w-]{8,2048}\.[\w-]{8,8192}\.[\w-]*/g
 const webhookSecret = /\bwhsec_[\w+/=]+/g
 const privateKey = /-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----[\w\s+/=\\:,]*/g
 
 /** Most texts have none of these, and cost one search. */
-const suspicious = /[@=]|: ?\\?["']|Bearer |Basic |eyJ|whsec_|PRIVATE KEY/
+const suspicious = /[@=]|: ?\\?["']|[Bb]earer |[Bb]asic |eyJ|whsec_|PRIVATE KEY/
 
 /** Replaces passwords in URLs, named secrets, bearer tokens and private keys with `***`. */
 export function redact(text: string): string {
@@ -48,6 +50,7 @@ export function redact(text: string): string {
       isFencingToken(name, value) ? all : `${name}${value[0]}${hidden}${value[0]}`,
     )
     .replace(authorization, `$1 ${hidden}`)
+    .replace(authorizationHeader, `$1 ${hidden}`)
     .replace(jsonWebToken, hidden)
     .replace(webhookSecret, hidden)
 }

@@ -3,8 +3,12 @@
  */
 
 import { errorFields } from '../errors/describe-error.ts'
+import { nearest } from '../errors/suggestion.ts'
+import { describeEvent } from '../observability/event-catalogue.ts'
 import type { Observer } from '../observability/observer.ts'
 import { requireFunction, requireText } from '../ports/arguments.ts'
+import type { Events } from '../ports/node.ts'
+import { type MisuseContext, reportMisuse } from '../ports/options/misuse.ts'
 import { guardedCall } from '../runtime/lifecycle/guarded-call.ts'
 
 export interface NodeEvents<Known> {
@@ -12,12 +16,13 @@ export interface NodeEvents<Known> {
   emit<Name extends keyof Known>(name: Name, event: Known[Name]): void
 }
 
-export function nodeEvents<Known>(observer: Observer): NodeEvents<Known> {
+export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEvents<Known> {
   const listeners = new Map<keyof Known, Set<(event: never) => void>>()
   return {
     on(name, listener) {
       requireText('name of the event', name as string, 200)
       requireFunction(`listener of ${String(name)}`, listener)
+      checkEventName({ observer, strict }, name as string)
       const known = listeners.get(name) ?? new Set()
       listeners.set(name, known)
       // Own function, so that the same listener can be added twice and each be taken back.
@@ -36,4 +41,36 @@ export function nodeEvents<Known>(observer: Observer): NodeEvents<Known> {
       }
     },
   }
+}
+
+const emitted: readonly string[] = Object.keys({
+  alertRaised: true,
+  alertCleared: true,
+  callerRefused: true,
+  callerRefusedOften: true,
+  failurePredicted: true,
+  workloadQuarantined: true,
+  leaseLost: true,
+  messageDeadLettered: true,
+  primaryChanged: true,
+  serverDiverged: true,
+  webhookGivenUp: true,
+  transactionParked: true,
+} satisfies Record<keyof Events, true>)
+
+/** Applications emit events of their own, so only a name that resembles one of ours is a likely mistake. */
+function checkEventName(context: MisuseContext, name: string): void {
+  if (emitted.includes(name)) return
+  const isLogged = describeEvent(name) !== undefined
+  const meant = nearest(name, emitted)
+  if (!isLogged && meant === undefined) return
+  const advice = isLogged
+    ? 'it goes only to observers, so pass one in holdfast({ observe })'
+    : `did you mean "${meant}"?`
+  reportMisuse(context, {
+    event: 'listenerUnused',
+    key: name,
+    message: `Holdfast does not emit "${name}" to node.on(); ${advice}`,
+    fields: { name },
+  })
 }

@@ -51,7 +51,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     { runtime, namespace, observer, strict },
     { ...options, production, wrap },
   )
-  const events = nodeEvents<Events>(observer)
+  const events = nodeEvents<Events>(observer, strict)
   const parts = nodeParts((part, error) => {
     observer.event('partStartFailed', { part, ...errorFields(error) })
   })

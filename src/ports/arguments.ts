@@ -40,6 +40,19 @@ export function requireFunction(subject: string, value: unknown): void {
   if (typeof value !== 'function') throw refused(subject, value, 'a function')
 }
 
+/**
+ * For a function whose return counts as done. A generator function returns before its body has run.
+ * @throws {InvalidArgumentError}
+ */
+export function requireWork(subject: string, value: unknown): void {
+  requireFunction(subject, value)
+  const kind = (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag]
+  if (kind !== 'GeneratorFunction' && kind !== 'AsyncGeneratorFunction') return
+  throw new InvalidArgumentError(
+    `${subject} is a generator function, whose body would never run; expected a plain or async function`,
+  )
+}
+
 /** @throws {InvalidArgumentError} */
 export function requireBoolean(subject: string, value: unknown): void {
   if (typeof value !== 'boolean') throw refused(subject, value, 'true or false')

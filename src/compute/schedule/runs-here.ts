@@ -3,6 +3,7 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
+import { unlessRefusal } from '../../errors/inner-outcome.ts'
 import { ClosedError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder.ts'
@@ -61,7 +62,8 @@ export function runsHere(
   ): Promise<boolean> {
     const due = new Date(dueMs)
     const id = `${name}/${due.toISOString()}`
-    const call = async (given: AbortSignal): Promise<unknown> => run({ due, id, signal: given })
+    const call = async (given: AbortSignal): Promise<unknown> =>
+      unlessRefusal(await run({ due, id, signal: given }))
     try {
       const attributes = { schedule: name, id }
       await observer.span(`run ${name}`, { kind: 'consumer', attributes }, () =>

@@ -8,12 +8,12 @@
  */
 
 import {
-  requireFunction,
   requireGiven,
   requireInteger,
   requireNode,
   requireOneOf,
   requireText,
+  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -104,7 +104,7 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   const { timeoutMs, ttlMs = 30_000, crashesMax = 5 } = options
   requireText(`cron ${of}`, cron, 200)
   requireText(`timeZone ${of}`, timeZone, 100)
-  requireFunction(`run ${of}`, run)
+  requireWork(`run ${of}`, run)
   requireOneOf(`missed ${of}`, missed, ['skip', 'once', 'all'])
   requireOneOf(`overlap ${of}`, overlap, ['allow', 'forbid', 'replace'])
   if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)

@@ -9,11 +9,11 @@
 
 import { ClosedError } from '../../errors.ts'
 import {
-  requireFunction,
   requireGiven,
   requireInteger,
   requireNode,
   requireText,
+  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -92,7 +92,7 @@ function electionPart(node: HoldfastNode, name: string, ttlMs: number): Election
   })
   return Object.assign(part, {
     lead(work: (right: Held) => unknown): Running {
-      requireFunction(`work of the leader "${name}"`, work)
+      requireWork(`work of the leader "${name}"`, work)
       return node.part('candidate', name, { work }, () =>
         candidate(node, { name, prefix, ttlMs, work }),
       )

@@ -17,6 +17,7 @@ import type { SchemaOption } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { storeOnMembers } from '../keyspace/cache-option.ts'
 import { type Counts, cacheContext } from './context.ts'
@@ -34,7 +35,6 @@ import {
   settingsOf,
 } from './options.ts'
 import { sharedTier, unlessInvalid } from './shared-tier.ts'
-import { cancelled, untilAborted } from './single-flight.ts'
 import { sourceOf } from './source.ts'
 import { type WarmOptions, warmUp } from './warm-up.ts'
 
@@ -248,8 +248,8 @@ function cachePart<Value>(
         .ask((store) => store.put(name, key, text, retainMs))
         .finally(() => forget([key]))
     }
-    await shared.open().catch(unlessInvalid)
-    await write(key, value).catch(async (error: unknown) => {
+    const ready = () => shared.open().catch(unlessInvalid)
+    await write(key, value, ready).catch(async (error: unknown) => {
       if (outcomeOf(error) === 'unknown') await dropOrRepeat(key).catch(() => {}) // the shared tier reports it
       throw error
     })

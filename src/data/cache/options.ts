@@ -5,10 +5,10 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
-  requireFunction,
   requireGiven,
   requireInteger,
   requireOneOf,
+  requireWork,
 } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
@@ -157,8 +157,8 @@ export function settingsOf<Value>(
   if (near !== undefined) requireEviction(`near of ${subject}`, near)
   if (saveEveryMs !== undefined)
     requireInteger(`saveEveryMs of ${subject}`, saveEveryMs, 1, 86_400_000)
-  if (save !== undefined || saveEveryMs !== undefined) requireFunction(`save of ${subject}`, save)
-  if (load !== undefined || save !== undefined) requireFunction(`load of ${subject}`, load)
+  if (save !== undefined || saveEveryMs !== undefined) requireWork(`save of ${subject}`, save)
+  if (load !== undefined || save !== undefined) requireWork(`load of ${subject}`, load)
   if (load === undefined && staleMs > 0) {
     throw new InvalidArgumentError(`staleMs of ${subject} is ${staleMs}; expected 0 without load`)
   }

@@ -1,7 +1,8 @@
 /**
  * Request coalescing: callers of one key share one piece of work, which is aborted only when all of them have left.
  */
-import { CancelledError, LimitExceededError } from '../../errors.ts'
+import { LimitExceededError } from '../../errors.ts'
+import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 
 export interface SingleFlight<Result> {
   /** @throws {LimitExceededError} 10_000 other keys are in flight. */
@@ -59,21 +60,4 @@ export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
     },
     detach: (key) => void joinable.delete(key),
   }
-}
-
-/** Ends the wait, not the work. The signal must not have aborted yet. */
-export function untilAborted<Result>(
-  work: Promise<Result>,
-  signal: AbortSignal | undefined,
-): Promise<Result> {
-  if (signal === undefined) return work
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(cancelled(signal))
-    signal.addEventListener('abort', abort, { once: true })
-    work.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
-  })
-}
-
-export function cancelled(signal: AbortSignal): CancelledError {
-  return new CancelledError('the wait was aborted', { cause: signal.reason })
 }

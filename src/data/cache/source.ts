@@ -16,8 +16,8 @@ export type SourceLoad = Load<unknown>
 
 export interface Source<Value> {
   readonly load: SourceLoad | undefined
-  /** After it, `load` gives this value or a later one. */
-  write?(key: string, value: Value): Promise<void>
+  /** After it, `load` gives this value or a later one. The value is encoded at once, and written after `ready`. */
+  write?(key: string, value: Value, ready: () => Promise<unknown>): Promise<void>
 }
 
 export function sourceOf<Value>(
@@ -43,7 +43,14 @@ export function sourceOf<Value>(
     if (isRefusal(answer)) throw answer
   }
   if (saveEveryMs === undefined) {
-    return { load, write: (key, value) => values.store(value).then(() => saveNow(key, value)) }
+    return {
+      load,
+      write: (key, value, ready) =>
+        values
+          .store(value)
+          .then(ready)
+          .then(() => saveNow(key, value)),
+    }
   }
   const unsaved = node.part('cache journal', name, {}, () =>
     journal(context, {
@@ -59,6 +66,10 @@ export function sourceOf<Value>(
       const stored = await unsaved.get(key)
       return stored ? new AlreadyStored(stored) : load(key, options)
     },
-    write: async (key, value) => unsaved.set(key, await values.store(value)),
+    async write(key, value, ready) {
+      const stored = await values.store(value)
+      await ready()
+      await unsaved.set(key, stored)
+    },
   }
 }

@@ -3,9 +3,9 @@
  */
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
+import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { cancelled, untilAborted } from './single-flight.ts'
 
 export interface WarmOptions extends Waiting {
   /**

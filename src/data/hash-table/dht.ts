@@ -24,7 +24,7 @@ import { requireVersioned, type VersionedOptions, versionedValues } from '../../
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { cancelled, untilAborted } from '../cache/single-flight.ts'
+import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { HashTableMember } from './member.ts'
 
 const memberCode = lazyModule(() => import('./member.ts'))

@@ -3,7 +3,7 @@
  * has left names the next one, and the router follows.
  */
 import { UnavailableError } from '../../errors.ts'
-import { cancelled, untilAborted } from '../cache/single-flight.ts'
+import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import {
   arriving,
   completeMove,

@@ -3,7 +3,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireFunction, requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { requireGiven, requireInteger, requireWork } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import {
   checkOptionNames,
@@ -106,7 +106,7 @@ export function checkConsumer(
   handler: unknown,
   options: ConsumerOptions,
 ): KnownOptions {
-  requireFunction(`handler of queue "${queue}"`, handler)
+  requireWork(`handler of queue "${queue}"`, handler)
   requireGiven(`options of the consumer of queue "${queue}"`, options)
   const { ttlMs = 30_000, attemptsMax = 10, holdMaxMs = 900_000, count, everyMs } = options
   const { backoff = { baseMs: 200, capMs: 60_000 } } = options

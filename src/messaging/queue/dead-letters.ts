@@ -35,7 +35,10 @@ export interface DeadLetter {
 }
 
 /** Selects dead letters: by id, all current ones, or by a predicate. */
-export type Redriven = readonly string[] | 'all' | ((letter: DeadLetter) => boolean)
+export type Redriven =
+  | readonly string[]
+  | 'all'
+  | ((letter: DeadLetter) => boolean | Promise<boolean>)
 
 export interface RedriveOptions {
   /** Dead letters to move in each `everyMs`. 1 to 1_000. */
@@ -153,11 +156,11 @@ export function checkRedrive(
 async function chosen(
   queue: OpenedQueue,
   payloads: Payloads<unknown>,
-  which: 'all' | ((letter: DeadLetter) => boolean),
+  which: Exclude<Redriven, readonly string[]>,
 ): Promise<readonly string[]> {
   const ids = new Set<string>()
   for await (const letter of deadLettersOf(queue, payloads)) {
-    if (which === 'all' || which(letter)) ids.add(letter.id)
+    if (which === 'all' || (await which(letter))) ids.add(letter.id)
     if (ids.size === chosenMax) break
   }
   return [...ids]

@@ -7,6 +7,7 @@ import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
 import type { Waiting } from '../../ports/node.ts'
 import type { Delivery as Delivered } from '../../ports/queue-store.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { QueueIdentity } from './opened-queue.ts'
 import type { Payloads } from './payloads.ts'
@@ -177,6 +178,7 @@ function answersOf(
   if (!Array.isArray(answer)) return Array(count).fill(refusalIn(answer))
   const isSettled = answer.every((one) => one?.status === 'fulfilled' || one?.status === 'rejected')
   if (answer.length !== count || !isSettled) {
+    for (const one of answer) catchRejection(one, () => {}) // the error below fails every message
     throw new InvalidArgumentError(
       `the handler of queue "${queue}" returned an array that is not one settled result for each of its ${count} messages; expected nothing, or Promise.allSettled(…) with a promise for each`,
     )

@@ -85,7 +85,7 @@ export function deadQueue<Payload>({
       if (Array.isArray(which)) ids.push(...which)
       else {
         const chosen = typeof which === 'function' ? which : () => true
-        for await (const letter of letters()) if (chosen(letter)) ids.push(letter.id)
+        for await (const letter of letters()) if (await chosen(letter)) ids.push(letter.id)
       }
       for (const id of ids) await release(id)
       return ids.length === 0 ? 0 : made.redrive(ids, pace)

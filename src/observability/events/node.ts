@@ -17,6 +17,7 @@ export const node: Section = {
   operatorActed: info('an operator ran {command}[ on {name}][: {action}][ {id}]'),
   auditLogBroken: error('{name}: entry {brokenAt} of the audit log was changed or is missing'),
   optionUnknown: warn('an option is ignored[: {message}]'),
+  listenerUnused: warn('a listener will not be called[: {message}]'),
   portFellBack: warn('a local file is used[: {message}]'),
   valueNotJson: warn('a value loses data as JSON[: {message}]'),
   backgroundFailed: warn('{task} is failing[: {error}][; {next}]'),

@@ -17,6 +17,7 @@ import { requireInteger, requireText, shownValue } from '../../ports/arguments.t
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { continuation } from '../../runtime/lifecycle/continuation.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
@@ -24,7 +25,7 @@ import type { EndpointSource } from '../endpoint.ts'
 import { aborted } from './client/channel.ts'
 import { channels } from './client/channels.ts'
 import type { Answer } from './client/pending-call.ts'
-import { retryLoop } from './client/retry-loop.ts'
+import { type CallPlan, retryLoop } from './client/retry-loop.ts'
 import type { RetryPolicy } from './client/retry-policy.ts'
 import { type Codec, type Damage, damageReporter, jsonCodec } from './codec.ts'
 import { compressing } from './compression.ts'
@@ -83,6 +84,8 @@ export interface RpcClientOptions {
   readonly retry?: RetryPolicy
   /** How long a call waits for an endpoint or a connection instead of failing fast. Default 0. */
   readonly waitForReadyMs?: number
+  /** Gives a promise while `source` is not open. The call waits for it, and `timeoutMs` counts from its end. */
+  readonly openSource?: () => Promise<void> | undefined
   /** The certificate of a server must have the name of the service. */
   readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
@@ -150,7 +153,7 @@ export function rpcClient<P extends Procedures>(
     const signals = given.signal === undefined ? noSignals : [given.signal]
     let outcome = 'ok'
     const ask = (span: Span): Promise<Answer> =>
-      calls.run({
+      send(given, {
         service: service.name,
         idempotent: target.procedure.idempotent,
         key: given.key,
@@ -188,6 +191,19 @@ export function rpcClient<P extends Procedures>(
       observer.count('rpcCalls', labels)
       observer.measure('rpcCallMs', clock.monotonicMs() - startedMs, labels)
     }
+  }
+
+  /** The plan holds the encoded input, so the caller may change its value while the source opens. */
+  function send(given: CallOptions, plan: CallPlan): Promise<Answer> {
+    const opening = given.signal?.aborted ? undefined : options.openSource?.()
+    if (opening === undefined) return calls.run(plan)
+    return untilAborted(opening, given.signal).then(() => {
+      if (closed) throw new ClosedError('the client was closed')
+      const nowMs = clock.monotonicMs()
+      const deadlineMs = nowMs + timeLeftMs(given)
+      const readyUntilMs = Math.min(deadlineMs, nowMs + waitForReadyMs)
+      return calls.run({ ...plan, deadlineMs, readyUntilMs })
+    })
   }
 
   function timeLeftMs({ timeoutMs = options.timeoutMs, signal }: CallOptions): number {

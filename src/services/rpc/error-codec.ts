@@ -4,6 +4,7 @@
  * failed. So `not-applied` is sent as `outcome-unknown`, and `invalid` keeps its code with the outcome `unknown`. Only
  * `refuse()` says that nothing happened.
  */
+import { boundedDetails } from '../../errors/bounded-details.ts'
 import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, type Outcome, Refusal } from '../../errors.ts'
 import { DeclaredOutcomeError, rebuildError } from './rpc-error.ts'
@@ -28,7 +29,10 @@ function describe(error: unknown, vouched: boolean): Record<string, unknown> {
   if (!isHoldfastError(error)) {
     return { code: 'outcome-unknown', outcome: 'unknown', message: 'the procedure failed' }
   }
-  const words = { message: error.message.slice(0, messageLengthMax), ...boundedDetails(error) }
+  const words = {
+    message: error.message.slice(0, messageLengthMax),
+    ...boundedDetails(error, detailsLengthMax),
+  }
   if (error.code === 'refused' && error.outcome === 'unknown') {
     return { code: 'refused', outcome: 'unknown', inner: 'not-applied', ...words }
   }
@@ -43,19 +47,6 @@ function describe(error: unknown, vouched: boolean): Record<string, unknown> {
   const inner = innerOutcomeOf(error)
   // Callers of version 0.2 ignore `inner`, and report `outcome-unknown`.
   return { code, outcome, ...(inner !== outcome && { inner }), ...words }
-}
-
-function boundedDetails(error: HoldfastError): { details?: unknown } {
-  try {
-    const text = JSON.stringify(error.details, (_, value: unknown) =>
-      typeof value === 'bigint' ? String(value) : value,
-    )
-    if (text === undefined || text === '{}') return {}
-    if (text.length > detailsLengthMax) return { details: { truncated: true } }
-    return { details: JSON.parse(text) }
-  } catch {
-    return { details: { truncated: true } } // circular
-  }
 }
 
 /** The words of version 0.1, which is still read. */

@@ -203,6 +203,7 @@ function clientPart<P extends Procedures>(
     }),
     timeoutMs,
     waitForReadyMs,
+    openSource: () => (found.isFollowed() ? undefined : found.follow()),
     tls: node.endpoint.tls,
     observer,
     strict: node.strict,
@@ -217,9 +218,7 @@ function clientPart<P extends Procedures>(
     const subject = `a call of ${service.name}/${procedure}`
     function send(input: unknown, given?: CallOptions): Promise<unknown> {
       requireCall(given)
-      const call = rpc[procedure as keyof P]
-      if (found.isFollowed()) return call(input as never, given)
-      return found.follow().then<unknown>(() => call(input as never, given))
+      return rpc[procedure as keyof P](input as never, given)
     }
     async function method(input: unknown, given?: CallOptions): Promise<unknown> {
       if (life.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)

@@ -6,7 +6,7 @@ import type { BeginOptions, Durable } from '../../ports/durable.ts'
 
 export interface ByValueOptions<Input, Risky, Other> {
   /** Must be pure. While processes with different rules run, one id that is sent to both at once can take both ways. */
-  readonly isRisky: (input: Input) => boolean
+  readonly isRisky: (input: Input) => boolean | Promise<boolean>
   readonly risky: Durable<Input, Risky>
   readonly otherwise: Durable<Input, Other>
 }
@@ -23,7 +23,7 @@ export function byValue<Input, Risky, Other>(
 
   async function wayOf(input: Input, call: BeginOptions | undefined) {
     requireOptions('options', call)
-    const [chosen, other] = isRisky(input) ? [risky, otherwise] : [otherwise, risky]
+    const [chosen, other] = (await isRisky(input)) ? [risky, otherwise] : [otherwise, risky]
     return call?.id !== undefined && (await other.find(call.id)) !== undefined ? other : chosen
   }
 

@@ -10,6 +10,7 @@ import {
   requireNode,
   requireOptions,
   requireText,
+  requireWork,
 } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
@@ -214,7 +215,7 @@ function idempotencyPart(
   ): Promise<IdempotentAnswer<Response>> {
     if (life.stopping.aborted) throw life.stopping.reason
     requireText('id', id, 255)
-    requireFunction(`work of the idempotency "${name}"`, work)
+    requireWork(`work of the idempotency "${name}"`, work)
     requireOptions('options', options)
     checkOptionNames(node, ofRun, options, runNames)
     const { waitMs = 0, signal } = options ?? {}

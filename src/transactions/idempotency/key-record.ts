@@ -1,6 +1,7 @@
 /**
  * The stored form of an idempotency key: who is at it, how far the work is, and at last its answer.
  */
+import { boundedDetails } from '../../errors/bounded-details.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
@@ -113,11 +114,9 @@ function encoded(value: unknown, values: StoredValues, lengthMax: number): unkno
 export function keptError(error: HoldfastError): KeptAnswer {
   const { code } = error
   const message = error.message.slice(0, errorLengthMax).toWellFormed()
-  const text = isRefusal(error) ? toText(error.details) : undefined
   const doubt =
     isRefusal(error) && error.outcome === 'unknown' ? ({ isInDoubt: true } as const) : {}
-  const details =
-    text === undefined || text.length > errorLengthMax ? {} : { details: JSON.parse(text) }
+  const details = isRefusal(error) ? boundedDetails(error, errorLengthMax) : {}
   return { kind: 'error', code, message, ...doubt, ...details }
 }
 
@@ -148,12 +147,4 @@ export function openedAnswer<Response>(answer: KeptAnswer, values: StoredValues)
   }
   const refusal = refuse(answer.message, answer.details)
   throw answer.isInDoubt ? withUnknownOutcome(refusal) : refusal
-}
-
-function toText(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value)
-  } catch {
-    return undefined // the refusal is stored without its details
-  }
 }

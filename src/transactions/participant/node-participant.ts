@@ -11,6 +11,7 @@ import {
   requireNode,
   requireOptions,
   requireText,
+  requireWork,
 } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
@@ -170,7 +171,7 @@ function participantPart(
 
   function inTransaction(verb: Verb, tx: Transaction, id: string, work: () => unknown): unknown {
     requireText('id', id, 400)
-    requireFunction(`work of participant "${name}"`, work)
+    requireWork(`work of participant "${name}"`, work)
     const locked = () => join(tx, (dialect) => lock(dialect, id))
     const change = ({ state, result }: Note) => {
       const stored = result === 'null' ? result : encryption.encrypt(result, ['effect', scope, id])

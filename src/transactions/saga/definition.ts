@@ -15,6 +15,7 @@ import {
   requireInteger,
   requireOptions,
   requireText,
+  requireWork,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
@@ -256,8 +257,8 @@ function planned(
   requireOptions(`retry of ${subject}`, retry)
   checkOptionNames(context, `retry of ${subject}`, retry, retryNames)
   requireBoolean(`refusalIsFinal of ${subject}`, refusalIsFinal)
-  requireFunction(`run of ${subject}`, run)
-  if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)
+  requireWork(`run of ${subject}`, run)
+  if (compensate !== undefined) requireWork(`compensate of ${subject}`, compensate)
   if (typeof pivot !== 'boolean') {
     refuseOrder(`pivot of ${subject} is ${shownValue(pivot)}; expected true or false`)
   }

@@ -6,7 +6,7 @@
  */
 
 import { isRefusal } from '../../errors.ts'
-import { requireBoolean, requireFunction, requireInteger } from '../../ports/arguments.ts'
+import { requireBoolean, requireInteger, requireWork } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
@@ -102,7 +102,7 @@ function tccProtocol(retainMs: number | undefined): CommitProtocol<Step> {
     add(subject, step) {
       const { parallel = false, timeoutMs = callMsDefault } = step
       for (const verb of ['try', 'confirm', 'cancel'] as const)
-        requireFunction(`${verb} of ${subject}`, step[verb])
+        requireWork(`${verb} of ${subject}`, step[verb])
       requireBoolean(`parallel of ${subject}`, parallel)
       requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, 86_400_000)
       steps.push(step)

@@ -5,7 +5,7 @@
 
 import { isApplicationError } from '../../../errors/application-errors.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
-import { escapedError } from '../../../errors/inner-outcome.ts'
+import { escapedError, unlessRefusal } from '../../../errors/inner-outcome.ts'
 import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.ts'
 import type { Observer } from '../../../observability/observer.ts'
 import { rpcAttributes } from '../../../observability/tracing/conventions.ts'
@@ -174,11 +174,6 @@ function cacheKeyOf({ request, session }: ServerCall): string {
   const headers = { ...request.headers, traceparent: undefined, tracestate: undefined }
   const format = flags & ~requestFlag.urgent
   return JSON.stringify([route, version, format, session.caller, callId, headers])
-}
-
-function unlessRefusal(value: unknown): unknown {
-  if (isRefusal(value)) throw value
-  return value
 }
 
 function reportFailure(
