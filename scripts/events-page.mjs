@@ -44,26 +44,24 @@ const sections = Object.entries(eventSections).map(([title, events]) => {
   const rows = Object.entries(events).map(
     ([name, event]) => `| \`${name}\` | ${levels(event)} | ${plain(event.sentence)} |`,
   )
-  return [
-    `## ${title}`,
-    '',
-    '| event | level | what it says |',
-    '| --- | --- | --- |',
-    ...rows,
-  ].join('\n')
+  return [`## ${title}`, '', '| event | level | message |', '| --- | --- | --- |', ...rows].join(
+    '\n',
+  )
 })
 const page = `# Events
 
 <!-- Written by \`node scripts/events-page.mjs\` from src/observability/event-catalogue.ts. -->
 
-What a node tells while it runs. Words in *italics* are fields of the event; parts whose fields are missing are left
-out; *next* is a retry and its pause, or what comes instead. \`error\`: someone must act, or work is lost. \`warn\`: it goes on by itself, but not as it should.
+These are the events that a node logs. Words in *italics* are fields of the event, and a part whose field is missing is left out.
+*next* is the retry and its delay, or what happens instead. The level \`error\` means that an operator must act or work is lost;
+\`warn\` means that the node continues, but something is wrong.
 
-- Say nothing, and warnings, errors and recoveries are lines on standard error. Of equal ones the first five in ten seconds are
-  written and the others counted.
-- \`holdfast({ observe: [logger(pino())] })\` gives all of them to your logger, with their fields. \`observe: []\` is silence.
-- Each event is also published on \`node:diagnostics_channel\` as \`holdfast:EVENT\`, and each span as the
-  \`TracingChannel\` \`holdfast:SPAN\`, whatever \`observe\` says.
+- By default, warnings, errors and recoveries are written to standard error. Of identical events, the first five in ten seconds are
+  written and the rest are counted. The write is that of \`console.error\`, so a pipe that is not read can block the process.
+- \`holdfast({ observe: [logger(pino())] })\` sends all events to your logger, with their fields. \`observe: []\` turns logging off.
+- An observer that throws affects neither the work nor the other observers.
+- Regardless of \`observe\`, each event is published on \`node:diagnostics_channel\` as \`holdfast:EVENT\`, and each span on the
+  \`TracingChannel\` \`holdfast:SPAN\`.
 
 ${sections.join('\n\n')}
 `

@@ -1,3 +1,4 @@
 export type { ServiceContext, ServiceReady } from './service-process.ts'
 export { serviceProcess } from './service-process.ts'
-export type { DriverNames, Plan, ServicePlan } from './up/plan.ts'
+export type { DriverNames } from './up/driver-names.ts'
+export type { Plan, ServicePlan } from './up/plan.ts'

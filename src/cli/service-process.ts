@@ -15,8 +15,8 @@ import type { HoldfastNode } from '../ports/node.ts'
 import { nodeClock } from '../runtime/nodejs/clock.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'
 import { nodeTimers } from '../runtime/nodejs/timers.ts'
+import { type DriverNames, defaultDriver } from './up/driver-names.ts'
 import type { FromChild, ToChild } from './up/ipc-messages.ts'
-import { type DriverNames, defaultDriver } from './up/plan.ts'
 
 export interface ServiceContext {
   /** `order-1`. */
@@ -43,8 +43,8 @@ export interface ServiceReady {
 const closeMaxMs = 15_000
 
 /**
- * Runs one instance. `start` resolves when it can serve; a failure ends the process with 1, and the
- * supervisor tries again.
+ * Runs one instance of a service under `holdfast up`. `start` resolves when the instance is ready. If it rejects, the
+ * process exits with code 1 and is restarted.
  */
 export async function serviceProcess(
   start: (context: ServiceContext) => Promise<ServiceReady | undefined>,

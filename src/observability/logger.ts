@@ -14,11 +14,14 @@ export interface LoggerTarget {
   readonly debug?: Log
   readonly warn?: Log
   readonly error?: Log
-  /** Spares the sentence if nobody would read it. */
+  /** Skips formatting the message when its level is disabled. */
   isLevelEnabled?(level: string): boolean
 }
 
-/** `observe: [logger(pino())]`. A `console` will do, too: it gets the text first. */
+/**
+ * An observer that writes each event to a pino-style logger or to `console`, with its fields and a message: `observe:
+ * [logger(pino())]`.
+ */
 export function logger(target: LoggerTarget | ConsoleTarget): Pick<Observer, 'event'> {
   if (typeof target?.info !== 'function') {
     throw new InvalidArgumentError('logger() got no logger; expected one with info(fields, text)')

@@ -31,7 +31,7 @@ export interface Observer {
     outer?: Span,
   ): Promise<Result>
   /**
-   * Offers a view of live objects under `section`, read only when somebody looks. It must be bounded and JSON
+   * Offers a view of live objects under `section`, read only on request. It must be bounded and JSON
    * (64-bit values as text). While it has not answered, its last answer is shown, for ten seconds.
    * @returns withdraws the view.
    */
@@ -77,7 +77,7 @@ export interface SpanOptions {
 }
 
 export interface Span {
-  /** W3C `traceparent`, to be sent along with what this span causes. `undefined` while nobody traces. */
+  /** W3C `traceparent`, to be sent along with what this span causes. `undefined` when tracing is off. */
   readonly traceparent: string | undefined
   readonly tracestate?: string | undefined
   /** The attribute `error.type` marks the span as failed. */
@@ -89,7 +89,7 @@ export interface Span {
 /** What the work gets while nobody looks at its span. */
 export const noSpan: Span = { traceparent: undefined, set() {} }
 
-/** For those who do not look. */
+/** An observer that ignores everything. */
 export const silentObserver: Observer = {
   event() {},
   count() {},
@@ -100,8 +100,8 @@ export const silentObserver: Observer = {
 }
 
 /**
- * One observer that tells all of them. Each may leave out what it does not care for. What one of them throws never
- * reaches the code that tells: those after it hear `observerFailed`.
+ * Combines observers into one. Each may omit methods. An error that one throws never reaches the caller; the observers
+ * after it get the event `observerFailed`.
  */
 export function tellAll(observers: readonly Partial<Observer>[]): Observer {
   if (!Array.isArray(observers) || observers.some((one) => typeof one !== 'object' || !one)) {

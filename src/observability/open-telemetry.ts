@@ -28,7 +28,7 @@ interface Meter {
   createHistogram(name: string): { record(value: number, labels?: Attributes): void }
 }
 
-/** The part of `@opentelemetry/api` 1.x that is used, declared so that nobody else needs the package. */
+/** The part of `@opentelemetry/api` 1.x that is used, declared here so that the package stays optional. */
 export interface OpenTelemetryApi<Context> {
   readonly ROOT_CONTEXT: Context
   readonly context: { active(): Context }
@@ -52,7 +52,10 @@ export interface OpenTelemetryApi<Context> {
 const kinds = { internal: 0, server: 1, client: 2, producer: 3, consumer: 4 } as const
 const failedStatus = 2
 
-/** `import * as api from '@opentelemetry/api'`, then `observe: [openTelemetry(api)]`. */
+/**
+ * An observer that passes spans, counters and histograms to your OpenTelemetry SDK. `api` is `import * as api from
+ * '@opentelemetry/api'`.
+ */
 export function openTelemetry<Context>(
   api: OpenTelemetryApi<Context>,
 ): Pick<Observer, 'event' | 'count' | 'measure' | 'span'> {

@@ -69,9 +69,10 @@ export function publications(runtime: () => Pick<Runtime, 'clock' | 'timers'>): 
       throw new InvalidArgumentError(`this process offers no command "${name}"`)
     }
     if (command.access !== 'view' && access !== 'act') {
-      throw new HoldfastError('forbidden', 'invalid', `"${name}" is only for those who may act`)
+      throw new HoldfastError('forbidden', 'invalid', `"${name}" requires act access`)
     }
-    if (running > runningMax) throw new LimitExceededError(`${runningMax} commands run already`)
+    if (running > runningMax)
+      throw new LimitExceededError(`${runningMax} commands are already running`)
     const json = JSON.stringify(await command.run(input, { signal })) ?? 'null'
     if (json.length <= outputCharactersMax) return { json }
     const message = `the output of "${name}" has ${json.length} characters; expected at most ${outputCharactersMax}`

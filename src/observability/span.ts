@@ -4,7 +4,12 @@
 import { InvalidArgumentError } from '../errors.ts'
 import type { Observer, Span } from './observer.ts'
 
-/** `span(node, 'price order', () => priceOrder(order))`. What the work returns or throws is passed on. */
+/**
+ * Runs `work` in a span of the active trace, and returns or throws what it does.
+ *
+ * @example
+ * await span(node, 'ship order', () => ship(order))
+ */
 export function span<Result>(
   node: { readonly observer: Observer },
   name: string,

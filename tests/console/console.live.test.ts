@@ -203,7 +203,7 @@ describe('what it does', () => {
   it('the gateway dies: the page goes on, and the invariants stay as last seen', async () => {
     const open = await look('overview', { waitFor: '[data-invariant="money-conserved"]' })
     await signalAll(['gateway-1'], 'SIGSTOP')
-    await open.page.getByText(/nobody checks since \d\d:/).waitFor()
+    await open.page.getByText(/not checked since \d\d:/).waitFor()
     expect(await open.page.locator('[data-invariant="money-conserved"]').count()).toBe(1)
     await signalAll(['gateway-1'], 'SIGKILL')
     await open.page.getByText('checked all the time').waitFor()

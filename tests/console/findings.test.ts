@@ -167,7 +167,7 @@ it('a cluster without a majority says so; its dead leader no longer leads', () =
   expect(clusterOf(halved)).toMatchObject({ leader: undefined, spare: -1 })
   expect(findingsOf(halved)[0]).toMatchObject({
     tone: 'bad',
-    title: 'Nobody leads the cluster: locks are refused',
+    title: 'The cluster has no leader: locks are refused',
     why: 'a and b do not answer, and the others are no majority.',
   })
 })

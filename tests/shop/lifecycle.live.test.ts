@@ -64,7 +64,7 @@ it('SIGTERM with orders in flight: exit 0, nobody stays, and a restart loses not
   const pids = await pidsOf(first)
   first.signal('SIGTERM')
   expect(await first.gone).toEqual({ code: 0, signal: null })
-  expect(first.output()).not.toMatch(/did not leave in good order/)
+  expect(first.output()).not.toMatch(/did not shut down gracefully/)
   await crowd.stop()
   expect(pids.filter(isAlive)).toEqual([])
 
@@ -185,7 +185,7 @@ it.each([
       child.kill('SIGTERM')
       await gone
       await until('all to be gone', () => (family.some(isAlive) ? undefined : true), 20_000)
-      expect(text).not.toMatch(/did not leave in good order/)
+      expect(text).not.toMatch(/did not shut down gracefully/)
       // The shell that npm starts a script in does not wait for it.
       if (command === 'node') expect(child.exitCode).toBe(0)
       rmSync(dataFolder, { recursive: true, force: true })

@@ -22,13 +22,13 @@ export const agent: Command = command({
     "A last word * stands for any further words: --allow 'node resize.js,node report.js *'. " +
     'HOLDFAST_SECRETS in the environment has the secrets of the namespace.',
   options: {
-    namespace: required(text('NAME', 100), 'as in holdfast({ namespace })'),
+    namespace: required(text('NAME', 100), 'the namespace of the node'),
     allow: required(listOf(text('COMMAND')), 'the commands that it may run, word for word'),
-    name: optional(text('NAME', 100), 'one for each agent; else the host name'),
-    cpu: optional(positiveNumber, 'the cores that it offers; else all'),
-    'memory-mb': optional(wholeNumber(1, 100_000_000), 'the memory that it offers; else all'),
+    name: optional(text('NAME', 100), 'a unique name for the agent (default: the host name)'),
+    cpu: optional(positiveNumber, 'the cores that it offers (default: all)'),
+    'memory-mb': optional(wholeNumber(1, 100_000_000), 'the memory that it offers (default: all)'),
     labels: optional(listOf(label), 'what workloads can ask for in needs.labels'),
-    file: optional(text('FILE'), 'the SQLite file; else the one that a node takes by itself'),
+    file: optional(text('FILE'), 'the SQLite file (default: the default file of a node)'),
     engine: optional(
       text('MODULE'),
       'for other engines: a JavaScript module that exports the driver as "otherwise"',
@@ -36,7 +36,7 @@ export const agent: Command = command({
     'ttl-ms': withDefault(
       wholeNumber(500, 3_600_000),
       '15000',
-      'how long after its death its copies are placed elsewhere',
+      'how long after a crash of the agent its copies are placed elsewhere',
     ),
   },
   async run({ allow, cpu, 'memory-mb': memoryMb, labels = [], 'ttl-ms': ttlMs, ...place }) {

@@ -10,15 +10,15 @@ import { modelNames } from './model-names.ts'
 
 export const check: Command = command({
   name: 'check',
-  about: 'Judges a recorded history, of any system, and prints one line of JSON.',
+  about: 'Checks a recorded history of any system, and prints one line of JSON.',
   notes: `models: ${modelNames.join(', ')}`,
   operands: [{ name: 'FILE', about: 'the history; - reads the standard input' }],
   options: {
-    model: required(oneOf(modelNames, 'MODEL'), 'what the history should have been like'),
+    model: required(oneOf(modelNames, 'MODEL'), 'the consistency model to check against'),
     format: withDefault(
       oneOf(['auto', ...historyFormats], 'FORMAT'),
       'auto',
-      `how it is written down: ${historyFormats.join(', ')}`,
+      `the format of the file: ${historyFormats.join(', ')}`,
     ),
     'failed-cas': withDefault(
       oneOf(['absent', 'observed']),
@@ -31,11 +31,15 @@ export const check: Command = command({
     ),
     level: optional(
       oneOf(isolationLevels, 'LEVEL'),
-      'of transactions: the isolation level that the verdict is about, from read-uncommitted to strict-serializable, which it is if left out',
+      'for transactions: the isolation level to check, from read-uncommitted to strict-serializable (the default)',
     ),
-    'timeout-ms': withDefault(wholeNumber(1, 86_400_000), '60000', 'unknown after so long'),
-    html: optional(text('OUT'), 'also draws the history, or the part of it that is wrong'),
-    json: flag('one line of JSON, as always: here for scripts that say it to every command'),
+    'timeout-ms': withDefault(
+      wholeNumber(1, 86_400_000),
+      '60000',
+      'the verdict is unknown after this time',
+    ),
+    html: optional(text('OUT'), 'also write the history, or its failing part, as an HTML page'),
+    json: flag('has no effect: the output is always JSON'),
   },
   async run({ 'failed-cas': failedCas, 'timeout-ms': timeoutMs, json: _, ...values }, [path = '']) {
     const { judgeFile } = await import('./check.ts')

@@ -6,29 +6,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
-import type { ClusterCredentials } from '../../drivers/cluster/index.ts'
 import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { type OperatorCommand, type Outcome, operatorCommands } from './commands.ts'
+import type { ClusterAccess, OperatorRequest } from './request.ts'
 import { type MemberRequest, startMember } from './start.ts'
-
-/** How to get in, and how to answer. */
-export interface ClusterAccess {
-  readonly credentials: ClusterCredentials
-  readonly asJson: boolean
-}
-
-export interface OperatorRequest extends ClusterAccess {
-  /** Of those to be asked; the others are found through them. */
-  readonly members: readonly string[]
-  /** The command's operands. */
-  readonly words: readonly string[]
-  readonly waits: boolean
-  readonly voters: readonly string[]
-  readonly learners: readonly string[]
-}
 
 /** @returns the exit code. */
 export function operate(command: OperatorCommand, request: OperatorRequest): Promise<number> {

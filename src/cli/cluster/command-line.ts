@@ -13,23 +13,23 @@ import {
   withDefault,
 } from '../command-line/option.ts'
 import { address, listOf, oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
-import type { ClusterAccess, OperatorRequest } from './cluster.ts'
 import type { OperatorCommand } from './commands.ts'
+import type { ClusterAccess, OperatorRequest } from './request.ts'
 
 const access = {
   'secret-file': optional(
     text('FILE'),
-    'the secret, or several, one in a line; else HOLDFAST_CLUSTER_SECRET; without this or --tls-folder only loopback addresses are allowed',
+    'a file with one secret per line (default: HOLDFAST_CLUSTER_SECRET); without this or --tls-folder only loopback addresses are allowed',
   ),
   'tls-folder': optional(
     text('FOLDER'),
     'certificates instead of a secret: ca.crt, tls.crt, tls.key',
   ),
-  'cluster-id': optional(text('NAME', 200), 'tells clusters apart; else holdfast'),
+  'cluster-id': optional(text('NAME', 200), 'the name of the cluster (default: holdfast)'),
   json: flag('answer with one line of JSON'),
 }
 const reach = {
-  members: required(listOf(address), 'any members; the others are found through them'),
+  members: required(listOf(address), 'the addresses of any members; the others are discovered'),
   ...access,
 }
 const memberId = text('ID', 64)
@@ -50,11 +50,11 @@ const peersKind: ValueKind<Readonly<Record<string, string>>> = {
 
 const start = command({
   name: 'cluster start',
-  about: 'Runs one member here until it is told to leave (SIGTERM).',
+  about: 'Runs one cluster member until it receives SIGTERM.',
   options: {
-    id: required(memberId, 'its name in the cluster, for good'),
-    listen: required(address, 'where it is reached'),
-    folder: required(text('FOLDER'), 'where it keeps its files'),
+    id: required(memberId, 'the permanent id of the member'),
+    listen: required(address, 'the address of the member'),
+    folder: required(text('FOLDER'), 'the data folder of the member'),
     advertise: optional(
       address,
       'the address that others are given, if it is not the one of --listen',
@@ -63,15 +63,11 @@ const start = command({
       peersKind,
       'the members that the cluster begins with, itself among them; leave it out for a member that joins with "cluster add"',
     ),
-    'election-ms': withDefault(
-      wholeNumber(1, 600_000),
-      '1000',
-      'silence of a leader that starts an election',
-    ),
+    'election-ms': withDefault(wholeNumber(1, 600_000), '1000', 'the election timeout'),
     'read-by': withDefault(
       oneOf(['quorum', 'lease']),
       'quorum',
-      'how a leader knows that it still leads',
+      'how the leader confirms its leadership for reads',
     ),
     'snapshot-every-entries': withDefault(
       wholeNumber(1, newestEntriesMax),
@@ -79,8 +75,8 @@ const start = command({
       'length of the log after which it is replaced by a snapshot',
     ),
     ...access,
-    'client-secret-file': optional(text('FILE'), 'secrets that let in clients only'),
-    'operator-secret-file': optional(text('FILE'), 'secrets that let in operators only'),
+    'client-secret-file': optional(text('FILE'), 'secrets that admit clients only'),
+    'operator-secret-file': optional(text('FILE'), 'secrets that admit operators only'),
     'allow-clients': optional(listOf(text('NAME', 300)), 'names in the certificates of clients'),
     'allow-operators': optional(
       listOf(text('NAME', 300)),
@@ -115,8 +111,8 @@ function plain(name: OperatorCommand, about: string, operands: readonly Operand[
 
 const add = command({
   name: 'cluster add',
-  about: 'Lets a started member listen in, and waits until it has caught up.',
-  operands: [id, { name: 'HOST:PORT', about: 'where it is reached' }],
+  about: 'Adds a running member as a learner, and waits until it has caught up.',
+  operands: [id, { name: 'HOST:PORT', about: 'the address of the member' }],
   options: { 'no-wait': flag('do not wait until it has caught up'), ...reach },
   async run(values, words) {
     const [, where = ''] = words
@@ -131,8 +127,8 @@ const replace = command({
   name: 'cluster replace',
   about: 'Changes several members at once.',
   options: {
-    voters: required(listOf(memberId), 'all voters there shall be'),
-    learners: optional(listOf(memberId), 'all that shall listen in'),
+    voters: required(listOf(memberId), 'the complete new list of voters'),
+    learners: optional(listOf(memberId), 'the complete new list of learners'),
     ...reach,
   },
   run: (values, words) =>
@@ -141,17 +137,17 @@ const replace = command({
 
 export const clusterCommands: readonly Command[] = [
   start,
-  plain('status', 'Says who is a member, who leads, and how far each is.'),
+  plain('status', 'Shows the members, the leader and the replication progress.'),
   add,
-  plain('promote', 'Gives a member that listens in a vote.', [id]),
-  plain('remove', 'Removes a member for good: its id never comes back.', [id]),
+  plain('promote', 'Promotes a learner to a voter.', [id]),
+  plain('remove', 'Removes a member permanently. Its id cannot be reused.', [id]),
   replace,
   plain('transfer', 'Makes a member the leader.', [id]),
-  plain('snapshot', 'Lets every member write a snapshot and drop its log.'),
+  plain('snapshot', 'Makes every member write a snapshot and compact its log.'),
   plain('backup', 'Writes the whole state into a new file.', [
     { name: 'FILE', about: 'it must not exist yet' },
   ]),
-  plain('restore', 'Brings a backup into a new, empty cluster.', [
+  plain('restore', 'Restores a backup into a new, empty cluster.', [
     { name: 'FILE', about: 'written by "cluster backup"' },
   ]),
 ]

@@ -12,8 +12,8 @@ import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { fileSize, progress } from '../progress.ts'
-import type { OperatorRequest } from './cluster.ts'
 import { type ClusterStatus, clusterStatusOf, clusterStatusText } from './cluster-status.ts'
+import type { OperatorRequest } from './request.ts'
 
 export interface Outcome {
   readonly json: object

@@ -5,7 +5,7 @@ import process from 'node:process'
 import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/index.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
-import type { ClusterAccess } from './cluster.ts'
+import type { ClusterAccess } from './request.ts'
 
 export interface MemberRequest extends ClusterAccess {
   readonly id: string

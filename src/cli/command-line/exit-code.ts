@@ -3,8 +3,8 @@
  */
 import type { Outcome } from '../../errors.ts'
 
-export const exitCodeText = `exit code: 0 all is well; 1 it found something, or failed; 2 it was asked wrongly;
-           3 nobody can say: no verdict was reached, or a change may have happened`
+export const exitCodeText = `exit code: 0 success; 1 a problem was found, or the command failed; 2 invalid usage;
+           3 unknown: no verdict was reached, or a change may have happened`
 
 export const exitCodeOf: Readonly<Record<Outcome, number>> = {
   'not-applied': 1,

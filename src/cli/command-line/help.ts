@@ -13,7 +13,7 @@ export function commandHelp(command: Command): string {
   const listed = Object.entries(options).map(
     ([name, option]) => [optionForm(name, option), `${option.about}${defaultOf(option)}`] as const,
   )
-  const rows = [...given, ...listed, ['--help', 'this text'] as const]
+  const rows = [...given, ...listed, ['--help', 'show this help'] as const]
   return [
     `usage: ${usageOf(command)}`,
     about,
@@ -31,7 +31,7 @@ export function overview(commands: readonly Command[], group: string): string {
   const listed = commands.filter(({ name }) => name.startsWith(prefix))
   const rows = listed.map(({ name, about }) => [name, about] as const)
   const usage = `usage: holdfast ${prefix}COMMAND [options]`
-  const more = `holdfast ${prefix}COMMAND --help says more; holdfast --version names the version`
+  const more = `holdfast ${prefix}COMMAND --help describes a command; holdfast --version prints the version`
   return [usage, columns(rows), more, exitCodeText].join('\n\n')
 }
 

@@ -13,21 +13,17 @@ export const dns: Command = command({
     'Questions about other names are refused: let your resolver forward only ZONE to it.',
   operands: [{ name: 'ZONE', about: 'such as shop.internal' }],
   options: {
-    namespace: required(text('NAME', 100), 'as in holdfast({ namespace })'),
-    listen: withDefault(address, '127.0.0.1:5300', 'where it is asked'),
+    namespace: required(text('NAME', 100), 'the namespace of the node'),
+    listen: withDefault(address, '127.0.0.1:5300', 'the address to listen on'),
     file: optional(
       text('FILE'),
-      'the SQLite file with the registry; else the one that a node takes by itself',
+      'the SQLite file with the registry (default: the default file of a node)',
     ),
     engine: optional(
       text('MODULE'),
       'for other engines: a JavaScript module that exports the driver as "otherwise"',
     ),
-    'ttl-ms': withDefault(
-      wholeNumber(1_000, 3_600_000),
-      '5000',
-      'how long others may remember an answer',
-    ),
+    'ttl-ms': withDefault(wholeNumber(1_000, 3_600_000), '5000', 'the TTL of the answers'),
   },
   async run({ 'ttl-ms': ttlMs, ...values }, [zone = '']) {
     const { serveNames } = await import('./dns.ts')

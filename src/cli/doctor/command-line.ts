@@ -8,12 +8,12 @@ export const doctor: Command = command({
   name: 'doctor',
   about: 'Checks whether this machine and folder keep data safe, and says what to do.',
   notes:
-    'Bad means that data would be lost or cannot be kept, and gives exit code 1. ' +
-    'It changes nothing that is there; to time the disk, it writes a file and removes it.',
+    'A "bad" finding means that data could be lost or cannot be stored, and gives exit code 1. ' +
+    'It changes no existing file. To time the disk, it writes a temporary one.',
   operands: [
     {
       name: 'FOLDER',
-      about: 'where the data is, itself or in .holdfast; else the current folder',
+      about: 'the data folder, or the parent of .holdfast (default: the current folder)',
       count: 'at most one',
     },
   ],

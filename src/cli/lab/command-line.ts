@@ -10,7 +10,7 @@ export const lab: Command = command({
   about: 'Serves the Lab: the protocols in your browser, on a network that you can break.',
   notes: 'The Lab is one file that makes no requests. It touches no engine and no running node.',
   options: {
-    listen: withDefault(address, '127.0.0.1:8090', 'where it is served'),
+    listen: withDefault(address, '127.0.0.1:8090', 'the address to listen on'),
     out: optional(
       text('FILE'),
       'writes the page to this file instead, for a disk or a static host',

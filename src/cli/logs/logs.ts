@@ -3,7 +3,8 @@
  */
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
-import { type LogFilter, type LogsOptions, logs } from '../../observability/logs/logs.ts'
+import type { LogFilter } from '../../observability/logs/line-search.ts'
+import { type LogsOptions, logs } from '../../observability/logs/logs.ts'
 import { type EngineChoice, nodeOf, withNode } from '../engine-choice.ts'
 
 export interface LogsRequest extends EngineChoice, LogFilter, Omit<LogsOptions, 'otlp'> {

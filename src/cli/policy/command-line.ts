@@ -19,7 +19,7 @@ export const policy: Command = command({
     'Their other ports, for HTTP or metrics, are closed until a policy of yours opens them.',
   operands: [{ name: 'MODULE', about: 'a JavaScript module that exports "allow"' }],
   options: {
-    port: required(wholeNumber(1), 'as in holdfast({ listen })'),
+    port: required(wholeNumber(1), 'the port on which the nodes listen'),
     label: withDefault(text('KEY'), 'app.kubernetes.io/name', 'the label that names a pod'),
     'tokens-from': optional(text('NAME,…'), 'the pods whose calls carry tokens'),
   },

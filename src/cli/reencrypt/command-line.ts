@@ -12,7 +12,7 @@ export const reencrypt: Command = command({
   about: 'Encrypts all records with the newest secret, after a key rotation.',
   notes:
     'HOLDFAST_SECRETS has the secrets, the newest first, with commas between them; the other commands read it, too. ' +
-    'Messages and audit logs keep their secret.',
+    'It rewrites only records. Events of aggregates and audit logs need their secret forever, and messages until they are deleted.',
   options: place,
   async run(values) {
     if (!process.env.HOLDFAST_SECRETS) {

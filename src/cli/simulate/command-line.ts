@@ -1,6 +1,7 @@
 /**
- * The command line of `holdfast simulate`, and what it asks for as data that can travel to a worker.
+ * The command line of `holdfast simulate`.
  */
+
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -9,35 +10,7 @@ import type { FaultKind, Fixture, SimulateOptions } from '../../testing/simulato
 import { type Command, command } from '../command-line/command.ts'
 import { flag, type OptionValues, optional, withDefault } from '../command-line/option.ts'
 import { listOf, oneOf, positiveNumber, text, wholeNumber } from '../command-line/value-kinds.ts'
-
-export interface SimulateRequest {
-  /** A built-in scenario's name, or the path of a module that exports `scenario`. */
-  readonly target: string
-  readonly firstSeed: number
-  /** `Infinity` with `minutes` alone, and for a ledger. */
-  readonly seeds: number
-  readonly minutes: number | undefined
-  readonly workers: number
-  readonly twice: boolean
-  readonly html: string | undefined
-  /** Overrides the scenario's own. */
-  readonly faults: SimulateOptions['faults'] | undefined
-  readonly plan: Fixture | undefined
-  /** A seed that takes longer than this has hung. */
-  readonly seedSecondsMax: number
-  readonly ledger: LedgerRequest | undefined
-}
-
-export interface LedgerRequest {
-  readonly file: string
-  /** All scenarios, in the order in which they are run. */
-  readonly targets: readonly string[]
-  /** Seeds that count, of each scenario. */
-  readonly until: number
-  /** `undefined`: the one that the ledger names. */
-  readonly commit: string | undefined
-  readonly newSection: boolean
-}
+import type { LedgerRequest, SimulateRequest } from './request.ts'
 
 const commitName = {
   placeholder: 'ID',
@@ -51,31 +24,34 @@ const faultNames = listOf(
 const options = {
   seeds: optional(wholeNumber(1), 'how many seeds; 100, unless another option says how long'),
   seed: optional(wholeNumber(0), 'this seed alone; or the first one, with --seeds or --minutes'),
-  minutes: optional(positiveNumber, 'go on for so long'),
-  faults: optional(faultNames, "all, none, or the kinds that may strike; else the scenario's own"),
+  minutes: optional(positiveNumber, 'run for this many minutes'),
+  faults: optional(
+    faultNames,
+    'all, none, or the kinds of fault to inject (default: those of the scenario)',
+  ),
   plan: optional(text('FIXTURE'), 'replay a failure that was saved (JSON)'),
-  workers: optional(wholeNumber(1, 64), 'worker threads; else one per core, at most 16'),
+  workers: optional(wholeNumber(1, 64), 'worker threads (default: one per core, at most 16)'),
   twice: flag('run every seed twice, and compare'),
   'seed-seconds': withDefault(positiveNumber, '120', 'a seed that takes longer has hung'),
-  html: optional(text('FILE'), 'where to draw the first failure'),
+  html: optional(text('FILE'), 'write the timeline of the first failure to this file'),
   json: flag('print the result as one line of JSON'),
-  ledger: optional(
-    text('LEDGER'),
-    'keep book (JSON lines) of what was run, and go on where it stopped',
+  ledger: optional(text('LEDGER'), 'record the runs in this file (JSON lines), and resume from it'),
+  until: optional(
+    wholeNumber(1),
+    'with --ledger: run until this many seeds of each scenario count',
   ),
-  until: optional(wholeNumber(1), 'with --ledger: until so many seeds of each scenario count'),
   'from-commit': optional(
     commitName,
     'with --ledger: what the seeds are derived from; needed when a ledger or section is begun',
   ),
-  'new-section': flag('with --ledger: the code has changed, so begin to count anew'),
+  'new-section': flag('with --ledger: the code has changed, so restart the count'),
 }
 
 type Values = OptionValues<typeof options>
 
 export const simulate: Command = command({
   name: 'simulate',
-  about: 'Runs a scenario over many seeds in a faulty world, and shows the first failure.',
+  about: 'Runs a scenario over many seeds with injected faults, and shows the first failure.',
   notes: 'Without a scenario it lists those that are built in.',
   operands: [
     {

@@ -1,7 +1,7 @@
 /** Reports a failing seed, and the progress until then. */
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'
-import type { SimulateRequest } from './command-line.ts'
+import type { SimulateRequest } from './request.ts'
 import { explainSeed } from './seed-pool.ts'
 import type { SeedFailure } from './seed-worker.ts'
 

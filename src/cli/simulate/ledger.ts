@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { LedgerRequest, SimulateRequest } from './command-line.ts'
 import { explainFailure, progressLine, replayLine, reportHung } from './failure-report.ts'
 import { type Ledger, ledgerIn, type Stretch } from './ledger-file.ts'
 import { scenarioFile } from './load-scenario.ts'
+import type { LedgerRequest, SimulateRequest } from './request.ts'
 import { runSeeds, type SeedSource } from './seed-pool.ts'
 import type { SeedReport } from './seed-worker.ts'
 import { addSums, duration, emptySums, sumsOf } from './summary.ts'
@@ -61,7 +61,7 @@ async function runScenario(request: SimulateRequest, ledger: Ledger, goal: Goal)
   const file = path === undefined ? undefined : hashOf([path])
   if (before.next > 0 && before.file !== file) {
     throw new InvalidArgumentError(
-      `${target} is not what the ledger counted; begin anew with --new-section`,
+      `${target} is not what the ledger counted; restart the count with --new-section`,
     )
   }
   if (before.failure !== undefined) {
@@ -200,7 +200,7 @@ function sectionFor(ledger: Ledger, { commit, newSection }: LedgerRequest): stri
   throw new InvalidArgumentError(
     `the ledger counts for ${last.commit} with code ${last.code.slice(0, 12)}; ` +
       `this is ${commit ?? last.commit} with ${code.slice(0, 12)}. ` +
-      'What was found with other code does not count for this one: begin anew with --new-section',
+      'What was found with other code does not count for this one: restart the count with --new-section',
   )
 }
 

@@ -6,7 +6,7 @@
  */
 import { Worker } from 'node:worker_threads'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { SimulateRequest } from './command-line.ts'
+import type { SimulateRequest } from './request.ts'
 import type { SeedNews, SeedOrder, SeedReport } from './seed-worker.ts'
 
 export interface SeedPoolEvents {

@@ -7,8 +7,8 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { errorMessage } from '../../errors/describe-error.ts'
 import type { SimulateOptions, SimulationReport } from '../../testing/simulator/world.ts'
 import { simulate } from '../../testing/world.ts'
-import type { SimulateRequest } from './command-line.ts'
 import { loadScenario } from './load-scenario.ts'
+import type { SimulateRequest } from './request.ts'
 
 /** From the watcher to the worker: run these, then ask for more; or end the seed you are at, and leave. */
 export type SeedOrder = SeedRun | 'leave'

@@ -3,10 +3,10 @@
  * all that is needed to see it again.
  */
 import process from 'node:process'
-import type { SimulateRequest } from './command-line.ts'
 import { explainFailure, progressLine, reportHung } from './failure-report.ts'
 import { ledgerCommand } from './ledger.ts'
 import { knownScenarios } from './load-scenario.ts'
+import type { SimulateRequest } from './request.ts'
 import { runSeeds, type SeedSource } from './seed-pool.ts'
 import type { SeedFailure } from './seed-worker.ts'
 import { summary } from './summary.ts'

@@ -70,7 +70,7 @@ export function summary(): Summary {
       const some = (counts: object): boolean => Object.keys(counts).length > 0
       if (some(struck)) output.write(`faults that hit:${listed(struck)}\n`)
       if (some(notCounted)) output.write(`seeds that do not count:${listed(notCounted)}\n`)
-      if (some(undecided)) output.write(`UNDECIDED by a judge:${listed(undecided)}\n`)
+      if (some(undecided)) output.write(`UNDECIDED by a checker:${listed(undecided)}\n`)
       output.write(counted > 0 ? 'ok\n' : 'FAILED  no seed did anything worth counting\n')
       return counted > 0 ? 0 : 1
     },

@@ -16,8 +16,8 @@ export const tables: Command = command({
   name: 'tables',
   about: 'Prints the tables that take part in your own transactions, for your migrations.',
   notes:
-    'An outbox, an inbox and others make theirs when the node starts, if its user may create tables. ' +
-    'Each statement may run again. This is the first version of each table; "holdfast migrate --print" adds later changes.',
+    'Features create their tables when the node starts, if the database user may do so. ' +
+    'Each statement is idempotent. This is the first version of each table; "holdfast migrate --print" adds later changes.',
   operands: [{ name: 'DATABASE', about: 'postgres, mariadb (also for MySQL) or sqlite' }],
   options: {},
   async run(_, [name = '']) {

@@ -11,10 +11,10 @@ export const place: {
   readonly file: Option<string | undefined>
   readonly engine: Option<string | undefined>
 } = {
-  namespace: required(text('NAME', 100), 'as in holdfast({ namespace })'),
+  namespace: required(text('NAME', 100), 'the namespace of the node'),
   file: optional(
     text('FILE'),
-    'the SQLite file with the records; else the one that a node takes by itself',
+    'the SQLite file with the records (default: the default file of a node)',
   ),
   engine: optional(
     text('MODULE'),
@@ -22,10 +22,10 @@ export const place: {
   ),
 }
 const json = flag('one line of JSON for each')
-const idOperand: Operand = { name: 'ID', about: 'as in run(input, { id })' }
-const operands = [{ name: 'NAME', about: 'of the saga, TCC or commit' }, idOperand]
+const idOperand: Operand = { name: 'ID', about: 'the id of the transaction' }
+const operands = [{ name: 'NAME', about: 'the name of the saga, TCC or commit' }, idOperand]
 const notes =
-  'It acts only on what is parked. The request is stored, and a process that has the definition carries it out.'
+  'It acts only on a parked transaction. The request is stored, and a process that has the definition carries it out.'
 const load = () => import('./transactions.ts')
 
 export const transactionCommands: readonly Command[] = [
@@ -36,7 +36,7 @@ export const transactionCommands: readonly Command[] = [
       ...place,
       name: optional(text('NAME', 100), 'only those of this name'),
       status: optional(oneOf(['running', 'parked', 'ended']), 'only these'),
-      limit: withDefault(wholeNumber(1), '100', 'at most so many'),
+      limit: withDefault(wholeNumber(1), '100', 'the most transactions to list'),
       json,
     },
     run: async (values) => (await load()).list(values),
@@ -50,29 +50,38 @@ export const transactionCommands: readonly Command[] = [
   }),
   command({
     ...{ name: 'transactions retry', notes, operands },
-    about: 'Lets a parked transaction try its step again.',
+    about: 'Retries the step of a parked transaction.',
     options: place,
     run: async (values, [name = '', id = '']) =>
       (await load()).act({ ...values, action: 'retry', name, id }),
   }),
   command({
     ...{ name: 'transactions skip', notes, operands },
-    about: 'Lets a parked transaction go on as if its step were settled.',
-    options: { ...place, step: required(text('STEP', 100), 'the step that you have put right') },
+    about: 'Skips the step of a parked transaction, as if it had completed.',
+    options: {
+      ...place,
+      step: required(text('STEP', 100), 'the step that you have fixed by hand'),
+    },
     run: async (values, [name = '', id = '']) =>
       (await load()).act({ ...values, action: 'skip', name, id }),
   }),
   command({
     ...{ name: 'transactions roll-back', notes, operands },
     about: 'Rolls back a saga that is parked at a pivot which did not take effect.',
-    options: { ...place, reason: required(text('TEXT', 500), 'is kept with its end') },
+    options: {
+      ...place,
+      reason: required(text('TEXT', 500), 'the reason, which is stored with the outcome'),
+    },
     run: async (values, [name = '', id = '']) =>
       (await load()).act({ ...values, action: 'rollBack', name, id }),
   }),
   command({
     ...{ name: 'transactions force', notes, operands },
     about: 'Ends a parked transaction as it is, as mixed.',
-    options: { ...place, reason: required(text('TEXT', 500), 'is kept with its end') },
+    options: {
+      ...place,
+      reason: required(text('TEXT', 500), 'the reason, which is stored with the outcome'),
+    },
     run: async (values, [name = '', id = '']) =>
       (await load()).act({ ...values, action: 'force', name, id }),
   }),

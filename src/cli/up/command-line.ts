@@ -4,10 +4,10 @@
 import { type Command, command } from '../command-line/command.ts'
 import { type Option, optional, withDefault } from '../command-line/option.ts'
 import { listOf, text, wholeNumber } from '../command-line/value-kinds.ts'
-import { defaultDriver } from './plan.ts'
+import { defaultDriver } from './driver-names.ts'
 
 const driver = (port: string) =>
-  optional(text('NAME|URL'), `the engine behind ${port}; else that of --otherwise`)
+  optional(text('NAME|URL'), `the engine behind ${port} (default: that of --otherwise)`)
 
 type TextOption = Option<string | undefined>
 
@@ -26,18 +26,18 @@ export const upOptions: UpOptions = {
   host: withDefault(
     text('ADDRESS', 255),
     '127.0.0.1',
-    'address to listen on; this machine only, unless you say so',
+    'address to listen on; the default is loopback only',
   ),
   names: optional(
     listOf(text('NAME', 255)),
     'names under which browsers may open it, beside localhost and addresses',
   ),
-  data: optional(text('FOLDER'), 'where the system keeps its files; else in a new folder'),
+  data: optional(text('FOLDER'), 'the data folder (default: a new folder)'),
   instances: optional(text('SERVICE=N,…'), 'how many instances of a service to run'),
   'drain-ms': withDefault(
     wholeNumber(0, 600_000),
     '20000',
-    'how long one may take to leave before it is killed',
+    'how long an instance may take to shut down before it is killed',
   ),
   leases: driver('leases'),
   registry: driver('the registry'),
@@ -46,16 +46,16 @@ export const upOptions: UpOptions = {
   otherwise: withDefault(
     text('NAME|URL'),
     defaultDriver,
-    'the engine behind all else, of those that the plan offers',
+    'the engine for all other ports, of those that the plan offers',
   ),
 }
 
 export const up: Command = command({
   name: 'up',
-  about: 'Brings a whole system up on this machine, with a console, and keeps it up.',
+  about: 'Starts and supervises the services of a plan on this machine, with a console.',
   notes:
-    'HOLDFAST_TOKEN in the environment is what operators must show to see and act; ' +
-    'beyond this machine one is made if you set none.',
+    'HOLDFAST_TOKEN in the environment is the token that the console requires; ' +
+    'on any address but loopback, one is generated if it is not set.',
   operands: [{ name: 'PLAN', about: 'a JavaScript module that exports "plan"' }],
   options: upOptions,
   async run({ 'drain-ms': drainMaxMs, names = [], ...values }, [plan = '']) {

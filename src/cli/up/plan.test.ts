@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { type DriverNames, type Plan, withDrivers } from './plan.ts'
+import type { DriverNames } from './driver-names.ts'
+import { type Plan, withDrivers } from './plan.ts'
 
 const web = { name: 'web', entry: 'web.js', instances: 1 }
 const member = { name: 'member', entry: 'member.js', instances: 3 }

@@ -2,9 +2,11 @@
  * A plan says what `holdfast up` keeps alive: services, how many instances of each, and how to start
  * one. It is plain data exported as `plan` by a JavaScript module.
  */
+
 import { formerDriver } from '../../compat/features/command-line.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
+import { chosenPorts, type DriverNames, defaultDriver } from './driver-names.ts'
 
 export interface Plan {
   /** What the whole is called, for people. */
@@ -27,15 +29,6 @@ export interface Plan {
   /** Servers that can be chosen by their URL: `redis` and `postgres` for `redis://…` and `postgres://…`. */
   readonly engines?: readonly string[]
 }
-
-/** Ports whose driver can be chosen when a plan is brought up. */
-export const chosenPorts = ['leases', 'registry', 'records', 'queues'] as const
-
-/** The name or the URL of the engine behind each port; `otherwise` serves what is the services' own. */
-export type DriverNames = Readonly<Record<(typeof chosenPorts)[number] | 'otherwise', string>>
-
-/** The driver that every plan has. */
-export const defaultDriver: string = 'sqlite'
 
 export interface ServicePlan {
   /** Lower-case letters, digits and dashes; instances are called `name-1`, `name-2`, … */

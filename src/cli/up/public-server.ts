@@ -66,7 +66,7 @@ function listening(server: Server, host: string, port: number): Promise<void> {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const why =
         cause.code === 'EADDRINUSE'
-          ? 'is taken; stop whoever has it, or choose another with --port (0 takes any free one)'
+          ? 'is taken; stop the process that uses it, or choose another with --port (0 takes any free one)'
           : `cannot be had: ${cause.message}`
       reject(new ConfigurationError(`port ${port} on ${host} ${why}`, { cause }))
     })

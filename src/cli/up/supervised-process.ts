@@ -5,8 +5,8 @@
 import { restartBackoff } from '../../compute/agent/restart-backoff.ts'
 import { terminate } from '../../runtime/nodejs/processes/signals.ts'
 import { type ChildIpc, childIpc } from './child-ipc.ts'
+import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
-import type { DriverNames } from './plan.ts'
 
 export type InstanceState =
   | 'starting'
@@ -109,7 +109,7 @@ export function supervisedInstance(options: InstanceOptions): Instance {
     httpAddress = undefined
     lastExit = how
     if (state === 'stopping') {
-      if (how !== 'exit 0') log(`${name} did not leave in good order (${how})`)
+      if (how !== 'exit 0') log(`${name} did not shut down gracefully (${how})`)
       become('stopped')
       return
     }

@@ -134,7 +134,7 @@ describe.concurrent('HL-2: supervision', () => {
     await until('it to hang', () => (existsSync(join(folder, 'stuck')) ? true : undefined))
     system.signal('SIGTERM')
     expect(await system.gone).toEqual({ code: 0, signal: null })
-    expect(system.output()).toMatch(/third-1 did not leave in good order \(SIGKILL\)/)
+    expect(system.output()).toMatch(/third-1 did not shut down gracefully \(SIGKILL\)/)
     expect(lines(join(folder, 'left'))).toEqual(['second-1', 'first-1'])
     expect(pids.filter(isAlive)).toEqual([])
   }, 60_000)

@@ -5,8 +5,9 @@ import { resolve } from 'node:path'
 import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
 import { subscribers } from '../../runtime/notifier.ts'
+import type { DriverNames } from './driver-names.ts'
 import type { Sections } from './ipc-messages.ts'
-import type { DriverNames, Plan } from './plan.ts'
+import type { Plan } from './plan.ts'
 import {
   type Instance,
   type InstanceOptions,

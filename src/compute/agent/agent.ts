@@ -37,17 +37,21 @@ import { type LocalCopies, localCopies } from './local-copies.ts'
 
 export interface AgentOptions {
   /**
-   * The 1 to 100 commands that it runs, word for word; a last word `*` stands for any further words. No default: everybody
-   * who can write to the store can make it run these.
+   * The commands that the agent may run, word for word; a final `*` matches any further words. Any writer of the store can
+   * make it run these. Range: 1 to 100.
    */
   readonly allow: AllowList
-  /** Default: the cores and the memory of the machine. */
+  /**
+   * The resources and labels that the agent offers.
+   * @defaultValue all cores and memory of the machine
+   */
   readonly offers?: Resources
-  /** Added to the environment of each copy. */
+  /** Variables that are added to the environment of each replica. Range: values of up to 100_000 characters. */
   readonly environment?: Readonly<Record<string, string>>
   /**
-   * How long after its death are its copies placed elsewhere? Twice that if it was the scheduler. It reports ten times in
-   * this time. 500 to 3_600_000. Default 15_000.
+   * How long after the agent crashes its replicas are placed elsewhere; twice as long if it was also the scheduler. It
+   * reports ten times in this period. Range: 500 to 3_600_000.
+   * @defaultValue 15_000
    */
   readonly ttlMs?: number
 }
@@ -67,7 +71,15 @@ const offersNames = optionNames<Resources>(
   { memory: 'memoryMb' },
 )
 
-/** Runs from `node.start()` on. @param name 1 to 100 characters. A second process with the same name stands by. */
+/**
+ * Runs the replicas of workloads on this machine, after `node.start()`.
+ *
+ * The agent runs only the commands in `allow`, and its replicas end with it, also after SIGKILL. It is not a sandbox.
+ * @param name 1 to 100 characters. A second process with the same name stands by.
+ *
+ * @example
+ * agent(node, 'machine-1', { allow: [['node', 'web.js']], offers: { cpu: 4 } })
+ */
 export function agent(node: HoldfastNode, name: string, options: AgentOptions): Running {
   requireNode(node)
   requireText('name of the agent', name, 100)

@@ -28,15 +28,24 @@ import type { Load, MeasuredLoad, Meter, Need } from './loads.ts'
 import { type Bounds, stabilizer } from './stabilization.ts'
 
 export interface AutoscalerOptions {
+  /** The workload to scale. It can have only one autoscaler. */
   readonly workload: Workload
-  /** 0 to 1_000. If the copies form a quorum, at least that. With 0, work waits in its queue for the first copy. */
+  /** The fewest replicas. If they form a quorum, use at least its size. Range: 0 to 1_000; at least 1 with only `cpuLoad`. */
   readonly copiesMin: number
+  /** The most replicas. Range: `copiesMin` (at least 1) to 1_000. */
   readonly copiesMax: number
-  /** 1 to 10 loads. The largest need counts. */
+  /** The loads to follow. The one that needs the most replicas decides. Range: 1 to 10. */
   readonly target: readonly Load[]
-  /** Also how long a measurement may take. 10 to 600_000. Default 5_000. */
+  /**
+   * The interval between measurements, and the timeout of each. Range: 10 to 600_000.
+   * @defaultValue 5_000
+   */
   readonly everyMs?: number
-  /** It shrinks only to the largest need of this time. Twice `everyMs` to 3_600_000. Default 300_000. */
+  /**
+   * The workload shrinks only to the largest need within this window. A longer window costs replicas; a shorter one flaps.
+   * Range: twice `everyMs` to 3_600_000.
+   * @defaultValue 300_000
+   */
   readonly stabilizationMs?: number
 }
 
@@ -59,7 +68,16 @@ const autoscalerNames = optionNames<AutoscalerOptions>(
   { min: 'copiesMin', max: 'copiesMax', minReplicas: 'copiesMin', maxReplicas: 'copiesMax' },
 )
 
-/** Runs from `node.start()` on. @param name 1 to 100 characters. */
+/**
+ * Scales a workload to the largest need of its loads. It runs after `node.start()`, in one process at a time.
+ *
+ * It stays within its bounds, and does not scale down while a load has no measurement.
+ * @param name 1 to 100 characters.
+ *
+ * @example
+ * const web = workload(node, 'web', { command: ['node', 'web.js'], copies: 2, needs: { cpu: 0.5 } })
+ * autoscaler(node, 'web', { workload: web, copiesMin: 2, copiesMax: 20, target: [cpuLoad({ share: 0.7 })] })
+ */
 export function autoscaler(node: HoldfastNode, name: string, options: AutoscalerOptions): Running {
   requireNode(node)
   requireText('name of the autoscaler', name, 100)

@@ -44,7 +44,10 @@ const cpuNames = optionNames<{ share: number }>({ share: true })
 
 const customNames = optionNames<CustomLoadOptions>({ read: true, perCopy: true })
 
-/** @param options `share` of `needs.cpu` that a ready copy should use, 0.01 to 10. Measured on Linux only. */
+/**
+ * A load that scales a workload by CPU utilization. Measured on Linux only.
+ * @param options `share` is the part of `needs.cpu` that a ready replica should use, 0.01 to 10.
+ */
 export function cpuLoad(options: { readonly share: number }): Load {
   requireGiven('options of cpuLoad', options)
   const { share } = options
@@ -74,7 +77,10 @@ export interface CustomLoadOptions {
   readonly perCopy: number
 }
 
-/** @param name 1 to 100 characters; for Kubernetes, that of an external metric. */
+/**
+ * A load that scales a workload by a total of your own, such as requests per second.
+ * @param name 1 to 100 characters. `toKubernetes()` uses it as the name of an external metric.
+ */
 export function customLoad(name: string, options: CustomLoadOptions): Load {
   requireText('name of the load', name, 100)
   requireGiven(`options of the load "${name}"`, options)

@@ -38,7 +38,10 @@ const catchUpRounds = 12
 
 const queueLoadNames = optionNames<{ oldestMs: number }>({ oldestMs: true })
 
-/** @param options `oldestMs`: how long may a message wait? 1 to 86_400_000. */
+/**
+ * A load that scales the consumers of a queue by the age of its oldest message.
+ * @param options `oldestMs` is the longest that a message should wait, 1 to 86_400_000.
+ */
 export function queueLoad(source: QueueSource, options: { readonly oldestMs: number }): Load {
   requireGiven('source of queueLoad', source)
   requireFunction('stats of the source of queueLoad', source.stats)

@@ -15,24 +15,37 @@ import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 
 export interface InputOptions {
-  /** So many bad records are skipped and counted; one more fails the job. 0 or more. Default 0. */
+  /**
+   * How many bad records are skipped and counted. One more fails the job. Range: 0 or more.
+   * @defaultValue 0
+   */
   readonly skipMax?: number
   /**
-   * One task reads about so much of a file. Smaller: less is repeated after a death, and the engine has more to do.
-   * 1 to 2^40. Default 16 MiB. It is raised to a 4_096th of the input.
+   * The bytes that one task reads, raised to at least 1/4,096 of the input. Smaller splits repeat less work after a crash
+   * and cost the engine more. Range: 1 to 2^40.
+   * @defaultValue 16 MiB
    */
   readonly splitBytes?: number
 }
 
 export interface CsvOptions extends InputOptions {
-  /** 1 to 10 characters. Default `,`. */
+  /**
+   * The CSV field separator. It is not detected. Range: 1 to 10 characters.
+   * @defaultValue `','`
+   */
   readonly delimiter?: string
-  /** May quoted fields hold line breaks? Then a file cannot be split, and is one task. Default `false`. */
+  /**
+   * Allows line breaks in quoted CSV fields. Each file is then one task.
+   * @defaultValue `false`
+   */
   readonly multiline?: boolean
 }
 
 export interface ParquetOptions extends InputOptions {
-  /** Only these are read. 1 to 1_000. Default: all. */
+  /**
+   * The Parquet columns to read. Range: 1 to 1_000 names.
+   * @defaultValue all columns
+   */
   readonly columns?: readonly string[]
 }
 
@@ -54,12 +67,15 @@ const parquetNames = optionNames<ParquetOptions>({ skipMax: true, splitBytes: tr
 
 const lineNames = optionNames<InputOptions>({ skipMax: true, splitBytes: true })
 
-/** One JSON value a line, in UTF-8. A file whose name ends in `.gz` is unpacked, by one task. */
+/** An input of JSON Lines files in UTF-8. A `.gz` file is decompressed and read by one task. */
 export function jsonLines(files: string, options: InputOptions = {}): Input {
   return keepUnknownOptions('jsonLines()', options, lineNames, inputOf('jsonLines', files, options))
 }
 
-/** Objects of strings, named by the first line of each file. Also `.gz`. Needs `npm install csv-parse`. */
+/**
+ * An input of CSV files with a header line, plain or `.gz`. Each row is an object of strings. Needs the package
+ * `csv-parse`.
+ */
 export function csv(files: string, options: CsvOptions = {}): Input {
   const input = inputOf('csv', files, options)
   const { delimiter = ',', multiline = false } = options
@@ -68,7 +84,7 @@ export function csv(files: string, options: CsvOptions = {}): Input {
   return keepUnknownOptions('csv()', options, csvNames, { ...input, delimiter, multiline })
 }
 
-/** One object a row; 64-bit integers are `bigint`. Plain or Snappy. Needs `npm install hyparquet`. */
+/** An input of Parquet files, uncompressed or Snappy. 64-bit integers are `bigint`. Needs the package `hyparquet`. */
 export function parquet(files: string, options: ParquetOptions = {}): Input {
   const input = inputOf('parquet', files, options)
   const { columns } = options

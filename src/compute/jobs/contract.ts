@@ -14,19 +14,38 @@ import type { ScanContext } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
 
 export interface JobOptions<Item> {
-  /** Checks and converts each record. */
+  /** Validates and converts each record. A record that fails is a bad record. */
   readonly schema?: Schema<Item>
-  /** Of your functions. A job runs only in processes of the version that began it. 1 to 1_000_000. Default 1. */
+  /**
+   * The version of your functions. A job runs only in processes of the version that began it. Range: 1 to 1_000_000.
+   * @defaultValue 1
+   */
   readonly version?: number
-  /** Where the files are: `s3(client, { bucket })`. Default: the file system. */
+  /**
+   * The storage that holds the input files.
+   * @defaultValue the file system
+   */
   readonly from?: FileStorage
-  /** Tasks at a time in this process. More than one pays with threads or S3. 0 takes none. 0 to 64. Default 1. */
+  /**
+   * Tasks that this process runs at once. More than 1 helps with threads or S3; with 0 the process runs no tasks. Range: 0
+   * to 64.
+   * @defaultValue 1
+   */
   readonly concurrency?: number
-  /** How long after the death of a process do others take its work? 1_000 to 3_600_000. Default 10_000. */
+  /**
+   * How long after a process crashes other processes take over its tasks and jobs. Range: 1_000 to 3_600_000.
+   * @defaultValue 10_000
+   */
   readonly ttlMs?: number
-  /** A job that has not ended by then fails. 1_000 to 864_000_000. Default 86_400_000 (one day). */
+  /**
+   * A job that has not ended after this time fails. Range: 1_000 to 864_000_000.
+   * @defaultValue 86_400_000
+   */
   readonly timeoutMs?: number
-  /** Then the results and the id of a finished job are removed. 10_000 to 365 days. Default 86_400_000 (one day). */
+  /**
+   * How long the results and the id of a finished job are kept. Range: 10_000 to 365 days.
+   * @defaultValue 86_400_000
+   */
   readonly retainMs?: number
 }
 

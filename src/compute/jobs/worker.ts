@@ -38,7 +38,7 @@ export function taskHandler<Work>(
 
   async function perform(key: string, task: Task, attempt: Attempt): Promise<Ending<unknown>> {
     if (task.attempts > attemptsMax) {
-      const why = task.error ?? 'perhaps it kills its process'
+      const why = task.error ?? 'it may be crashing its process'
       return failed(new UnavailableError(`the task ${key} failed ${attemptsMax} times: ${why}`))
     }
     try {

@@ -7,8 +7,9 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger } from '../../ports/arguments.ts'
 import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { at, indexOfLeast, type Learner, type Step, type Vector } from './learner.ts'
+import { indexOfLeast, type Learner, type Step } from './learner.ts'
 import { featuresMax, fractionOf, groupsMax, type Statistics, termsMax } from './statistics.ts'
+import { at, type Vector } from './vector.ts'
 
 export interface Clusters {
   /** A prediction is an index into these. */
@@ -25,7 +26,10 @@ const tolerance = 1e-3
 
 const kMeansNames = optionNames<{ clusters: number }>({ clusters: true }, { k: 'clusters' })
 
-/** Distances are Euclidean, so give the features comparable scales. @param options `clusters` is 1 to 100, and times the features at most 12_000. */
+/**
+ * k-means clustering. Distances are Euclidean, so give the features comparable scales.
+ * @param options `clusters` is 1 to 100. Clusters times features is at most 12_000.
+ */
 export function kMeans(options: { readonly clusters: number }): Learner<number, Clusters> {
   requireGiven('options of kMeans()', options)
   const { clusters } = options

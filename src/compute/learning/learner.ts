@@ -2,9 +2,9 @@
  * A learner is an algorithm in summation form (Chu et al., "Map-Reduce for Machine Learning on Multicore", 2006). In each round
  * the workers add up terms of their rows, and the coordinator makes the next state from the totals. All of it is pure.
  */
-import type { Statistics } from './statistics.ts'
 
-export type Vector = readonly number[]
+import type { Statistics } from './statistics.ts'
+import { at, type Vector } from './vector.ts'
 
 export interface Learner<Prediction, Parameters = unknown, State = unknown> {
   readonly learner: string
@@ -23,16 +23,6 @@ export interface Step<Parameters, State> {
   readonly parameters?: Parameters
   /** For the next round. Absent: it has converged. */
   readonly state?: State
-}
-
-/** An element that is known to be there. */
-export const at = <Element>(list: readonly Element[], index: number): Element =>
-  list[index] as Element
-
-export function dot(one: Vector, other: Vector): number {
-  let sum = 0
-  for (let index = 0; index < one.length; index++) sum += at(one, index) * at(other, index)
-  return sum
 }
 
 /** The first of those with the least cost. */

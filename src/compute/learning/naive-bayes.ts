@@ -1,8 +1,9 @@
 /**
  * Gaussian naive Bayes in two rounds: the means of each class, then the variances around them.
  */
-import { at, indexOfLeast, type Learner, type Vector } from './learner.ts'
+import { indexOfLeast, type Learner } from './learner.ts'
 import { featuresMax } from './statistics.ts'
+import { at, type Vector } from './vector.ts'
 
 export interface GaussianClass {
   readonly label: string
@@ -53,7 +54,10 @@ const gaussian: Learner<string, Classes, Readonly<Record<string, Vector>>> = {
   },
 }
 
-/** For up to 100 labels of up to 200 characters. Labels times features may be 12_000. */
+/**
+ * A Gaussian naive Bayes classifier for up to 100 labels of up to 200 characters. Labels times features is at most
+ * 12_000.
+ */
 export function naiveBayes(): Learner<string, Classes> {
   return gaussian
 }

@@ -2,7 +2,7 @@
  * The normal equations of weighted least squares: the terms that one row adds to them, and their solution by Cholesky
  * decomposition.
  */
-import { at, dot, type Vector } from './learner.ts'
+import { at, dot, type Vector } from './vector.ts'
 
 export interface Equations {
   /** The lower triangle of a symmetric matrix, by rows. */

@@ -3,9 +3,10 @@
  * centre the features on them, so a large offset, as of a timestamp, costs no precision. There is no learning rate to choose.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { at, dot, type Learner, type Step, type Vector } from './learner.ts'
+import type { Learner, Step } from './learner.ts'
 import { equationsOf, solved, termsOf } from './normal-equations.ts'
 import type { Statistics } from './statistics.ts'
+import { at, dot, type Vector } from './vector.ts'
 
 /** `intercept + weights · features` is the prediction, or in logistic regression the log-odds of `true`. */
 export interface Coefficients {
@@ -109,12 +110,12 @@ function newtonStep(totals: Statistics, state: NewtonState): Step<Coefficients, 
   return { parameters, state: { means, penalties, trial: next, best: { point: trial, loss } } }
 }
 
-/** Takes two rounds. */
+/** Linear regression by least squares. It takes two rounds. */
 export function linearRegression(): Learner<number, Coefficients> {
   return linear
 }
 
-/** Takes about eight rounds, and about twenty where a plane separates the classes. */
+/** Binary logistic regression by Newton's method. It takes about eight rounds, or twenty if the classes are separable. */
 export function logisticRegression(): Learner<boolean, Coefficients> {
   return logistic
 }

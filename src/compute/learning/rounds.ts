@@ -9,9 +9,10 @@ import { inputCounter, type SplitCounts } from '../input/input-counts.ts'
 import { scan } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
 import type { Attempt, RunningJob } from '../jobs/contract.ts'
-import { at, type Learner, type Vector } from './learner.ts'
+import type { ModelData, TrainingOptions } from './contract.ts'
+import type { Learner } from './learner.ts'
 import { type PartialStatistics, statistics } from './statistics.ts'
-import type { ModelData, TrainingOptions } from './training.ts'
+import { at, type Vector } from './vector.ts'
 
 export interface RoundWork {
   readonly split: Split

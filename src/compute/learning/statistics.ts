@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { halfSipHash } from '../../services/hashing/half-sip-hash.ts'
-import { at, type Vector } from './learner.ts'
+import { at, type Vector } from './vector.ts'
 
 type Group = string | number
 
@@ -78,7 +78,7 @@ export function statistics(): Statistics {
     termCount += length - 1
     if (sums.size === groupsMax || termCount > termsMax)
       throw new InvalidArgumentError(
-        `there are more than ${sums.size} different labels; expected at most so many with ${length} features`,
+        `there are more than ${sums.size} different labels; expected at most that number with ${length} features`,
       )
     const zeros = () => Array.from({ length }, () => 0)
     const sum = { count: 0, rounded: zeros(), errors: zeros() }

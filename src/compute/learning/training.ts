@@ -12,36 +12,12 @@ import { requireInteger, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { InputCounts } from '../input/input-counts.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
-import type { JobOptions, Jobs } from '../jobs/contract.ts'
+import type { Jobs } from '../jobs/contract.ts'
 import { jobDefinition } from '../jobs/definition.ts'
 import { jobsPart } from '../jobs/jobs.ts'
-import type { Learner } from './learner.ts'
+import type { ModelData, TrainingOptions } from './contract.ts'
 import { checkedFeatures, type RoundWork, runRounds, sumSplit } from './rounds.ts'
-
-export interface TrainingOptions<Item, Prediction, Parameters = unknown> extends JobOptions<Item> {
-  readonly learner: Learner<Prediction, Parameters>
-  /**
-   * Numbers within ±1e100, equally many for every item: 1 to 1_024, for a regression to 150. What it throws makes a bad record.
-   */
-  readonly features: (item: Item) => readonly number[]
-  /** What is to be learnt; not for clustering. */
-  readonly label?: (item: Item) => Prediction
-  /** Each round reads the whole input. After so many the model is taken as it is. 2 to 1_000. Default 50. */
-  readonly roundsMax?: number
-}
-
-/** What `JSON.stringify` keeps of a model. */
-export interface ModelData<Parameters = unknown> extends InputCounts {
-  readonly learner: string
-  /** The number of features. */
-  readonly dimensions: number
-  readonly parameters: Parameters
-  readonly rounds: number
-  /** `false`: `roundsMax` ended it. */
-  readonly converged: boolean
-}
 
 export interface Model<Item, Prediction, Parameters = unknown> extends ModelData<Parameters> {
   predict(item: Item): Prediction
@@ -70,7 +46,20 @@ const trainingNames = optionNames<TrainingOptions<unknown, unknown>>(
   { epochs: 'roundsMax', maxIterations: 'roundsMax' },
 )
 
-/** Defines a kind of jobs. Opens nothing. @param name 1 to 80 characters. */
+/**
+ * Defines data-parallel training of a model over files, shared among all started processes.
+ *
+ * Each row counts once in each round, even if processes crash. The model equals that of one machine, up to rounding.
+ * @param name 1 to 80 characters.
+ *
+ * @example
+ * const postage = training(node, 'postage', {
+ *   learner: linearRegression(),
+ *   features: (parcel: { kg: number; cents: number }) => [parcel.kg],
+ *   label: (parcel) => parcel.cents,
+ * })
+ * const model = await postage.run(jsonLines('parcels.jsonl'))
+ */
 export function training<Item, Prediction, Parameters>(
   node: HoldfastNode,
   name: string,

@@ -26,17 +26,18 @@ import type { UserFunctions } from './values.ts'
 /** Values and results are JSON: `NaN`, a `bigint` or a `Date` is an error, and is never changed silently. */
 export interface MapReduceOptions<Item, Value, Result> extends JobOptions<Item> {
   /**
-   * What it throws makes a bad record. A URL names a module that exports `map`: then each task has a worker thread, which pays
-   * if a call costs more than copying its record.
+   * Returns the `[key, value]` pairs of a record; a throw makes it a bad record. A URL names a module that exports `map`,
+   * which then runs in a worker thread.
    */
   readonly map: ((item: Item) => Iterable<readonly [key: string, value: Value]>) | URL
-  /** Makes one value of neighbouring ones, before they travel. It runs any number of times, so it must be associative. */
+  /** Merges adjacent values of a key before the shuffle. It runs any number of times, so it must be associative. */
   readonly combine?: (key: string, values: Iterable<NoInfer<Value>>) => NoInfer<Value>
-  /** Without `combine`, the values of one key may have 64 MiB as JSON. */
+  /** Returns the result of a key. Without `combine`, the values of one key are limited to 64 MiB of JSON. */
   readonly reduce: (key: string, values: Iterable<Value>) => Result
   /**
-   * Where pairs and results are kept: `files(folder)` or `s3(client, { bucket })`, the same for all processes. Default:
-   * `.holdfast/shuffle`, for processes of one machine and one working directory.
+   * Stores intermediate pairs and results. All processes must share it; the default works for one machine and one working
+   * directory.
+   * @defaultValue `.holdfast/shuffle`
    */
   readonly shuffle?: ObjectStorage
 }
@@ -74,7 +75,20 @@ const mapReduceNames = optionNames<MapReduceOptions<unknown, unknown, unknown>>(
   { combiner: 'combine', mapper: 'map', reducer: 'reduce' },
 )
 
-/** Defines a kind of jobs. Opens nothing. @param name 1 to 80 characters. */
+/**
+ * Defines a MapReduce batch job over files, shared among all started processes.
+ *
+ * The result equals that of one loop over the files, even if processes crash. Your functions may run more than once, so
+ * they must be synchronous, deterministic and free of side effects.
+ * @param name 1 to 80 characters.
+ *
+ * @example
+ * const revenue = mapReduce(node, 'revenue', {
+ *   map: (sale: { sku: string; cents: number }) => [[sale.sku, sale.cents]],
+ *   reduce: (_sku, cents: Iterable<number>) => [...cents].reduce((total, one) => total + one),
+ * })
+ * for await (const [sku, cents] of await revenue.run(jsonLines('sales-*.jsonl'))) console.log(sku, cents)
+ */
 export function mapReduce<Item, Value, Result>(
   node: HoldfastNode,
   name: string,

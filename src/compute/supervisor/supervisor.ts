@@ -30,12 +30,23 @@ import { type CopyHistory, copyHistory } from './diagnosis.ts'
 import { type Examined, remedyFor, withRemedies } from './remedies.ts'
 
 export interface SupervisorOptions {
+  /** The workloads to supervise. Range: 1 to 100. */
   readonly workloads: readonly Workload[]
-  /** A copy with more restarts in `everyMs` is moved, and if its replacement has as many, quarantined. 0 to 1_000. */
+  /**
+   * A replica with more restarts within `everyMs` is moved. If its replacement does the same, that one is quarantined.
+   * Range: 0 to 1_000.
+   */
   readonly restartsMax: number
-  /** Also the shortest time over which a trend is seen. 1_000 to 86_400_000. */
+  /**
+   * The window in which restarts are counted, and the shortest period over which a trend is detected. Range: 1_000 to
+   * 86_400_000.
+   */
   readonly everyMs: number
-  /** If a larger share of all copies is sick, and more than one, it raises an alert and touches nothing. Default 0.5. */
+  /**
+   * If a larger share of the replicas is unhealthy, and more than one, the supervisor raises an alert and takes no action.
+   * Range: 0 to 1.
+   * @defaultValue 0.5
+   */
   readonly sickShareMax?: number
 }
 
@@ -49,7 +60,16 @@ const supervisorNames = optionNames<SupervisorOptions>({
   sickShareMax: true,
 })
 
-/** Runs from `node.start()` on. @param name 1 to 100 characters. */
+/**
+ * Restarts, moves and quarantines unhealthy replicas. It runs after `node.start()`, in one process at a time.
+ *
+ * It takes no action while more than `sickShareMax` of the replicas are unhealthy.
+ * @param name 1 to 100 characters.
+ *
+ * @example
+ * const web = workload(node, 'web', { command: ['node', 'web.js'], copies: 2, needs: { cpu: 0.5 } })
+ * supervisor(node, 'shop', { workloads: [web], restartsMax: 5, everyMs: 60_000 })
+ */
 export function supervisor(node: HoldfastNode, name: string, options: SupervisorOptions): Running {
   requireNode(node)
   requireText('name of the supervisor', name, 100)

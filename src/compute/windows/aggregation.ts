@@ -34,25 +34,41 @@ import { accumulatorOf, type Summary } from './summary.ts'
 import { checkedWindow, durationMsMax, type Window } from './window.ts'
 
 export interface AggregationOptions<Event, Value, Result> {
-  /** Read from its oldest message on. */
+  /** The source topic, read from its oldest message. */
   readonly from: Topic<Event, never>
-  /** When it happened, not when it came: a `Date`, its milliseconds, or ISO 8601 text with a time zone. */
+  /** Returns the event time: a `Date`, milliseconds since 1970, or an ISO 8601 string with a time zone. */
   readonly at: (event: Event) => Date | string | number
-  /** What belongs together; up to 180 characters. Default: `''` for all. */
+  /**
+   * Returns the grouping key. Each key has its own windows. Range: up to 180 characters.
+   * @defaultValue one key, `''`
+   */
   readonly key?: (event: Event) => string
+  /** Returns the value that goes into the summary. */
   readonly value: (event: Event) => Value
+  /** The aggregate function: `sum`, `count`, `average`, `top`, `distinct` or `quantiles`. */
   readonly summary: Summary<Value, Result>
+  /** The kind of window: `tumbling`, `sliding` or `sessionWindow`. */
   readonly window: Window
-  /** An event counts if it is at most this much older than the newest before it. Results wait as long. Up to 366 days. */
+  /**
+   * Allowed lateness: how far an event may be behind the newest one and still count. Results are delayed by the same time.
+   * Range: 0 to 366 days.
+   */
   readonly lateMaxMs: number
   /**
-   * After this long without any event, event time moves on with the clock, so that the last windows close. Events that are
-   * held up for longer can be late. With `Infinity`, only events close windows. Default 10_000.
+   * Idle timeout: after this time without events, event time advances with the clock. With `Infinity`, only events close
+   * windows. Range: 0 to `Infinity`.
+   * @defaultValue 10_000
    */
   readonly quietMs?: number
-  /** Open windows of all keys. An event that needs one more is rejected. 1 to 10_000_000. Default 1_000_000. */
+  /**
+   * The most open windows over all keys. An event that needs one more is rejected. Range: 1 to 10_000_000.
+   * @defaultValue 1_000_000
+   */
   readonly windowsMax?: number
-  /** How long after the death or pause of its process another takes over. 1_000 to 86_400_000. Default 10_000. */
+  /**
+   * How long after the active process crashes or stalls a standby takes over. Range: 1_000 to 86_400_000.
+   * @defaultValue 10_000
+   */
   readonly ttlMs?: number
 }
 
@@ -109,7 +125,25 @@ const aggregationNames = optionNames<AggregationOptions<unknown, unknown, unknow
   { allowedLateness: 'lateMaxMs', grace: 'lateMaxMs', timestamp: 'at', keyBy: 'key' },
 )
 
-/** Defines an aggregation, with the topics `NAME`, `NAME.late` and `NAME.rejected`. It works from `node.start()` on. */
+/**
+ * Defines a windowed aggregation of a topic by key and event time. It runs after `node.start()`, in one process at a
+ * time.
+ *
+ * Each event is counted once, or goes to the topic `NAME.late` or `NAME.rejected`. Each window has one result in the
+ * topic `NAME`, even if processes crash.
+ * @param name 1 to 70 characters.
+ *
+ * @example
+ * const revenue = aggregation(node, 'revenue', {
+ *   from: topic<{ at: string; cents: number }>(node, 'sales'),
+ *   at: (sale) => sale.at,
+ *   value: (sale) => sale.cents,
+ *   summary: sum(),
+ *   window: tumbling({ sizeMs: 60_000 }),
+ *   lateMaxMs: 5_000,
+ * })
+ * revenue.group('dashboard').consume(({ start, value }) => console.log(start, value), { concurrency: 1 })
+ */
 export function aggregation<Event, Value, Result>(
   node: HoldfastNode,
   name: string,

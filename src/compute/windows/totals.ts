@@ -38,6 +38,7 @@ function rounded(parts: Expansion): number {
   return total
 }
 
+/** Counts the events of a window. */
 export function count(): Summary<unknown, number> {
   const plus = (one: number, other: number): number => one + other
   return summaryOf({
@@ -50,6 +51,7 @@ export function count(): Summary<unknown, number> {
   })
 }
 
+/** Adds the values of a window. The sum is rounded once, so it does not depend on the order of the events. */
 export function sum(): Summary<number, number> {
   return summaryOf<number, Expansion, number>({
     name: 'sum',
@@ -61,6 +63,7 @@ export function sum(): Summary<number, number> {
   })
 }
 
+/** The arithmetic mean of the values of a window. */
 export function average(): Summary<number, number> {
   return summaryOf<number, [count: number, sum: Expansion], number>({
     name: 'average',

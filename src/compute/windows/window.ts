@@ -36,7 +36,7 @@ const slidingNames = optionNames<TumblingOptions & { everyMs: number }>(
 
 const sessionNames = optionNames<{ gapMs: number }>({ gapMs: true })
 
-/** Windows that follow each other: an event is in one. */
+/** Fixed windows that do not overlap: each event is in exactly one. */
 export function tumbling(options: TumblingOptions): Window {
   requireGiven('options of tumbling', options)
   return keepUnknownOptions(
@@ -47,7 +47,10 @@ export function tumbling(options: TumblingOptions): Window {
   )
 }
 
-/** Windows that overlap. One begins `everyMs`, which is from a thousandth of `sizeMs` to `sizeMs`. */
+/**
+ * Fixed windows that overlap (hopping windows). One starts every `everyMs`, which ranges from `sizeMs / 1000` to
+ * `sizeMs`.
+ */
 export function sliding(options: TumblingOptions & { readonly everyMs: number }): Window {
   requireGiven('options of sliding', options)
   return keepUnknownOptions(

@@ -16,39 +16,55 @@ import {
 } from '../../ports/arguments.ts'
 
 export interface Resources {
-  /** Cores, 0 to 10_000, counted in thousandths. */
+  /** CPU cores, counted in thousandths. Range: 0 to 10_000. */
   readonly cpu?: number
-  /** Mebibytes, 0 to 100_000_000. */
+  /** Memory in MiB. Range: 0 to 100_000_000. */
   readonly memoryMb?: number
-  /** At most 20. An agent must have each label that a workload needs, with the same value. */
+  /**
+   * An agent must have every label that a workload needs, with the same value. Range: 20 labels; keys and values of 1 to
+   * 63 characters.
+   */
   readonly labels?: Readonly<Record<string, string>>
 }
 
 /** Any answer means alive, and one below 400 means ready. So a 503 for a missing database restarts nothing. */
 export interface HealthCheck {
-  /** Asked by HTTP at 127.0.0.1 and the `PORT` in the environment of the copy. */
+  /**
+   * Requested over HTTP at 127.0.0.1 and the `PORT` in the replica's environment. Range: up to 200 characters, starting
+   * with `/`.
+   */
   readonly path: string
-  /** Also how long an answer may take. 100 to 3_600_000. */
+  /** The interval between checks, and the timeout of each. Range: 100 to 3_600_000. */
   readonly everyMs: number
-  /** How long may the first answer take after the start? 0 to 3_600_000. Default 60_000. */
+  /**
+   * How long a new replica may take to answer for the first time. Range: 0 to 3_600_000.
+   * @defaultValue 60_000
+   */
   readonly startMs?: number
 }
 
 export interface CopyOptions {
-  /** The program and its arguments, at most 2_000 characters together. No shell reads them. */
+  /** The program and its arguments. No shell interprets them. Range: 1 to 100 words, 2_000 characters in all. */
   readonly command: readonly string[]
-  /** Reserved on an agent, not enforced. Default: nothing. */
+  /** The resources that each replica reserves on its agent. They are not enforced. */
   readonly needs?: Resources
-  /** Without it a copy is ready when it has lived for a second. */
+  /** An HTTP health check. Without one, a replica is ready after running for one second. */
   readonly health?: HealthCheck
-  /** Without room it preempts copies of a lower priority. -1_000_000 to 1_000_000. Default 0. */
+  /**
+   * When capacity is short, replicas of a lower priority are preempted. Range: -1_000_000 to 1_000_000.
+   * @defaultValue 0
+   */
   readonly priority?: number
   /**
-   * `true`: a copy is dead before its replacement starts, so it dies when its agent loses the store. `false`, the default:
-   * it runs on, and there may be too many for a while.
+   * With `true`, a replica is dead before its replacement starts, so it is killed when its agent cannot reach the store.
+   * With `false` it keeps running, and there may be extra replicas for a while.
+   * @defaultValue `false`
    */
   readonly fence?: boolean
-  /** From SIGTERM to SIGKILL. 0 to 86_400_000. Default 10_000. */
+  /**
+   * The grace period between SIGTERM and SIGKILL. Range: 0 to 86_400_000.
+   * @defaultValue 10_000
+   */
   readonly drainMs?: number
 }
 

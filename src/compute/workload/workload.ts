@@ -33,7 +33,7 @@ import {
 import { endQuarantine, publishStatus, readStatus, type WorkloadStatus } from './status.ts'
 
 export interface WorkloadOptions extends CopyOptions {
-  /** 0 to 1_000. It undoes `scale` and the autoscaler only when you change it. */
+  /** The number of replicas. It overrides `scale()` and the autoscaler only when you change it. Range: 0 to 1_000. */
   readonly copies: number
 }
 
@@ -97,7 +97,16 @@ export function requireWorkload(subject: string, given: Workload): WorkloadInter
   )
 }
 
-/** `node.start()` stores the definition. If it differs from the stored one, the copies are replaced one by one. */
+/**
+ * Defines replicas of a program, which agents run on their machines and restart when they exit.
+ *
+ * `node.start()` stores the definition. If it differs from the stored one, the replicas are replaced one by one.
+ * @param name 1 to 50 lower-case letters, digits and inner hyphens.
+ *
+ * @example
+ * const web = workload(node, 'web', { command: ['node', 'web.js'], copies: 2, needs: { cpu: 0.5 } })
+ * await web.scale(4)
+ */
 export function workload(node: HoldfastNode, name: string, options: WorkloadOptions): Workload {
   requireNode(node)
   const expected = '1 to 50 lower-case letters, digits and inner hyphens'

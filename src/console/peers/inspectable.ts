@@ -28,11 +28,20 @@ import { type PeerDirectory, peerDirectory } from './peer-directory.ts'
 import { type PeerEntry, peerKeys, peerLimits, peerPrefix, peerService } from './peer-protocol.ts'
 
 export interface InspectableOptions {
-  /** The same in all processes: 32 to 1_000 random characters. Required beyond loopback. */
+  /**
+   * The pre-shared key, the same in all processes. Required for any address but loopback. Range: 32 to 1_000 random
+   * characters.
+   */
   readonly secret?: string | undefined
-  /** Default: any free port; on the node's host with `secret`, else on loopback. */
+  /**
+   * The address of the inspection port.
+   * @defaultValue a free port: on the node's host with `secret`, otherwise on loopback
+   */
   readonly listen?: string
-  /** The address that others are told. Default: that port, on the host that the node advertises. */
+  /**
+   * The address that other processes connect to.
+   * @defaultValue that port on the host that the node advertises
+   */
   readonly advertise?: string
 }
 
@@ -47,7 +56,13 @@ const ttlMs = 10_000
 const leaveMsMax = 2_000
 const names = optionNames<InspectableOptions>({ secret: true, listen: true, advertise: true })
 
-/** Works from `node.start()` on. */
+/**
+ * Makes this process visible to `dashboard()` and `profile()` in other processes of the namespace. After `node.start()`
+ * it listens on a port of its own, with TLS and a pre-shared key.
+ *
+ * @example
+ * inspectable(node, { secret: process.env.CONSOLE_SECRET })
+ */
 export function inspectable(node: HoldfastNode, options: InspectableOptions = {}): Running {
   requireNode(node)
   const settings = settingsOf(node, options)
@@ -69,7 +84,7 @@ function settingsOf({ endpoint }: HoldfastNode, options: InspectableOptions): Se
     secret !== undefined &&
     (typeof secret !== 'string' || secret.length < 32 || secret.length > 1_000)
   ) {
-    const found = typeof secret === 'string' ? `has ${secret.length} characters` : 'is no text'
+    const found = typeof secret === 'string' ? `has ${secret.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
       `secret of inspectable() ${found}; expected 32 to 1000 random characters`,
     )

@@ -93,7 +93,7 @@ const changing: Commands = {
       if (input.value === undefined)
         throw new InvalidArgumentError('value is absent; expected JSON')
       if (JSON.stringify(present) === JSON.stringify(input.expected)) return input.value
-      throw refuse('somebody else has changed it meanwhile; nothing was saved')
+      throw refuse('another operator or process has changed it meanwhile; nothing was saved')
     }),
 }
 

@@ -16,8 +16,8 @@ import { type LiveViews, liveViews } from './live-views.ts'
 
 export interface DashboardOptions {
   /**
-   * Asked for every request, and every 10 s for an open page. `true`: may look and act. `'view'`: may look, but not at
-   * bodies, inputs, configuration and heaps. Anything else: 403.
+   * Authorizes each request, and an open page every 10 seconds. `true` grants view and act access. `'view'` grants
+   * read-only access without message bodies, inputs, configuration values, logs and profiles. Any other result gives 403.
    */
   readonly allow: (request: Request) => boolean | 'view' | Promise<boolean | 'view'>
 }
@@ -26,7 +26,14 @@ export interface DashboardOptions {
 const idleMs = 3_600_000
 const names = optionNames<DashboardOptions>({ allow: true })
 
-/** Shows this process and all of its namespace that have called `inspectable(node)`. */
+/**
+ * Returns a fetch handler that serves the console under any path. It shows every process of the namespace that has
+ * called `inspectable(node)`. It has no login: `allow` authorizes each request.
+ *
+ * @example
+ * declare function isOperator(request: Request): Promise<boolean>
+ * const handle = dashboard(node, { allow: isOperator })
+ */
 export function dashboard(
   node: HoldfastNode,
   options: DashboardOptions,

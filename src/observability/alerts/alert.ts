@@ -26,18 +26,31 @@ import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
 import { type AlertReceiver, notifications } from './notifications.ts'
 
 export interface AlertOptions {
-  /** Reads the value. A throw, no finite number, or no answer within 10 s counts as too high. */
+  /** Reads the value. A throw, a result that is not a finite number, or no answer within 10 seconds counts as too high. */
   readonly when: () => number | Promise<number>
-  /** A value greater than this is too high. */
+  /** The threshold. A greater value is too high. */
   readonly above: number
-  /** How long every reading must be too high. 0 (the first one raises) to 86_400_000. */
+  /**
+   * How long every reading must be too high before the alert is raised. With 0, the first one raises it. Range: 0 to
+   * 86_400_000.
+   */
   readonly forMs: number
-  /** A raised alert clears at this value or below. At most `above`. Default: a tenth below `above`. */
+  /**
+   * A raised alert clears at or below this value. Range: at most `above`.
+   * @defaultValue 10% below `above`
+   */
   readonly clearAt?: number
-  /** How long every reading must be that low. 0 to 86_400_000. Default: `forMs`. */
+  /**
+   * How long every reading must be that low before the alert clears. Range: 0 to 86_400_000.
+   * @defaultValue `forMs`
+   */
   readonly clearForMs?: number
-  /** The pause between two readings. 10 to 86_400_000. Default: a quarter of `forMs`, within 1 to 15 s. */
+  /**
+   * The interval between readings. Range: 10 to 86_400_000.
+   * @defaultValue a quarter of `forMs`, within 1 to 15 seconds
+   */
   readonly everyMs?: number
+  /** The webhook that delivers each change, and the URL that receives it. */
   readonly notify?: AlertReceiver
 }
 
@@ -83,7 +96,17 @@ const alertNames = optionNames<AlertOptions>(
 
 const notifyNames = optionNames<AlertReceiver>({ webhook: true, to: true }, { url: 'to' })
 
-/** Defines an alert. It reads from `node.start()` on. */
+/**
+ * Defines a threshold alert with hysteresis. It polls `when` after `node.start()`, and reports once when it is raised
+ * and once when it clears.
+ *
+ * Its state is in memory, and each process that defines it notifies separately.
+ * @param name 1 to 200 characters.
+ *
+ * @example
+ * const orders = queue(node, 'orders')
+ * alert(node, 'orders-wait', { when: async () => (await orders.stats()).oldestMs, above: 60_000, forMs: 120_000 })
+ */
 export function alert(node: HoldfastNode, name: string, options: AlertOptions): Running {
   requireNode(node)
   requireText('name of the alert', name, 200)

@@ -36,7 +36,13 @@ function slidingSum({ runtime }: HoldfastNode, windowMs: number): SlidingSum {
   }
 }
 
-/** For `when`: how often this node has had the event within the last `windowMs` (1 s to 30 days). */
+/**
+ * A value for `alert()`: how often this node emitted an event of `node.on()` within the last `windowMs` (1 second to 30
+ * days).
+ *
+ * @example
+ * alert(node, 'lost-leases', { when: eventCount(node, 'leaseLost', { windowMs: 60_000 }), above: 3, forMs: 0 })
+ */
 export function eventCount(
   node: HoldfastNode,
   event: keyof Events,
@@ -55,17 +61,24 @@ export interface RequestCounts {
 }
 
 export interface BurnRateOptions {
-  /** Two counters that only grow. If one falls, both count as restarted from 0. */
+  /** Returns the cumulative counters `{ total, failed }`. If one decreases, both are taken as restarted from 0. */
   readonly read: () => RequestCounts | Promise<RequestCounts>
-  /** The error budget: 0.001 for an objective of 99.9 %. */
+  /** The error budget: 0.001 for an objective of 99.9%. Range: 1e-9 to 1. */
   readonly failureShareMax: number
-  /** 1 s to 30 days. */
+  /** The long window. The short window is a twelfth of it. Range: 1 second to 30 days. */
   readonly windowMs: number
 }
 
 /**
- * For `when`: how many times faster than allowed requests fail. It is the lower of two rates, over `windowMs` and over its
- * last twelfth: the long one ignores a short burst, and the short one lets the alert clear soon after a repair.
+ * A value for `alert()`: the rate at which an error budget is spent, where 1 is exactly the budget.
+ *
+ * It is the lower of the rates over `windowMs` and over its last twelfth, so it ignores a short burst and falls soon
+ * after a fix.
+ *
+ * @example
+ * const checkouts = { total: 0, failed: 0 }
+ * const when = burnRate(node, { read: () => checkouts, failureShareMax: 0.001, windowMs: 3_600_000 })
+ * alert(node, 'checkout-fails', { when, above: 14.4, forMs: 120_000 })
  */
 export function burnRate(node: HoldfastNode, options: BurnRateOptions): () => Promise<number> {
   requireNode(node)

@@ -7,7 +7,7 @@ const mapReduce: Section = {
   jobEnded: info('{name}: the job {id} ended[ after {tookMs}][, with {records} records]'),
   jobFailed: error('{name}: the job {id} failed[: {error}]; run it again under a new id'),
   jobProgressFailed: warn('{name}: the progress of the job {id} could not be written[: {error}]'),
-  jobResumed: info('{name}: the job {id} goes on here, from its finished tasks'),
+  jobResumed: info('{name}: the job {id} resumes in this process, from its finished tasks'),
   recordsSkipped: warn(
     '{name}: the job {id} skipped {skipped} of its records[; the first is {file}:{line}][: {reason}]',
   ),
@@ -19,7 +19,7 @@ const mapReduce: Section = {
 
 const windows: Section = {
   aggregationFailed: warn(
-    '{aggregation} has stopped[: {error}]; it goes on from its last snapshot[ in {retryMs} ms]',
+    '{aggregation} has stopped[: {error}]; it resumes from its last snapshot[ in {retryMs} ms]',
   ),
   eventsCameLate: warn(
     '{aggregation}: {count} events came after their window had closed; they are in its `late`',
@@ -32,17 +32,19 @@ const windows: Section = {
 const workloads: Section = {
   copyPlaced: info('{name}: {copy} is placed on {agent}'),
   copyRetired: info('{name}: {copy} on {agent} drains[: {reason}]'),
-  copyExited: warn('{name}: {copy} has ended[ ({how})]; it starts again'),
-  copyLost: warn('{name}: {copy} is gone with {agent}; another is placed'),
+  copyExited: warn('{name}: {copy} exited[ ({how})]; it is restarted'),
+  copyLost: warn('{name}: {copy} was lost with {agent}; a replacement is placed'),
   copyRefused: error('{name}: {agent} does not run {copy}[: {reason}]'),
-  agentLost: warn('the agent {name} has lost its lease, and is given up'),
-  placementDelayed: warn('{name}: a copy waits for a place[: {reason}]'),
-  controllerDelayed: warn('the {kind} {name} could not finish a round[: {error}]; tried again'),
-  workloadScaled: info('{workload} goes from {from} to {to} copies[: {reason}]'),
-  measurementMissed: warn('{name}: {load} has no measurement[: {error}]; nothing shrinks'),
+  agentLost: warn('the agent {name} lost its lease; its copies are placed elsewhere'),
+  placementDelayed: warn('{name}: a copy cannot be placed yet[: {reason}]'),
+  controllerDelayed: warn('the {kind} {name} could not finish a round[: {error}]; it is retried'),
+  workloadScaled: info('{workload} is scaled from {from} to {to} copies[: {reason}]'),
+  measurementMissed: warn(
+    '{name}: {load} has no measurement[: {error}]; scaling down is suspended',
+  ),
   measurementResumed: recovery('{name}: {load} has a measurement again'),
   copyRestarted: warn('{name}: {copy} on {agent} is restarted[: {reason}]'),
-  copyMoved: warn('{name}: {copy} on {agent} keeps dying, and is replaced[: {reason}]'),
+  copyMoved: warn('{name}: {copy} on {agent} is in a crash loop and is replaced[: {reason}]'),
   copyRecovered: info('{name}: the replacement {copy} runs steadily on {agent}'),
   failurePredicted: warn('{name}: {copy} on {agent} is replaced before it fails[: {reason}]'),
   workloadQuarantined: error('{name}: {copy} is quarantined until an operator acts[: {reason}]'),

@@ -57,8 +57,10 @@ export const node: Section = {
 export const alerts: Section = {
   alertRaised: error('the alert {name} is raised[: {value} is above {above}][: {error}]'),
   alertCleared: recovery('the alert {name} is cleared[ at {value}]'),
-  alertNotificationDelayed: warn('{name}: the webhook has to wait[: {error}]; it is sent again'),
-  alertNotificationDropped: error('{name}: a webhook of this alert is given up[: {error}]'),
+  alertNotificationDelayed: warn(
+    '{name}: the notification could not be stored[: {error}]; it is retried',
+  ),
+  alertNotificationDropped: error('{name}: a notification of this alert was dropped[: {error}]'),
   consoleAccessFailed: warn('allow of dashboard() threw[: {error}]; an open page was disconnected'),
   inspectorOpened: warn('an operator opened an inspector session[ for {forMs}]'),
   inspectorUsed: warn('the inspector runs[ at {file}:{line}][: {expression}]'),

@@ -1,12 +1,13 @@
 /**
  * The command `logs/<name>/find`: one page of lines for the console, and the counts of the last half hour.
  */
+
+import type { Page } from '../../ports/node.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { Command } from '../observer.ts'
 import { minuteMs } from './chunk.ts'
 import type { LogStats } from './collector.ts'
-import type { LevelCounts } from './line-search.ts'
-import type { LogFilter, LogLine, Logs } from './logs.ts'
+import type { LevelCounts, LogFilter, LogLine } from './line-search.ts'
 
 export interface FoundLogs extends LogStats {
   readonly lines: readonly (Omit<LogLine, 'at'> & { readonly atMs: number })[]
@@ -18,7 +19,9 @@ export interface FoundLogs extends LogStats {
   readonly retainMs: number
 }
 
-interface Source extends Pick<Logs, 'find' | 'stats'> {
+interface Source {
+  find(text: string, options?: LogFilter & Page): AsyncIterable<LogLine>
+  stats(): LogStats
   readonly retainMs: number
   readonly clock: Clock
   byMinute(text: string, filter: LogFilter): Promise<ReadonlyMap<number, LevelCounts>>

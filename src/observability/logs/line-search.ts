@@ -1,6 +1,7 @@
 /**
  * Log search: the index names the chunks that may match, and their lines are filtered and merged by time here.
  */
+import type { Waiting } from '../../ports/node.ts'
 import { type ChunkSummary, linesOfChunk, minuteMs, type StoredLine, timeOfId } from './chunk.ts'
 import type { ChunkQuery, ChunkStore } from './chunk-store.ts'
 import { type LogLevel, levels, processOf } from './line-parser.ts'
@@ -80,4 +81,31 @@ export async function countLines(
     }
   }
   return minutes
+}
+
+export interface LogLine {
+  /** For `after`. */
+  readonly id: string
+  /** The line's own time; without one, that of its neighbour or of its collection. */
+  readonly at: Date
+  readonly level: LogLevel
+  /** The message of a JSON line, or else `raw`. */
+  readonly text: string
+  readonly raw: string
+  readonly trace: string | undefined
+  /** The name of the file without folder and extension. */
+  readonly process: string
+  readonly machine: string
+  readonly file: string
+  /** In bytes from the start of the file. */
+  readonly position: number
+}
+
+export interface LogFilter extends Waiting {
+  readonly since?: Date | undefined
+  /** Exactly this one. */
+  readonly level?: LogLevel | undefined
+  /** 32 hex digits. */
+  readonly trace?: string | undefined
+  readonly process?: string | undefined
 }

@@ -29,48 +29,32 @@ import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
 import { type ChunkStore, chunkStore, inTime } from './chunk-store.ts'
 import { collector, type LogStats } from './collector.ts'
 import { findCommand } from './find-command.ts'
-import { type LogLevel, levels, parseLine, processOf } from './line-parser.ts'
+import { levels, parseLine, processOf } from './line-parser.ts'
+import type { LogFilter, LogLine } from './line-search.ts'
 import { countLines, findLines, type LineQuery } from './line-search.ts'
 import { type OtlpTarget, otlpExporter, requireOtlpTarget } from './otlp-exporter.ts'
 
 export interface LogsOptions {
-  /** Up to 100 paths; `*` stands for any characters but `/`. Their rotated files are read, too. Empty: only search. */
+  /**
+   * The files to follow, with their rotated files. `*` matches any characters except `/`. With an empty list the process
+   * only searches. Range: 0 to 100 patterns.
+   */
   readonly files: readonly string[]
-  /** One minute to ten years. Older lines are not found, and collectors delete them within an hour. */
+  /** Retention. Older lines are not found, and collectors delete them within an hour. Range: 1 minute to 3_650 days. */
   readonly retainMs: number
-  /** Between two looks at the files. 10 to 60_000. Default 500. */
+  /**
+   * The interval at which the files are polled. Range: 10 to 60_000.
+   * @defaultValue 500
+   */
   readonly everyMs?: number
-  /** Whose checkpoints these are. Default: the host name. Set it where files outlive that name, as on a container's volume. */
+  /**
+   * The name under which checkpoints are stored. Set it if the files outlive the host name, as on a container's volume.
+   * Range: 1 to 253 characters.
+   * @defaultValue the host name
+   */
   readonly machine?: string | undefined
-  /** Sends the lines there instead of storing them. */
+  /** Exports the lines to this OTLP/HTTP endpoint instead of storing them. */
   readonly otlp?: OtlpTarget | undefined
-}
-
-export interface LogLine {
-  /** For `after`. */
-  readonly id: string
-  /** The line's own time; without one, that of its neighbour or of its collection. */
-  readonly at: Date
-  readonly level: LogLevel
-  /** The message of a JSON line, or else `raw`. */
-  readonly text: string
-  readonly raw: string
-  readonly trace: string | undefined
-  /** The name of the file without folder and extension. */
-  readonly process: string
-  readonly machine: string
-  readonly file: string
-  /** In bytes from the start of the file. */
-  readonly position: number
-}
-
-export interface LogFilter extends Waiting {
-  readonly since?: Date | undefined
-  /** Exactly this one. */
-  readonly level?: LogLevel | undefined
-  /** 32 hex digits. */
-  readonly trace?: string | undefined
-  readonly process?: string | undefined
 }
 
 export interface Logs extends Running {
@@ -100,7 +84,18 @@ const flushNames = optionNames<NonNullable<Parameters<Logs['flush']>[0]>>({
   signal: true,
 })
 
-/** Defines a log collection. It reads from `node.start()` or the first `flush()` on. @param name 1 to 50 characters. @experimental */
+/**
+ * Collects the log files of this machine and searches those of all machines. Collection begins at `node.start()` or the
+ * first `flush()`.
+ *
+ * Each complete line is stored once, in the order of its file, across crashes and log rotation.
+ * @param name 1 to 50 characters.
+ * @experimental
+ *
+ * @example
+ * const shopLogs = logs(node, 'shop', { files: ['logs/*.log'], retainMs: 30 * 86_400_000 })
+ * for await (const line of shopLogs.find('timeout', { level: 'error', limit: 100 })) console.log(line.text)
+ */
 export function logs(node: HoldfastNode, name: string, options: LogsOptions): Logs {
   requireNode(node)
   requireText('name of the logs', name, 50)

@@ -9,14 +9,18 @@ import { isTaken, type PrometheusRegistry, prefix, register, type Sample } from 
 import { type Series, SeriesTable, snakeCase } from './series.ts'
 
 export interface PrometheusOptions {
-  /** Label sets of one metric; further ones share `{overflow="true"}`. 1 to 100_000. Default 1_000. */
+  /**
+   * The cardinality limit of one metric. Further label sets are added to `{overflow="true"}`. Range: 1 to 100_000.
+   * @defaultValue 1_000
+   */
   readonly seriesMax?: number
   /**
-   * Upper bounds of histograms, rising, in the unit of their name: `{ rpcCallMs: [50, 300] }`. Default: 21 that double, from
-   * 0.25 ms, 64 bytes or 1, between which a quantile is right within a factor of two.
+   * The upper bounds of histograms, by name and in the unit of the name: `{ rpcCallMs: [50, 300] }`. Range: 1 to 100
+   * rising bounds each.
+   * @defaultValue 21 doubling bounds from 0.25 ms, 64 bytes or 1
    */
   readonly buckets?: Readonly<Record<string, readonly number[]>>
-  /** The id of the trace that runs now, for exemplars. They show in a registry for OpenMetrics. */
+  /** Returns the id of the active trace. It becomes an exemplar if the registry writes OpenMetrics. */
   readonly traceId?: () => string | undefined
 }
 

@@ -11,7 +11,14 @@ export interface Metric {
   record(value: number, labels?: Labels): void
 }
 
-/** The unit is last in the name: in Prometheus `pricingMs` is `holdfast_pricing_seconds`. */
+/**
+ * Defines a counter or histogram of your own, which goes to the node's observers. End the name with its unit: in
+ * Prometheus, `pricingMs` becomes `holdfast_pricing_seconds`.
+ *
+ * @example
+ * metric(node, 'couponsUsed').add(1, { kind: 'spring' })
+ * metric(node, 'pricingMs').record(12)
+ */
 export function metric(node: HoldfastNode, name: string): Metric {
   requireNode(node)
   requireText('name of the metric', name, 200)

@@ -21,7 +21,10 @@ import { type MetricsObserver, metricsObserver } from './metrics-observer.ts'
 import { processMetrics } from './process-metrics.ts'
 import { isTaken, type PrometheusRegistry } from './registry.ts'
 
-/** `observe: [prometheus(registry)]`. Call it once for a registry; several nodes can share the result. */
+/**
+ * An observer that registers Holdfast's metrics in your Prometheus registry: `observe: [prometheus(registry)]`. Call it
+ * once for each registry; several nodes can share the result.
+ */
 export function prometheus(
   registry: PrometheusRegistry,
   options: PrometheusOptions = {},

@@ -20,7 +20,13 @@ interface Session {
 const sessionMs = 600_000
 const expressionLengthMax = 10_000
 
-/** Lets those who may act run code in this process. Without this call, nobody can. */
+/**
+ * Lets console users with act access evaluate code in this process, with all its privileges. The inspector is off
+ * without this call.
+ *
+ * @example
+ * if (process.env.INSPECTOR === 'on') allowInspector(node)
+ */
 export function allowInspector(node: HoldfastNode): Running {
   requireNode(node)
   return node.part('inspector', 'inspector', {}, () => inspectorPart(node))

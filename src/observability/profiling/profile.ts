@@ -10,9 +10,15 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { CallTree, ProfileKind } from './call-tree.ts'
 
 export interface ProfileOptions extends Waiting {
-  /** `cpu`: where the main thread is while it is not idle. `heap`: what is allocated meanwhile and still alive at the end. */
+  /**
+   * `cpu` samples the main thread while it is not idle. `heap` samples what is allocated during the recording and still
+   * alive at its end. Range: `cpu` or `heap`.
+   */
   readonly kind: ProfileKind
-  /** 10 to 300_000. Default 10_000. */
+  /**
+   * The duration of the recording. Range: 10 to 300_000.
+   * @defaultValue 10_000
+   */
   readonly forMs?: number
 }
 
@@ -31,9 +37,13 @@ export function durationOf(options: Pick<ProfileOptions, 'forMs'>): number {
 }
 
 /**
- * Profiles this process, or another of the namespace if both have called `inspectable(node)`.
- * @throws {UnavailableError} no such process can be reached.
- * @throws {LimitExceededError} it records a profile of this kind already.
+ * Records a CPU or heap profile and returns it as a gzipped pprof file. To profile another process of the namespace,
+ * both must have called `inspectable(node)`.
+ * @throws {UnavailableError} if the process cannot be reached.
+ * @throws {LimitExceededError} if it is already recording a profile of this kind.
+ *
+ * @example
+ * const pprof = await profile(node, 'order-1', { kind: 'cpu', forMs: 10_000 })
  */
 export async function profile(
   node: HoldfastNode,

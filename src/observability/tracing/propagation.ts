@@ -12,7 +12,7 @@ export type TraceHeaders = { readonly traceparent?: string; readonly tracestate?
 /** A span, the headers of a message, or a stored record. */
 type Carrier = Partial<Pick<Span, 'traceparent' | 'tracestate'>>
 
-/** @returns `undefined` while nobody traces. */
+/** @returns `undefined` when tracing is off. */
 export function traceHeaders({ traceparent, tracestate }: Carrier): TraceHeaders | undefined {
   if (traceparent === undefined) return undefined
   return tracestate === undefined ? { traceparent } : { traceparent, tracestate }

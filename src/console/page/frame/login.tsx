@@ -15,9 +15,10 @@ export function Login(): JSX.Element {
   }
   return (
     <form class="panel login" onSubmit={(event) => void send(event)}>
-      <h1>This console wants its token</h1>
+      <h1>This console requires a token</h1>
       <p class="q">
-        Who started the system has it: “holdfast up” printed it, or took it from HOLDFAST_TOKEN.
+        Ask the person who started the system: “holdfast up” printed it, or took it from
+        HOLDFAST_TOKEN.
       </p>
       <label>
         Token

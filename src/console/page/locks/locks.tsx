@@ -24,7 +24,7 @@ export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
   return (
     <>
       <Head
-        title={refused ? 'Nobody leads the cluster: locks are refused' : 'Locks and leaders'}
+        title={refused ? 'The cluster has no leader: locks are refused' : 'Locks and leaders'}
         say="A larger token always means a later holder."
       >
         <Search label="Name or holder" text={search} change={setSearch} />
@@ -125,7 +125,7 @@ function Held(props: { readonly locks: readonly HeldLock[]; readonly nowMs: numb
         </tbody>
       </table>
       <p class="more">
-        “ends in”: how long after its holder dies somebody else may take over. A living holder
+        “ends in”: how long after its holder dies another process may take over. A living holder
         renews it.
       </p>
     </>

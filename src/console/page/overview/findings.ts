@@ -71,7 +71,7 @@ function cluster(view: ConsoleView): readonly Finding[] {
     {
       tone: found.spare < 0 ? 'bad' : 'warn',
       hurt: ['0', 'leaders'],
-      title: 'Nobody leads the cluster: locks are refused',
+      title: 'The cluster has no leader: locks are refused',
       why,
       at: ['locks'],
     },
@@ -112,7 +112,7 @@ function process(each: Process, nowMs: number): readonly Finding[] {
     return finding(
       'warn',
       `${instance} is paused`,
-      `Somebody paused it; it has not answered${silent}. Its callers wait until it is resumed.`,
+      `An operator paused it; it has not answered${silent}. Its callers wait until it is resumed.`,
     )
   }
   if (shown === 'silent') {
@@ -160,7 +160,7 @@ function breakers(view: ConsoleView): readonly Finding[] {
       tone: 'warn',
       hurt: [whole(openAt.length), 'open'],
       title: `The breaker of ${name} is open`,
-      why: `Calls are refused at ${openAt.join(', ')} until trial calls succeed.`,
+      why: `Calls are refused at ${openAt.join(', ')} until probe calls succeed.`,
       at: ['services'],
     }))
 }
@@ -264,7 +264,7 @@ function queues(view: ConsoleView): readonly Finding[] {
         tone: 'warn',
         hurt: [whole(dead), 'dead'],
         title: `${counted(dead, 'dead letter')} in ${name}`,
-        why: 'Their attempts are used up, or a consumer refused them. Nobody tries them again.',
+        why: 'Their attempts are used up, or a consumer refused them. They are not retried.',
         at: ['queues', name],
       })
     }

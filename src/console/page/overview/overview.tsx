@@ -75,7 +75,7 @@ function Needs(props: {
   const shown = props.findings.slice(0, shownMax)
   const rest = props.findings.length - shown.length
   return (
-    <Panel id="needs" title="Needs you, what hurts most first">
+    <Panel id="needs" title="Needs attention, most severe first">
       <ol class="needs">
         {shown.map(({ tone, hurt: [number, of], title, why, at: [page, id] }) => (
           <li key={title} data-finding={title}>
@@ -115,7 +115,7 @@ function Needs(props: {
 function Must({ view }: { readonly view: ConsoleView }): JSX.Element | null {
   const found = checksOf(view)
   if (found === undefined) return null
-  const aside = found.old ? `nobody checks since ${clock(found.atMs)}` : 'checked all the time'
+  const aside = found.old ? `not checked since ${clock(found.atMs)}` : 'checked all the time'
   return (
     <Panel id="must" title="Must always hold" aside={aside}>
       <ul class={`must ${found.old ? 'old' : ''}`}>

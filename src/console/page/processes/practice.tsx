@@ -24,8 +24,8 @@ export function PracticeNote(): JSX.Element | null {
     <div class="note bad" role="status">
       <Icon name="bad" />
       <div>
-        <b>Practice is on until {clock(untilMs.value, false)}.</b> You can hurt the running system
-        under Processes.
+        <b>Practice is on until {clock(untilMs.value, false)}.</b> You can inject failures under
+        Processes.
       </div>
     </div>
   )
@@ -45,7 +45,7 @@ export function Practice(props: {
       !on &&
       (await ask({
         title: `Turn on practice failures in ${name}?`,
-        say: 'For 15 minutes, this page can kill and pause processes. Customers may notice. Do it when somebody watches.',
+        say: 'For 15 minutes, this page can kill and pause processes. Customers may notice. Do it only while you monitor the system.',
         verb: 'Turn practice on',
         word: name,
         hard: true,
@@ -101,7 +101,7 @@ function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
   const kill = async (): Promise<void> => {
     const yes = await ask({
       title: `Kill ${instance}?`,
-      say: `${instance} ends at once. Calls that it has in hand fail, and are tried elsewhere. It is started again within seconds.`,
+      say: `${instance} ends at once. Calls that it has in flight fail, and are tried elsewhere. It is started again within seconds.`,
       verb: 'Kill',
       hard: true,
     })
@@ -110,7 +110,7 @@ function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
   const pause = async (): Promise<void> => {
     const yes = await ask({
       title: `Pause ${instance}?`,
-      say: `${instance} stands still, as in a long garbage collection, until somebody resumes it. Its locks end and go to others.`,
+      say: `${instance} stands still, as in a long garbage collection, until an operator resumes it. Its locks end and go to others.`,
       verb: 'Pause',
       hard: true,
     })

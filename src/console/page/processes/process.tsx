@@ -1,5 +1,5 @@
 /**
- * One process: how busy it is, and what it has in hand.
+ * One process: how busy it is, and what it has in flight.
  */
 
 import type { JSX } from 'preact'
@@ -127,7 +127,7 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
         )}
         <More of={sagas.length} shown={sagasMax} />
       </Panel>
-      <Panel id="hands" title="In hand" size="c4">
+      <Panel id="hands" title="In flight" size="c4">
         <dl>
           {server && (
             <>

@@ -29,7 +29,7 @@ export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element
         <Search label="Name or state" text={search} change={setSearch} />
       </Head>
       <section class="panel">
-        <table aria-label="Processes, those that need somebody first">
+        <table aria-label="Processes, those that need attention first">
           <thead>
             <tr>
               <th scope="col">process</th>

@@ -23,7 +23,7 @@ export function Served({
   const drain = (name: string) => ({
     verb: 'Drain',
     title: `Send ${instance} no new calls of ${name}?`,
-    say: `${isLast(name) ? 'No other process is known to serve it: new calls will fail.' : 'The others take them.'} Calls in hand are finished. It lasts until you put it back or it restarts.`,
+    say: `${isLast(name) ? 'No other process is known to serve it: new calls will fail.' : 'The others take them.'} Calls in flight are finished. It lasts until you put it back or it restarts.`,
     hard: isLast(name),
     done: `${instance} gets no new calls.`,
   })

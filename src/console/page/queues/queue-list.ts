@@ -43,7 +43,7 @@ export interface Queue extends QueuePart {
   readonly atMs: number
 }
 
-/** A queue is well when nothing waits long, however much is in it. */
+/** A queue is healthy when nothing waits long, however much is in it. */
 export const agesAfterMs = 5_000
 
 export const queuesOf: (view: ConsoleView) => readonly Queue[] = perView((view) => {

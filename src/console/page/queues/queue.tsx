@@ -40,7 +40,7 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
           <Icon name="warn" />
           <div>
             <b>{counted(dead, 'dead letter')}.</b> Their attempts are used up, or a consumer refused
-            them. Nobody tries them again.
+            them. They are not retried.
           </div>
         </div>
       )}
@@ -51,7 +51,7 @@ export function QueuePage(props: { readonly view: ConsoleView; readonly id: stri
         <dl>
           <dt>waiting</dt>
           <dd>{whole(ready)}</dd>
-          <dt>in hand</dt>
+          <dt>in flight</dt>
           <dd>{whole(queue.inFlight)}</dd>
           <dt>delayed</dt>
           <dd>{whole(delayed)}</dd>
@@ -96,7 +96,7 @@ function Charts({ name }: { readonly name: string }): JSX.Element {
       </section>
       <section class="panel c4">
         <Chart
-          title="In hand"
+          title="In flight"
           histories={histories}
           lines={[{ name: 'messages', of: inFlight, color: 'accent' }]}
           tell={whole}
@@ -109,7 +109,7 @@ function Charts({ name }: { readonly name: string }): JSX.Element {
 
 const pause = {
   verb: 'Pause',
-  say: 'It finishes what it has in hand, and takes nothing new until you resume it or it restarts. Messages wait, or go to other consumers.',
+  say: 'It finishes what it has in flight, and takes nothing new until you resume it or it restarts. Messages wait, or go to other consumers.',
   done: 'It takes no new messages.',
 }
 const resume = {
@@ -122,13 +122,13 @@ function Consumers({ queue: { consumers, name } }: { readonly queue: Queue }): J
   return (
     <Panel id="consumers" title="Consumers" size="c8">
       {consumers.length === 0 ? (
-        <Nothing title="Nobody consumes it">Messages wait until a process does.</Nothing>
+        <Nothing title="It has no consumer">Messages wait until a process does.</Nothing>
       ) : (
         <table aria-label={`Consumers of ${name}`}>
           <thead>
             <tr>
               <th scope="col">process</th>
-              <th scope="col">in hand</th>
+              <th scope="col">in flight</th>
               <th scope="col" class="w">
                 actions
               </th>

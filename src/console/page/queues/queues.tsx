@@ -32,7 +32,7 @@ export function Queues({ view }: { readonly view: ConsoleView }): JSX.Element {
     <>
       <Head
         title={titleOf(ageing)}
-        say="A queue is well when nothing waits long, however much is in it."
+        say="A queue is healthy when nothing waits long, however much is in it."
       >
         <Search label="Name" text={search} change={setSearch} />
         <Pick label="Show" choices={choices} chosen={filter} choose={(key) => setFilter(key)} />
@@ -70,7 +70,7 @@ function Table({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
             waiting
           </th>
           <th scope="col" class="w">
-            in hand
+            in flight
           </th>
           <th scope="col" class="num w">
             delayed

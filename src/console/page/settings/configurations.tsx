@@ -122,7 +122,7 @@ function Editor({
     try {
       void save(JSON.parse(draft?.text ?? ''), draft?.expected)
     } catch (error) {
-      notify(`That is no JSON: ${error}`)
+      notify(`That is not valid JSON: ${error}`)
     }
   }
   return (

@@ -39,7 +39,7 @@ function Access(): JSX.Element | null {
   if (session.value === undefined) return null
   const { guard, refused } = session.value
   return (
-    <Panel id="access" title="Access" size="c4" aside="everybody else is refused">
+    <Panel id="access" title="Access" size="c4" aside="all others are refused">
       <dl>
         <dt>who</dt>
         <dd>{guards[guard]}</dd>

@@ -21,12 +21,12 @@ export function OperatorActions(props: {
   }
   const skip = {
     title: `Skip ${step} of ${id}?`,
-    say: `The transaction goes on as if ${step} were settled. Do it only when you have put that right by hand.`,
+    say: `The transaction goes on as if ${step} were settled. Do it only when you have fixed that by hand.`,
     verb: 'Skip',
   }
   const force = {
     title: `End ${id} by force?`,
-    say: 'It ends as it is, as mixed. What is half done is yours to put right. This cannot be taken back.',
+    say: 'It ends as it is, as mixed. What is half done must be fixed by hand. This cannot be taken back.',
     verb: 'Force',
     word: name,
   }

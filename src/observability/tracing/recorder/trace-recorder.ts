@@ -25,11 +25,21 @@ import { type TraceBuffer, traceBuffer } from './trace-buffer.ts'
 import { tracer } from './tracer.ts'
 
 export interface TraceRecorderOptions {
-  /** A trace is slow if its part in this process takes so long. 1 to 86_400_000, default 500. */
+  /**
+   * A trace is slow if its part in this process takes at least this long. Range: 1 to 86_400_000.
+   * @defaultValue 500
+   */
   readonly slowMs?: number
-  /** Of each kind: recent, slow, failed, still running. 1 to 1_000, default 100. */
+  /**
+   * How many traces of each kind are kept: recent, slow, failed and running. Range: 1 to 1_000.
+   * @defaultValue 100
+   */
   readonly tracesMax?: number
-  /** The share of traces that is recorded, chosen by trace id. Of the others not even a failure is kept. 0 to 1, default 1. */
+  /**
+   * The share of traces to record, chosen by trace id so that processes agree. Other traces are not kept even if they
+   * fail. Range: 0 to 1.
+   * @defaultValue 1
+   */
   readonly sampleShare?: number
 }
 
@@ -46,7 +56,10 @@ const names = optionNames<TraceRecorderOptions>(
   { sampleRate: 'sampleShare' },
 )
 
-/** `holdfast({ observe: [traceRecorder()] })`. Each node needs one of its own. */
+/**
+ * An observer that keeps the recent, slow and failed traces of its process in memory, for the console. Each node needs
+ * its own.
+ */
 export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder {
   requireOptions('options of traceRecorder', options)
   const { slowMs = 500, tracesMax = 100, sampleShare = 1 } = options
