@@ -1,5 +1,5 @@
 /**
- * Takes the pictures of `docs/console.md` by running the console's browser tests. The charts fill first, for so many seconds:
+ * Takes the pictures of `docs/operations/console.md` by running the console's browser tests. The charts fill first, for so many seconds:
  * `node scripts/console-pictures.mjs [SECONDS]`, default 240.
  */
 import { execFileSync } from 'node:child_process'

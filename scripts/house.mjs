@@ -210,7 +210,7 @@ export const packagesOf = {
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
   'src/services/gateway/': /^@noble\/hashes\//,
-  'src/observability/profiling/': /^pprof-format$/, // docs/decisions/0054-profiles-and-the-inspector-are-commands.md
+  'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
   'src/data/cache/': /^lru-cache$/,
   'src/data/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
   'src/services/access/': /^jose$/,

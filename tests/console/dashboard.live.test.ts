@@ -1,6 +1,6 @@
 /**
  * The console mounted in a Hono app, in a real browser, over five processes that it finds in the registry.
- * `scripts/console-pictures.mjs` runs this file to take the pictures of `docs/console.md`.
+ * `scripts/console-pictures.mjs` runs this file to take the pictures of `docs/operations/console.md`.
  */
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
