@@ -118,7 +118,7 @@ it('Ctrl-C stops every process; --idle continues with the same data and adds no 
   process.kill(-shop.pid, 'SIGINT')
   await shop.gone
   await until('all processes to end', () => (pids.some(isAlive) ? undefined : true))
-  expect(shop.output().split('stopping')[1]).not.toMatch(/did not leave|failed|died/)
+  expect(shop.output().split('stopping')[1]).not.toMatch(/did not shut down|failed|died/)
 
   const { dataFolder } = shop
   const idle = await house.startShop({ command, cwd: app.folder, dataFolder, flags: ['--idle'] })
