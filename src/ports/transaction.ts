@@ -69,8 +69,8 @@ export interface Database<Tx> {
   /** `false`: Holdfast must not create or change its tables in this database. */
   readonly migrate?: boolean
   /**
-   * Commits if the work returns. What it throws rolls back and passes through. On SQLite the work must be synchronous:
-   * it would hold up every other writer.
+   * Commits if the work returns. What it throws rolls back and passes through. A refusal that it returns rolls back and
+   * is returned. On SQLite the work must be synchronous: it would hold up every other writer.
    * @throws {OutcomeUnknownError} the commit got no answer, and the database cannot tell.
    */
   transaction<Result>(

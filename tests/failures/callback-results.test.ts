@@ -145,6 +145,12 @@ const writers = {
     await change(rows.set('a', value))
     return rows.get('a')
   },
+  async 'a write-through cache'(node, value, change) {
+    const saved = []
+    const save = async (_, row) => void saved.push(row)
+    await change(cache(node, 'rows', { freshMs: 1_000, load: ignore, save }).set('a', value))
+    return saved[0]
+  },
   async 'a search index'(node, value, change) {
     const index = searchIndex(node, 'payees', { fields: { name: 'text' } })
     await change(index.set('a', value))

@@ -4,6 +4,7 @@
 
 import { escapedError } from '../../errors/inner-outcome.ts'
 import { isRefusal } from '../../errors.ts'
+import { copyValue } from '../../ports/values/copy-value.ts'
 import type { VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { CacheContext } from './context.ts'
@@ -45,11 +46,14 @@ export function sourceOf<Value>(
   if (saveEveryMs === undefined) {
     return {
       load,
-      write: (key, value, ready) =>
-        values
-          .store(value)
-          .then(ready)
-          .then(() => saveNow(key, value)),
+      async write(key, value, ready) {
+        const copying = (async () => ({ copy: copyValue(value) }))()
+        copying.catch(() => {}) // awaited below; `store` has the better error for an unreadable value
+        await values.store(value)
+        const { copy } = await copying
+        await ready()
+        await saveNow(key, copy)
+      },
     }
   }
   const unsaved = node.part('cache journal', name, {}, () =>

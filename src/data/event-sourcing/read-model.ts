@@ -3,6 +3,7 @@
  */
 
 import { describeError, errorText } from '../../errors/describe-error.ts'
+import { unlessRefusal } from '../../errors/inner-outcome.ts'
 import {
   CorruptDataError,
   InvalidArgumentError,
@@ -170,7 +171,9 @@ function applied(apply: () => unknown): unknown {
   try {
     const result = isolated(apply)
     const isPending = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
-    return isPending ? Promise.resolve(result).catch(rolledBack) : result
+    return isPending
+      ? Promise.resolve(result).then(unlessRefusal, rolledBack)
+      : unlessRefusal(result)
   } catch (cause) {
     return rolledBack(cause)
   }

@@ -41,7 +41,7 @@ export function routeTo<Tx>(
           const isAdmitted = await server.admits(tx, term)
           if (!isAdmitted || signal.aborted) throw new UnavailableError(`${subject} was deposed`)
           hasBegun = true
-          return { result: await work(tx) }
+          return work(tx)
         }
         async function failed(cause: unknown): Promise<undefined> {
           const outcome = isHoldfastError(cause) ? cause.outcome : undefined
@@ -59,7 +59,7 @@ export function routeTo<Tx>(
         }
         const done = await server.database
           .transaction(admitted, { ...options, signal })
-          .catch(failed)
+          .then((result) => ({ result }), failed)
         if (done === undefined || (await isConfirmed(signal))) return done
         throw new OutcomeUnknownError(
           `the commit on ${subject} was not confirmed by enough standbys; a failover may lose it`,

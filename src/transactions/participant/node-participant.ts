@@ -4,7 +4,13 @@
  */
 
 import { errorText } from '../../errors/describe-error.ts'
-import { InvalidArgumentError, isRefusal, type Refusal, refuse } from '../../errors.ts'
+import {
+  InvalidArgumentError,
+  isRefusal,
+  OutcomeUnknownError,
+  type Refusal,
+  refuse,
+} from '../../errors.ts'
 import {
   requireFunction,
   requireInteger,
@@ -29,6 +35,7 @@ import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { refusalNoted } from '../../runtime/lifecycle/refusal-notes.ts'
 import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
@@ -182,15 +189,31 @@ function participantPart(
       checkJson(node, resultSubject, result, text)
       return text
     }
+    const refused = (refusal: Refusal): void =>
+      refusalNoted(tx, refusal, (other) => noteAgain(other as Transaction, id, refusal))
+    const notes = { change, textOf, refused }
     if (statementRunner(tx).sync) {
       const before = withTable(tx as SyncTransaction, locked) as Note
       const guarded = () => runSync(inSavepoint(tx, () => synchronous(name, work())))
-      return runSync(verbs[verb](id, before, guarded, { change, textOf }))
+      return runSync(verbs[verb](id, before, guarded, notes))
     }
     const guarded = () => runAsync(inSavepoint(tx, () => withNestedCalls(tx, work)))
-    return inTurn(tx, async () =>
-      runAsync(verbs[verb](id, await locked(), guarded, { change, textOf })),
-    )
+    return inTurn(tx, async () => runAsync(verbs[verb](id, await locked(), guarded, notes)))
+  }
+
+  /** After the rollback of the transaction that held the note. A duplicate request may have come in between. */
+  function noteAgain(tx: Transaction, id: string, refusal: Refusal): unknown {
+    function* steps(): Steps {
+      try {
+        if (isRefusal(yield inTransaction('apply', tx, id, () => refusal))) return
+      } catch (error) {
+        if (isRefusal(error)) return // it was undone, which also refuses a late request
+        throw error
+      }
+      const message = `participant "${name}" refused "${id}", but applied a concurrent request with that id`
+      throw new OutcomeUnknownError(message, { cause: refusal })
+    }
+    return statementRunner(tx).sync ? runSync(steps()) : runAsync(steps())
   }
 
   /** The first argument says which way it goes; the compiler cannot follow. Drizzle has a `dialect`, too. */
@@ -219,17 +242,22 @@ type Transition = (
   id: string,
   before: Note,
   work: () => unknown,
-  notes: { change(note: Note): unknown; textOf(result: unknown): string },
+  notes: {
+    change(note: Note): unknown
+    textOf(result: unknown): string
+    refused(refusal: Refusal): void
+  },
 ) => Steps
 
 const verbs: Readonly<Record<Verb, Transition>> = {
-  *apply(id, before, work, { change, textOf }) {
+  *apply(id, before, work, { change, textOf, refused }) {
     if (before.state !== 'new') return repeated(id, before)
     const result = yield work()
     const state = isRefusal(result) ? 'refused' : 'applied'
     const kept = isRefusal(result) ? result.message : result
     const text = textOf(kept)
     yield change({ state, result: text })
+    if (isRefusal(result)) refused(result)
     return state === 'refused' || result === undefined ? result : JSON.parse(text)
   },
   *confirm(id, { state, result }, work, { change }) {

@@ -7,6 +7,7 @@ import {
   CancelledError,
   type HoldfastError,
   isHoldfastError,
+  isRefusal,
   OutcomeUnknownError,
   UnavailableError,
 } from '../../../errors.ts'
@@ -18,6 +19,7 @@ import {
   type Isolation,
   isolations,
 } from '../../../ports/transaction.ts'
+import { watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { revocable } from './revocable.ts'
 
 type Ask = DatabaseSession<unknown>['ask']
@@ -77,15 +79,33 @@ async function transact<Tx extends object, Result>(
   }
 
   const { tx, revoke } = revocable(session.tx)
+  const refusals = watchRefusals(tx)
+  async function keepNotes(): Promise<void> {
+    if (refusals.notes.length === 0) return
+    const writeNotes = async (own: Tx): Promise<void> => {
+      for (const note of refusals.notes) await note(own)
+    }
+    await transact(engine, writeNotes, { isolation: 'read committed', ...(signal && { signal }) })
+  }
   let result: Result
+  let isRefused: boolean
   let inquire: CommitInquiry | undefined
   try {
     await engine.begin(ask, isolation, readOnly).catch(notApplied)
     result = await unlessAborted(signal, async () => work(tx)).finally(revoke)
-    if (!readOnly) inquire = await engine.beforeCommit(ask).catch(notApplied)
+    isRefused = refusals.rollsBack(result)
+    if (!readOnly && !isRefused) inquire = await engine.beforeCommit(ask).catch(notApplied)
   } catch (error) {
     await release('ROLLBACK')
+    if (isRefusal(error)) await keepNotes()
     throw error
+  } finally {
+    refusals.end()
+  }
+  if (isRefused) {
+    await release('ROLLBACK')
+    await keepNotes()
+    return result
   }
   try {
     await ask('COMMIT')
