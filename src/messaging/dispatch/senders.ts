@@ -14,7 +14,7 @@ export interface SenderInternals {
   cancelledAgoMs?(id: string): Promise<number | undefined>
 }
 
-/** By the function `send`, which an object that extends a queue or topic has too. */
+/** By the queue or topic, and not by its `send`, which tests and instrumentation replace. */
 export const senders: WeakMap<object, SenderInternals> = processWide(
   'senders.senders',
   () => new WeakMap(),

@@ -1,7 +1,7 @@
 /**
  * Messages that are stored now and sent later: what they accept, what arrives, and how they meet `cancel`.
  */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { lossless } from '../../codecs/lossless.ts'
 import { sqlite } from '../../drivers/sqlite/index.ts'
@@ -149,5 +149,19 @@ it(
     await expect(paid.send(1, failing(false), { id: 'b' })).rejects.toMatchObject({
       outcome: 'not-applied',
     })
+  }),
+)
+
+it(
+  'an outbox sends to a queue whose send is spied on',
+  withDatabase(async ({ node, database, pass }) => {
+    const orders = queue(node, 'orders')
+    vi.spyOn(orders, 'send')
+    const payloads = received(orders)
+    const send = ways.outbox(node, database, orders)
+    await node.start()
+    await send('soap')
+    await pass()
+    expect(payloads).toEqual(['soap'])
   }),
 )

@@ -34,7 +34,7 @@ const messageLengthMax = 262_144
 
 /** Every queue and topic that `addressOf` accepts has them. */
 const internalsOf = (to: Destination<never, never>): SenderInternals =>
-  senders.get(to.send) as SenderInternals
+  senders.get(to) as SenderInternals
 
 /** @throws {InvalidArgumentError} */
 export function checkLaterOptions(

@@ -198,11 +198,6 @@ function queuePart<Payload>(
   const life = lifecycle(`queue "${name}"`, { close: opened.close })
   const payloads = payloadsOf(node, `queue "${name}"`, options)
   const { send, sendAll } = sender<Payload>(opened, payloads, life.signal)
-  senders.set(send, {
-    payloads,
-    optionNames: messageOptionNames,
-    cancelledAgoMs: async (id) => (await opened.open()).store.cancelledAgoMs?.(name, id),
-  })
   let consumers = 0
 
   function consume(
@@ -219,7 +214,7 @@ function queuePart<Payload>(
     )
   }
 
-  return {
+  const part: Queue<Payload> & Part = {
     name,
     send,
     sendAll,
@@ -255,4 +250,10 @@ function queuePart<Payload>(
       await opened.start()
     },
   }
+  senders.set(part, {
+    payloads,
+    optionNames: messageOptionNames,
+    cancelledAgoMs: async (id) => (await opened.open()).store.cancelledAgoMs?.(name, id),
+  })
+  return part
 }

@@ -164,9 +164,8 @@ function topicPart<Payload>(
   const log = openedLog(node, name, options)
   const payloads = payloadsOf(node, `topic "${name}"`, options)
   const sender = topicSender<Payload>(log, payloads, life.signal)
-  senders.set(sender.send, { payloads, optionNames: entryOptionNames })
   internals.set(sender.send, { log, payloads, options })
-  return {
+  const part: Topic<Payload> & Part = {
     name,
     ...sender,
     group(groupName, groupOptions = {}) {
@@ -180,4 +179,6 @@ function topicPart<Payload>(
       await log.start()
     },
   }
+  senders.set(part, { payloads, optionNames: entryOptionNames })
+  return part
 }
