@@ -1,11 +1,12 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
+import { longTests } from './scripts/long-tests.mjs'
 
 const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, import.meta.url))
 
 /**
  * `unit` needs no server and waits for no clock (`npm test`). `simulations` has the simulated scenarios over a few seeds, and
- * `trials` the same over many. `live` uses real engines and real processes. The build runs first, because a worker
+ * `trials` the same over many. `live` and `long` use real engines and real processes. The build runs first, because a worker
  * thread on Node 20 loads JavaScript only.
  */
 const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
@@ -26,6 +27,17 @@ const inVirtualTime = {
   isolate: false,
   testTimeout: 300_000,
   setupFiles: ['scripts/fixed-seeds.ts'],
+}
+
+const inRealTime = {
+  setupFiles: ['scripts/keep-engine-logs.ts', 'scripts/fixed-seeds.ts'],
+  testTimeout: 240_000,
+  hookTimeout: 120_000,
+  // The default of one second is a race against a loaded machine.
+  expect: { poll: { timeout: 30_000 } },
+  // Most of their time is waiting. Each file has servers and ports of its own.
+  maxWorkers: 2,
+  sequence: { groupOrder: 1 },
 }
 
 const config: ViteUserConfig = defineConfig({
@@ -72,17 +84,14 @@ const config: ViteUserConfig = defineConfig({
         extends: true,
         test: {
           name: 'live',
-          include: ['{src,tests,examples}/**/*.{live,long}.test.ts'],
-          exclude: elsewhere,
-          setupFiles: ['scripts/keep-engine-logs.ts', 'scripts/fixed-seeds.ts'],
-          testTimeout: 240_000,
-          hookTimeout: 120_000,
-          // The default of one second is a race against a loaded machine.
-          expect: { poll: { timeout: 30_000 } },
-          // Most of their time is waiting. Each file has servers and ports of its own.
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
+          include: ['{src,tests,examples}/**/*.live.test.ts'],
+          exclude: [...longTests, ...elsewhere],
+          ...inRealTime,
         },
+      },
+      {
+        extends: true,
+        test: { name: 'long', include: longTests, exclude: elsewhere, ...inRealTime },
       },
     ],
   },

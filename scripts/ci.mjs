@@ -16,8 +16,9 @@ await Promise.all([installed, typed])
 
 await step(['tests', ['npm', 'test', '--silent']])
 await step(['simulations', npmRun('test:simulations')])
+await step(['live tests', node('scripts/test-live.mjs', '--engines=redis,postgres,pgbouncer')])
 await step([
-  'live tests',
-  node('scripts/test-live.mjs', '--engines=redis,postgres,pgbouncer,mariadb'),
+  'stored data on MariaDB',
+  node('scripts/test-live.mjs', '--engines=mariadb', 'tests/golden/dumps', 'tests/migrations/sql.'),
 ])
 report()

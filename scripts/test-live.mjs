@@ -1,6 +1,6 @@
 /**
  * Live tests, with the engines that must be there: `npm run test:live -- --engines redis,postgres`. `--all` asks
- * for every engine, and for long runs at their full size. `*.long.test.ts` run only with `--all` or `--long`. All other
+ * for every engine, and for long runs at their full size. `--long` runs the tests of `long-tests.mjs` instead, and `--all` both. All other
  * arguments go to Vitest.
  */
 import { spawnSync } from 'node:child_process'
@@ -11,13 +11,20 @@ const given = process.argv.slice(2)
 const parameters = given
   .filter((one) => one !== '--long')
   .map((one) => (one === '--all' ? '--engines=all' : one))
-if (!given.includes('--all') && !given.includes('--long'))
-  parameters.push('--exclude=**/*.long.test.ts')
+const projects = given.includes('--all')
+  ? ['live', 'long']
+  : [given.includes('--long') ? 'long' : 'live']
 const env = { ...process.env }
 const at = parameters.findIndex((parameter) => /^--engines(=|$)/.test(parameter))
 if (at >= 0) {
   const [named = ''] = parameters.splice(at, parameters[at] === '--engines' ? 2 : 1).slice(-1)
   env.HOLDFAST_TEST_ENGINES = named.replace(/^--engines=?/, '')
 }
-const command = ['--no-install', 'vitest', 'run', '--project', 'live', ...parameters]
+const command = [
+  '--no-install',
+  'vitest',
+  'run',
+  ...projects.map((name) => `--project=${name}`),
+  ...parameters,
+]
 process.exitCode = spawnSync('npx', command, { cwd: root, env, stdio: 'inherit' }).status ?? 1

@@ -50,12 +50,7 @@ const parts = {
       { HOLDFAST_SHOP_BUG: 'lost-compensation' },
     ],
   ],
-  slow: [
-    [
-      'long live tests, on the installed engines',
-      node('scripts/test-live.mjs', '--long', '.long.test.ts'),
-    ],
-  ],
+  slow: [['long live tests, on the installed engines', node('scripts/test-live.mjs', '--long')]],
   engines: [['all live tests, on every engine', node('scripts/test-live.mjs', '--all')]],
 }
 

@@ -1,0 +1,29 @@
+/**
+ * The live tests that CI has no time for. `npm run test:long` runs them. Name a new one `*.long.test.ts`.
+ */
+const live = (pattern) => `${pattern}.live.test.ts`
+
+const rarerEngines = [
+  'src/drivers/{etcd,kafka,mariadb,memcached,nats,opensearch,rabbitmq,s3,zookeeper}/**/*',
+  'src/drivers/shared/{credentials,agreement/*}',
+  'src/testing/engines/**/*',
+  'tests/{logs/engines,tracing/shop,shop/etcd-and-zookeeper}',
+]
+
+const chaos = [
+  'src/drivers/redis/{failover,cluster/cluster}',
+  'src/drivers/postgres/queue/growth',
+  'src/runtime/nodejs/sqlite/sql-engine',
+  'tests/{cluster,guarantees,partitions,shards,windows,workloads}/*',
+  'tests/{delivery/delivery,jobs/kills,logs/agent,gateway/rollout}',
+  'tests/{drivers/*-failover,replicas/{failover,split-brain}}',
+  'tests/shop/{cluster,lifecycle,rolling-deploy,shards,supplier}',
+]
+
+const slow = [
+  'src/cli/simulate/{simulate,ledger}',
+  'tests/{determinism,examples}/*',
+  'tests/console/{backups,cluster,console,jobs,logs,releases,workloads}',
+]
+
+export const longTests = ['**/*.long.test.ts', ...[...rarerEngines, ...chaos, ...slow].map(live)]
