@@ -3,7 +3,7 @@
  * first program.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
@@ -30,9 +30,7 @@ afterAll(() => installed?.remove())
 function expectFirstProgram(node: string): void {
   rmSync(join(folder, '.holdfast'), { recursive: true, force: true })
   const { status, stdout, stderr } = installed.run('first.mjs', { node })
-  const [token, ...rest] = stdout.split('\n')
-  expect(token, stderr).toMatch(/^nobody else has this invoice now; its token is \d+n$/)
-  expect(rest).toEqual(["got { sku: 'kelp-soap', quantity: 2 } at attempt 1", ''])
+  expect(stdout, stderr).toBe('packing soap on attempt 1\n')
   expect(stderr).toBe('')
   expect(status).toBe(0)
 }
@@ -40,6 +38,21 @@ function expectFirstProgram(node: string): void {
 it('the README runs code by its 12th line', () => {
   const lines = readFileSync(join(root, 'README.md'), 'utf8').split('\n')
   expect(lines.indexOf('```js') + 1).toBeLessThanOrEqual(12)
+})
+
+it('has the pages that its README and llms.txt link to, and not the tools of the site', () => {
+  const home = join(folder, 'node_modules/holdfast')
+  const links = ['README.md', 'llms.txt'].flatMap((page) =>
+    [...readFileSync(join(home, page), 'utf8').matchAll(/\]\((?!https?:)([^)#]+)/g)].map(
+      ([, link]) => link,
+    ),
+  )
+  expect(links).toContain('docs/tutorial.md')
+  expect(links.filter((link) => !existsSync(join(home, link)))).toEqual([])
+  const docs = readdirSync(join(home, 'docs'), { recursive: true, encoding: 'utf8' })
+  expect(
+    docs.filter((path) => /node_modules|\.vitepress|^reference\/api\/|\.json$/.test(path)),
+  ).toEqual([])
 })
 
 it('installs itself and the packages that it stands on, no more', () => {
@@ -153,7 +166,8 @@ it('the tarball has the simulator and the contract cases, but not the scenarios 
   const files = execFileSync('tar', ['-tzf', installed.tarball], { encoding: 'utf8' }).split('\n')
   expect(files).toContain('package/dist/testing/simulator/world.js')
   expect(files).toContain('package/dist/testing/driver-conformance.js')
-  expect(files.filter((file) => /scenarios\/|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
+  const code = files.filter((file) => !file.startsWith('package/docs/'))
+  expect(code.filter((file) => /scenarios\/|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
 })
 
 it("a user's scenario and the shop's run; without one the command says what it wants", () => {
