@@ -56,6 +56,7 @@ export {
   type Violation,
 } from './simulator/exploration/explore.ts'
 export { leastKey, permutations } from './simulator/exploration/explore-symmetry.ts'
+export type { FaultKind } from './simulator/faults/fault-kind.ts'
 export { faultKinds, optionalFaultKinds } from './simulator/faults/fault-plan.ts'
 export type { HistoryJudge, Judgement } from './simulator/timeline/histories.ts'
 export type { History, HistoryOperation, OpenCall } from './simulator/timeline/history.ts'
@@ -63,7 +64,6 @@ export type {
   ClientOptions,
   Fault,
   FaultControl,
-  FaultKind,
   Fixture,
   Machine,
   Process,

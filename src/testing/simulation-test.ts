@@ -25,7 +25,7 @@ export type TestFunction = (
 export interface SimulationTestOptions extends SimulateOptions {
   /** So many seeds must have done something. Default: half of them. */
   readonly countingMin?: number
-  /** So many seeds may stay undecided by a judge. Default 0. */
+  /** How many seeds a checker may leave undecided. Default 0. */
   readonly undecidedMax?: number
   /** Labels of `world.reached`, and the share of seeds that must reach each, above 0 and up to 1. */
   readonly reachedMin?: Readonly<Record<string, number>>

@@ -6,7 +6,7 @@
 
 /** Times may be any numbers that agree with real time: milliseconds, or the line in a log. */
 export interface Operation<Input = unknown, Output = unknown> {
-  /** Who called. One process calls one operation at a time, except where a judge says otherwise. */
+  /** Who called. One process calls one operation at a time, except where a checker says otherwise. */
   readonly process: number | string
   readonly input: Input
   /** Absent: unknown. */
@@ -21,7 +21,7 @@ export interface Operation<Input = unknown, Output = unknown> {
 
 export type History<Input = unknown, Output = unknown> = readonly Operation<Input, Output>[]
 
-/** `unknown`: the judge ran out of steps, time or memory, or the history does not say enough. */
+/** `unknown`: the checker ran out of steps, time or memory, or the history does not say enough. */
 export type Verdict = 'ok' | 'violation' | 'unknown'
 
 /** The value of a simple model, and of a key or an element. Structured values go in as canonical text. */

@@ -177,6 +177,6 @@ function spread(count: number, total: number): Set<number> {
 const found = await trial()
 process.exitCode = found === 0 || values['expect-broken'] ? 0 : 1
 if (values['expect-broken'] && found === 0) {
-  say('the planted bug was not found')
+  say('the mutant was not detected')
   process.exitCode = 1
 }

@@ -69,7 +69,7 @@ function bookDifferences(book: readonly SqlRow[], { orders }: Account): string[]
     states.delete(orderId)
     return state === outcome ? [] : [`order ${key} is ${state}, shown as ${outcome}`]
   })
-  return [...differences, ...[...states].map(([id, state]) => `nobody made ${id}, ${state}`)]
+  return [...differences, ...[...states].map(([id, state]) => `no customer placed ${id}, ${state}`)]
 }
 
 /** A receipt for each confirmed order that has the step, and for no other. */

@@ -65,8 +65,7 @@ describe('the record cases turn red when', () => {
   catches(driver, 'records', [
     {
       name: 'a sign of life counts whoever took the record since',
-      caughtBy:
-        'a taker that was paused past its time is refused by version, also for a sign of life',
+      caughtBy: 'a taker that was paused past its time is refused by version, also for a heartbeat',
       broken: (store) => ({
         ...store,
         async put(write) {

@@ -4,9 +4,10 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import type { DialMark, Experiment, Point } from '../world/experiment.ts'
+import { linksOf } from '../world/experiment.ts'
 import { centre, onCircle } from '../world/layout.ts'
 import { latencyMsMax } from '../world/network.ts'
-import { countUntil, type Flight, linksOf, type MemberState } from '../world/scene.ts'
+import { countUntil, type Flight, type MemberState } from '../world/scene.ts'
 import type { World } from '../world/world.ts'
 import { crossAt, hueClass, isRoutine, MessageSign, wordOf } from './signs.tsx'
 

@@ -2,7 +2,7 @@
  * Keyboard shortcuts, and their list. A key presses the button that names it in `aria-keyshortcuts`.
  */
 import type { JSX } from 'preact'
-import type { Text } from '../world/experiment.ts'
+import type { Text } from '../world/appearance.ts'
 import { letterKeys, t } from './settings.ts'
 
 const meanings: readonly (readonly [string, Text])[] = [

@@ -3,7 +3,8 @@
  * action in the past forks the world. Commands wait in one queue, since calls of a world must not overlap.
  */
 import { batch, computed, type Signal, signal } from '@preact/signals'
-import type { Experiment, Text } from '../world/experiment.ts'
+import type { Text } from '../world/appearance.ts'
+import type { Experiment } from '../world/experiment.ts'
 import { formatLink, type Link } from '../world/link.ts'
 import type { Action } from '../world/scene.ts'
 import { advance, goalOf, newWorld, playCounterexample, playTour } from '../world/tour.ts'
@@ -119,7 +120,7 @@ export class Player {
       if (!(await advance(world))) {
         this.#offerUndo(
           [
-            'The goal was out of reach, so the tour went back to its own run.',
+            'The goal could no longer be reached, so the tour went back to its own run.',
             '当前状态无法达成目标，导览已回到预设的运行。',
           ],
           await this.world.fork(fromMs),

@@ -2,7 +2,7 @@
  * The reader's settings: language, theme and keys. They live in the query of the address, so the page stores nothing.
  */
 import { effect, type Signal, signal } from '@preact/signals'
-import type { Text } from '../world/experiment.ts'
+import type { Text } from '../world/appearance.ts'
 
 function setting(name: string, fallback: string): Signal<string> {
   const chosen = signal(new URLSearchParams(location.search).get(name) ?? fallback)

@@ -2,7 +2,8 @@
  * The signs that all parts of the page share: colours, messages, and the word for the state of a member.
  */
 import type { JSX } from 'preact'
-import type { Hue, Point, Shape } from '../world/experiment.ts'
+import type { Hue, Shape } from '../world/appearance.ts'
+import type { Point } from '../world/experiment.ts'
 import type { MemberState } from '../world/scene.ts'
 import { t } from './settings.ts'
 

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { Icon } from '../../console/page/parts/icon.tsx'
-import type { Text } from '../world/experiment.ts'
+import type { Text } from '../world/appearance.ts'
 import type { PlayerProps } from './player.ts'
 import { t } from './settings.ts'
 

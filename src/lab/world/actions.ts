@@ -1,8 +1,11 @@
 /**
  * The actions of the reader: which of them are possible in a scene, and their words.
  */
-import type { Experiment, Note, Text } from './experiment.ts'
-import { type Action, linksOf, type Scene } from './scene.ts'
+
+import type { Note, Text } from './appearance.ts'
+import type { Experiment } from './experiment.ts'
+import { linksOf } from './experiment.ts'
+import type { Action, Scene } from './scene.ts'
 
 const faults: Readonly<Record<string, (who: string) => Pick<Note, 'text' | 'tone'>>> = {
   kill: (who) => ({ text: [`${who} is killed`, `${who} 被终止`], tone: 'bad' }),

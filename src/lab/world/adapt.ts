@@ -2,7 +2,7 @@
  * Adapts a production `Machine` to the Lab: its inputs and messages pass unchanged, and its events become notes.
  */
 import type { Machine } from '../../protocols/machine.ts'
-import type { Note } from './experiment.ts'
+import type { Note } from './appearance.ts'
 import { Outbox } from './outbox.ts'
 
 /** @param outbox for a host that adds notes of its own. */

@@ -2,12 +2,11 @@
  * The contract between the Lab and a protocol: how its members start, how their state looks, what must hold, and the
  * tour. All of it is plain data and functions, so an experiment runs in a test as it does in the page.
  */
+
 import type { Machine } from '../../protocols/machine.ts'
 import type { Draws } from '../../testing/simulator/seeded-random.ts'
-import type { Action, Scene } from './scene.ts'
-
-/** Both languages stand side by side, so the compiler finds a missing translation. */
-export type Text = readonly [english: string, chinese: string]
+import type { Fill, Hue, Look, Note, Shape, Text } from './appearance.ts'
+import { type Action, linkOf, type Scene } from './scene.ts'
 
 /** On a stage of 440 × 380. */
 export type Point = readonly [x: number, y: number]
@@ -76,32 +75,6 @@ export interface RequestKind {
   readonly members?: readonly string[]
 }
 
-/** A line in the list of events. Goals and invariants read `kind` and `value`. */
-export interface Note {
-  readonly kind: string
-  readonly text: Text
-  readonly value?: string
-  readonly tone?: 'ok' | 'warn' | 'bad'
-}
-
-/** 0 is grey, and higher numbers take turns with five colours. Amber and red are for faults. */
-export type Hue = number | 'warn' | 'bad'
-export type Fill = 'solid' | 'dashed' | 'plain'
-
-export interface Look {
-  readonly word: Text
-  readonly hue: Hue
-  readonly fill: Fill
-  /** Draws the time until its next timer as a ring, which is full at this duration. */
-  readonly timerMs?: number
-}
-
-export interface Shape {
-  /** `beat` and `echo` are the dots of routine traffic, `yes` and `no` are drawn, anything else is written. */
-  readonly sign: string
-  readonly hue: Hue
-}
-
 export interface Chip {
   readonly label: string | Text
   readonly hue: Hue
@@ -146,4 +119,12 @@ export interface Move<View> {
 
 export interface Goal<View> extends Move<View> {
   readonly text: Text
+}
+
+export function linksOf({
+  links,
+  places,
+}: Pick<Experiment, 'links' | 'places'>): readonly string[] {
+  const ids = Object.keys(places)
+  return links ?? ids.flatMap((one, at) => ids.slice(at + 1).map((other) => linkOf(one, other)))
 }

@@ -1,7 +1,9 @@
 /**
  * Goals and questions that the tours share.
  */
-import type { Goal, Move, Text } from './experiment.ts'
+
+import type { Text } from './appearance.ts'
+import type { Goal, Move } from './experiment.ts'
 import { type Action, linkOf, memberOf, type Scene, type TimedNote } from './scene.ts'
 
 /** Was there such a note since the present goal was set? */

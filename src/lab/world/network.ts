@@ -3,7 +3,7 @@
  */
 import type { Outgoing } from '../../protocols/machine.ts'
 import type { Draws } from '../../testing/simulator/seeded-random.ts'
-import type { Shape } from './experiment.ts'
+import type { Shape } from './appearance.ts'
 import { type Flight, linkOf } from './scene.ts'
 
 const latencyMsMin = 14

@@ -2,7 +2,7 @@
  * The outputs of a member, collected until the world takes them.
  */
 import type { Outgoing, Outputs } from '../../protocols/machine.ts'
-import type { Note } from './experiment.ts'
+import type { Note } from './appearance.ts'
 
 export class Outbox<Message> {
   readonly #send: Outgoing<Message>[] = []

@@ -1,7 +1,4 @@
-/**
- * A scene is the immutable state of a run at one moment. The page draws scenes, so a step back is a look-up.
- */
-import type { Experiment, Look, Note, Shape, Text } from './experiment.ts'
+import type { Look, Note, Shape, Text } from './appearance.ts'
 
 /** A fault, a request, or `next` for the tour. The target is a member, or links with dots between them. */
 export type Action = readonly [verb: string, target: string]
@@ -58,14 +55,6 @@ export interface Flight extends Shape {
 }
 
 export const linkOf = (one: string, other: string): string => [one, other].sort().join('')
-
-export function linksOf({
-  links,
-  places,
-}: Pick<Experiment, 'links' | 'places'>): readonly string[] {
-  const ids = Object.keys(places)
-  return links ?? ids.flatMap((one, at) => ids.slice(at + 1).map((other) => linkOf(one, other)))
-}
 
 export function memberOf<View>(scene: Scene<View>, id: string): MemberState<View> {
   return scene.members.find((member) => member.id === id) as MemberState<View>

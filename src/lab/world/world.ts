@@ -4,7 +4,8 @@
  */
 import { drawsOf, hashText } from '../../testing/simulator/seeded-random.ts'
 import { isPossible, noteOf, valueAt } from './actions.ts'
-import type { Experiment, Member, Note } from './experiment.ts'
+import type { Note } from './appearance.ts'
+import type { Experiment, Member } from './experiment.ts'
 import { Network, type Packet } from './network.ts'
 import { type Action, countUntil, type MemberState, type Scene, type TimedAction } from './scene.ts'
 

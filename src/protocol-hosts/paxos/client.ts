@@ -42,6 +42,7 @@ function requireFitting(bytes: Uint8Array, timeoutMs: number): void {
   requireNumber('timeoutMs', timeoutMs, 1, timeoutMsMax)
 }
 
+/** Connects to a Paxos group. The client retries each command until a member answers, and the command is applied once. */
 export async function paxosClient(
   runtime: Runtime,
   { address, members, retryMs = 500 }: PaxosClientOptions,

@@ -46,9 +46,9 @@ export interface PaxosHostOptions {
   readonly segmentBytes?: number
   /** Clients that are remembered, so that what they repeat is done once. Default 10_000. */
   readonly sessionsMax?: number
-  /** For trials: what stands between the member and its disk. */
+  /** For tests: what stands between the member and its disk. */
   readonly storage?: (storage: PaxosStorage, id: string) => PaxosStorage
-  /** For trials: the pure machine that is run, and a look at it. */
+  /** For tests: the pure machine that is run, and access to its state. */
   readonly protocol?: PaxosProtocol
   readonly watch?: (state: PaxosState, out: PaxosOutputs) => void
 }

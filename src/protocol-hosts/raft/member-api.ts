@@ -1,11 +1,27 @@
 /** The API of a running member: the calls of `RaftHost`. */
+
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import type { Observer } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
-import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
+import type { ConfigurationChange, RaftOutputs } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
-import type { RaftHost, WaitOptions } from './contract.ts'
-import { successor, type Works } from './member.ts'
+import type { RaftState } from '../../protocols/raft/state.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type {
+  RaftHost,
+  RaftHostStatus,
+  ReplicatedMachine,
+  StopReason,
+  WaitOptions,
+} from './contract.ts'
+import type { Loop } from './event-loop.ts'
+import type { HostLimits } from './options.ts'
 import { requireWait } from './options.ts'
+import type { Desk } from './pending-requests.ts'
+import type { Snapshotting } from './snapshotting.ts'
+import type { Notices } from './state-observers.ts'
+import type { RaftStorage } from './storage/storage-contract.ts'
+import type { Self } from './transport/peer-handshake.ts'
 
 export function memberDoor(works: Works): RaftHost {
   const { ground, loop, snapshots, notices } = works
@@ -88,4 +104,43 @@ export function memberDoor(works: Works): RaftHost {
     close,
     [Symbol.asyncDispose]: close,
   }
+}
+
+/** What a member stands on when it begins to run. */
+export interface MemberGround {
+  readonly runtime: Runtime
+  readonly observer: Observer
+  readonly machine: ReplicatedMachine
+  readonly limits: HostLimits
+  readonly storage: RaftStorage
+  readonly state: RaftState
+  readonly self: Self
+  readonly listen: string
+  readonly advertise: string | undefined
+  requireAddress(address: string): void
+  outputs(outputs: RaftOutputs): RaftOutputs
+  watch(state: RaftState): void
+}
+
+/** The working parts of a member, for those who call on it. */
+export interface Works {
+  readonly ground: MemberGround
+  readonly loop: Loop
+  readonly desk: Desk
+  readonly snapshots: Snapshotting
+  readonly notices: Notices
+  address(): string
+  status(): RaftHostStatus
+  stop(reason: StopReason): Promise<void>
+  readonly stopped: Promise<StopReason>
+}
+
+/** The voter that was heard from and has most of the leader's log, if this member leads. */
+export function successor(state: RaftState): MemberId | undefined {
+  const voters = state.configurations.at(-1)?.configuration.voters ?? []
+  const followers = [...(state.lead?.followers.values() ?? [])]
+    .filter(({ id }) => voters.includes(id))
+    // A leader that has just begun has heard from nobody yet.
+    .sort((left, right) => Number(right.active) - Number(left.active) || right.match - left.match)
+  return followers[0]?.id
 }

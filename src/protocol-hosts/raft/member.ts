@@ -3,57 +3,24 @@
  * contract of Raft with its host: entries go to the disk and, at the same time, to the others; what rests
  * on the disk leaves after it; what is committed is applied once, in order.
  */
+
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
 import type { RaftOutputs } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import { snapshotMark } from '../../protocols/raft/log/snapshots.ts'
 import { status, step, take } from '../../protocols/raft/raft.ts'
 import type { RaftState } from '../../protocols/raft/state.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import { type Applier, applier } from './applier.ts'
-import type { RaftHost, RaftHostStatus, ReplicatedMachine, StopReason } from './contract.ts'
-import { type Loop, loop } from './event-loop.ts'
-import { memberDoor } from './member-api.ts'
-import type { HostLimits } from './options.ts'
-import { type Desk, desk } from './pending-requests.ts'
-import { type Snapshotting, snapshotting } from './snapshotting.ts'
-import { type Notices, notices } from './state-observers.ts'
-import type { RaftStorage } from './storage/storage-contract.ts'
+import type { RaftHost, RaftHostStatus, StopReason } from './contract.ts'
+import { loop } from './event-loop.ts'
+import { type MemberGround, memberDoor, successor, type Works } from './member-api.ts'
+import { desk } from './pending-requests.ts'
+import { snapshotting } from './snapshotting.ts'
+import { notices } from './state-observers.ts'
 import { type Writer, writer } from './storage/writer.ts'
 import { PeerError } from './transport/peer-error.ts'
-import type { Self } from './transport/peer-handshake.ts'
 import { type Transport, transport } from './transport/transport.ts'
-
-/** What a member stands on when it begins to run. */
-export interface MemberGround {
-  readonly runtime: Runtime
-  readonly observer: Observer
-  readonly machine: ReplicatedMachine
-  readonly limits: HostLimits
-  readonly storage: RaftStorage
-  readonly state: RaftState
-  readonly self: Self
-  readonly listen: string
-  readonly advertise: string | undefined
-  requireAddress(address: string): void
-  outputs(outputs: RaftOutputs): RaftOutputs
-  watch(state: RaftState): void
-}
-
-/** The working parts of a member, for those who call on it. */
-export interface Works {
-  readonly ground: MemberGround
-  readonly loop: Loop
-  readonly desk: Desk
-  readonly snapshots: Snapshotting
-  readonly notices: Notices
-  address(): string
-  status(): RaftHostStatus
-  stop(reason: StopReason): Promise<void>
-  readonly stopped: Promise<StopReason>
-}
 
 export async function member(ground: MemberGround): Promise<RaftHost> {
   const { runtime, observer, limits, storage, state, self } = ground
@@ -229,14 +196,4 @@ function roadOptions({
 function standsAlone({ configurations, settings }: RaftState): boolean {
   const voters = configurations.at(-1)?.configuration.voters ?? []
   return voters.length === 1 && voters[0] === settings.id
-}
-
-/** The voter that was heard from and has most of the leader's log, if this member leads. */
-export function successor(state: RaftState): MemberId | undefined {
-  const voters = state.configurations.at(-1)?.configuration.voters ?? []
-  const followers = [...(state.lead?.followers.values() ?? [])]
-    .filter(({ id }) => voters.includes(id))
-    // A leader that has just begun has heard from nobody yet.
-    .sort((left, right) => Number(right.active) - Number(left.active) || right.match - left.match)
-  return followers[0]?.id
 }

@@ -38,7 +38,7 @@ export interface RaftHostOptions {
   readonly observer?: Observer
   /** Of the protocol: timeouts, limits. */
   readonly raft?: Omit<RaftOptions, 'id' | 'seed'>
-  /** A snapshot is taken after so many entries. 1 to 2^40, default 100_000. */
+  /** A snapshot is taken after this many entries. 1 to 2^40, default 100_000. */
   readonly snapshotEveryEntries?: number
   /** … or so many bytes of commands, whichever is first. Default 67_108_864. */
   readonly snapshotEveryBytes?: number
@@ -52,7 +52,7 @@ export interface RaftHostOptions {
   readonly proposalBytesMax?: number
   /** Reads that wait on this member. Default 65_536. */
   readonly readsMax?: number
-  /** Bytes that wait to be sent to one member; beyond it they are dropped and sent anew. Default 33_554_432. */
+  /** Bytes that wait to be sent to one member; beyond it they are dropped and sent again. Default 33_554_432. */
   readonly queueBytesMax?: number
   /** Default 67_108_864. */
   readonly segmentBytes?: number

@@ -19,7 +19,7 @@ export interface WriteAheadLog {
    * Calls are carried out one after the other.
    * @throws {UnavailableError} no space: nothing was written, and the log may go on; or it has failed
    * before, or is closed.
-   * @throws {OutcomeUnknownError} a write or sync failed. Only opening the log anew can tell what is
+   * @throws {OutcomeUnknownError} a write or sync failed. Only opening the log again can tell what is
    * there; this one takes nothing more.
    */
   append(records: readonly Uint8Array[], options: { readonly sync: boolean }): Promise<void>

@@ -70,7 +70,7 @@ function writableLog(
   }
 
   function failed(what: string, cause: unknown): OutcomeUnknownError {
-    failure = new OutcomeUnknownError(`${folder}: ${what}; open the log anew`, { cause })
+    failure = new OutcomeUnknownError(`${folder}: ${what}; open the log again`, { cause })
     return failure
   }
 

@@ -184,7 +184,7 @@ async function segmentsIn(disk: Disk, folder: string): Promise<readonly number[]
 function damaged(path: string, offset: number, why: string): CorruptDataError {
   return new CorruptDataError(
     `${path} is damaged at byte ${offset}: ${why}. Nothing was changed. Going on without what was ` +
-      'there would break promises: leave this folder alone and begin anew from the other copies',
+      'there would break promises: leave this folder alone and restore from the other replicas',
     { details: { path, offset } },
   )
 }

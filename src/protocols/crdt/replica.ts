@@ -79,7 +79,7 @@ export abstract class Replica {
     const isDeletion = !cells.some(isLive) && this.entries.has(key)
     if (this.put(key, cells, isDeletion ? Infinity : this.bytesMax)) return
     throw new LimitExceededError(
-      `the ${this.crdt} has ${this.bytes} bytes with its tombstones, and no room for this write; expected at most ${this.bytesMax}`,
+      `the ${this.crdt} has ${this.bytes} bytes with its tombstones, and this write does not fit; expected at most ${this.bytesMax}`,
     )
   }
 

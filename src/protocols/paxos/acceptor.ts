@@ -23,10 +23,12 @@ export interface AcceptorStep<Value> {
   readonly send: Answer<Value>
 }
 
+/** Creates an acceptor that has promised and accepted nothing. */
 export function acceptor<Value>(id: NodeId): Acceptor<Value> {
   return { id, promised: noBallot, accepted: undefined }
 }
 
+/** Applies one request to an acceptor. Its new state must be durable before the answer is sent. */
 export function acceptorStep<Value>(
   state: Acceptor<Value>,
   message: Proposal<Value>,

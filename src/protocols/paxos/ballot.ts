@@ -23,6 +23,7 @@ export function compareBallots(one: Ballot, other: Ballot): number {
   return one.node < other.node ? -1 : one.node > other.node ? 1 : 0
 }
 
+/** Whether two ballots are equal. */
 export function sameBallot(one: Ballot, other: Ballot): boolean {
   return one.round === other.round && one.node === other.node
 }

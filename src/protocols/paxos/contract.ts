@@ -14,14 +14,16 @@
  * needs besides, Chandra, Griesemer and Redstone, "Paxos Made Live" (2007). Slots and rounds are whole
  * numbers below 2^53.
  */
+
 import type { Ballot, NodeId } from './ballot.ts'
+import type { Configuration, Entry, PlacedConfiguration, PlacedEntry, Value } from './entry.ts'
 import type { Message } from './message.ts'
 import type { Quorums } from './quorum.ts'
 
 export interface PaxosOptions {
   readonly id: NodeId
   /**
-   * A member that hears of no leader for this long, up to twice as long by chance, stands itself. After each
+   * A member that hears of no leader for this long, up to twice as long at random, stands itself. After each
    * refusal the wait doubles, up to 32 times. 10 to 600_000, default 1_000.
    */
   readonly electionMs?: number
@@ -48,38 +50,6 @@ export interface Genesis {
   readonly alpha: number
 }
 
-/** Who decides a slot. */
-export interface Configuration {
-  readonly members: readonly NodeId[]
-  readonly quorums: Quorums
-  /** Where each member is reached, opaque to the protocol. */
-  readonly addresses: Readonly<Record<NodeId, string>>
-  /** Names that were members once and may never be again; the last 200. */
-  readonly retired: readonly NodeId[]
-}
-
-export interface PlacedConfiguration {
-  /** The first slot it decides. */
-  readonly from: number
-  readonly configuration: Configuration
-}
-
-export type Value =
-  /** Fills a slot that nobody needs, so that those after it can go on. */
-  | { readonly kind: 'nothing' }
-  | { readonly kind: 'command'; readonly data: Uint8Array }
-  | { readonly kind: 'configuration'; readonly configuration: Configuration }
-
-/** What a member holds for a slot: accepted in `ballot`; of a chosen slot, the chosen value. */
-export interface Entry {
-  readonly ballot: Ballot
-  readonly value: Value
-}
-
-export interface PlacedEntry extends Entry {
-  readonly slot: number
-}
-
 /** The state after `slot`, in the machine's own words, and who decides what follows. */
 export interface Snapshot {
   readonly slot: number
@@ -89,7 +59,7 @@ export interface Snapshot {
 
 /** All that a member must not forget. `durable.ts` says how records add up to it. */
 export interface DurableState {
-  /** Made by chance when the disk was first used: tells a member from one that has lost its disk. */
+  /** Generated at random when the disk was first used: tells a member from one that has lost its disk. */
   readonly disk: string
   readonly genesis: Genesis
   /** May it take part? See `admission.ts`. */

@@ -3,16 +3,14 @@
  * all use this one function, so they cannot disagree.
  */
 import { compareBallots, noBallot } from './ballot.ts'
-import type {
-  Configuration,
-  DurableRecord,
-  DurableState,
-  Genesis,
-  PlacedConfiguration,
-  Value,
-} from './contract.ts'
+import type { DurableRecord, DurableState, Genesis } from './contract.ts'
+import type { Configuration, PlacedConfiguration, Value } from './entry.ts'
 
-/** @param disk unique for every disk that was ever used. */
+/**
+ * The durable state of a member that starts for the first time.
+ *
+ * @param disk unique for every disk that was ever used.
+ */
 export function newMember(disk: string, genesis: Genesis): DurableState {
   return {
     ...{ disk, genesis, admitted: false, peers: new Map(), round: 0, promised: noBallot },
@@ -21,6 +19,7 @@ export function newMember(disk: string, genesis: Genesis): DurableState {
   }
 }
 
+/** Applies a stored record to a member's durable state, in place. */
 export function applyRecord(state: DurableState, record: DurableRecord): void {
   switch (record.kind) {
     case 'round':

@@ -1,24 +1,20 @@
 export { type Acceptor, type AcceptorStep, acceptor, acceptorStep } from './acceptor.ts'
 export { type Ballot, compareBallots, type NodeId, noBallot, sameBallot } from './ballot.ts'
 export type {
-  Configuration,
   ConfigurationChange,
   DurableRecord,
   DurableState,
-  Entry,
   Genesis,
   PaxosInput,
   PaxosOptions,
   PaxosOutputs,
   PaxosStatus,
   PaxosWrite,
-  PlacedConfiguration,
-  PlacedEntry,
   Refusal,
   Snapshot,
-  Value,
 } from './contract.ts'
 export { applyRecord, newMember } from './durable.ts'
+export type { Configuration, Entry, PlacedConfiguration, PlacedEntry, Value } from './entry.ts'
 export type { Message, MessageBody } from './message.ts'
 export { type Learner, learner, learnerStep, type Tally } from './multi-decree/learner.ts'
 export { changed } from './multi-decree/reconfiguration.ts'

@@ -3,7 +3,7 @@
  * once per slot; the rest keeps the slow and the new ones up to date.
  */
 import type { Ballot, NodeId } from './ballot.ts'
-import type { PlacedConfiguration, PlacedEntry, Value } from './contract.ts'
+import type { PlacedConfiguration, PlacedEntry, Value } from './entry.ts'
 
 interface Envelope {
   readonly from: NodeId

@@ -13,7 +13,7 @@ import {
 } from '../../testing/scenarios/paxos/protocol/multi-paxos.sim.ts'
 import { plantedBugs } from '../../testing/scenarios/paxos/protocol/planted-bugs.sim.ts'
 import { explore } from '../../testing/simulator/exploration/explore.ts'
-import type { Configuration } from './contract.ts'
+import type { Configuration } from './entry.ts'
 import { status } from './paxos.ts'
 import { quorums } from './quorum.ts'
 

@@ -26,7 +26,11 @@ import { current, emptyOutputs, type PaxosState, record, restElection } from './
 export { take } from './outputs.ts'
 export type { PaxosState } from './state.ts'
 
-/** @param durable what the disk held; the machine's state and what was chosen after it come as outputs. */
+/**
+ * Creates the state of a Multi-Paxos member.
+ *
+ * @param durable what the disk held; the machine's state and what was chosen after it come as outputs.
+ */
 export function paxos(options: PaxosOptions, durable: DurableState, nowMs: number): PaxosState {
   const defaults = { electionMs: 1_000, heartbeatMs: 100, queueMax: 1_024, readsMax: 1_024 }
   const state: PaxosState = {
@@ -192,6 +196,7 @@ export function deadlineMs({
   return Math.min(beats ? beatAtMs : Number.POSITIVE_INFINITY, electionMs)
 }
 
+/** Reports a member's role and progress. */
 export function status(state: PaxosState): PaxosStatus {
   const { durable, lead, leader, options } = state
   const { promised, commit, firstSlot, entries, configurations } = durable

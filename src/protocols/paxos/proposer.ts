@@ -41,7 +41,11 @@ export interface ProposerStep<Value> {
   readonly send: Proposal<Value> | undefined
 }
 
-/** @param round the round on disk, 0 for a new one. */
+/**
+ * Creates a proposer for one value.
+ *
+ * @param round the round on disk, 0 for a new one.
+ */
 export function proposer<Value>(
   id: NodeId,
   quorums: Quorums,
@@ -51,7 +55,7 @@ export function proposer<Value>(
   return { id, quorums, wish, round, phase: { kind: 'idle' }, seenRound: round }
 }
 
-/** Begins a new ballot, above all heard of. Whoever was refused waits first: see `backoffMs`. */
+/** Begins a new ballot, above all heard of. A proposer that was refused waits first: see `backoffMs`. */
 export function prepare<Value>(state: Proposer<Value>): ProposerStep<Value> {
   const round = Math.max(state.round, state.seenRound) + 1
   const ballot: Ballot = { round, node: state.id }
@@ -67,6 +71,7 @@ export function prepare<Value>(state: Proposer<Value>): ProposerStep<Value> {
   }
 }
 
+/** Applies one input to a proposer. */
 export function proposerStep<Value>(
   state: Proposer<Value>,
   message: Answer<Value>,
@@ -107,7 +112,7 @@ export function highest<Value>(
 
 /**
  * Two proposers that keep outbidding each other get nothing chosen, for ever. Each waits longer after every
- * refusal, by chance, so that one gets through.
+ * refusal, with jitter, so that one gets through.
  * @param refusals in a row, from 0.
  * @param chance uniform in [0, 1).
  */

@@ -4,16 +4,14 @@
  */
 import { type Ballot, compareBallots, type NodeId } from './ballot.ts'
 import type {
-  Configuration,
   DurableRecord,
   DurableState,
-  Entry,
   PaxosOptions,
   PaxosOutputs,
   Snapshot,
-  Value,
 } from './contract.ts'
 import { applyRecord, configurationAt } from './durable.ts'
+import type { Configuration, Entry, Value } from './entry.ts'
 import type { Message, MessageBody } from './message.ts'
 
 export interface PaxosState {
@@ -66,7 +64,7 @@ export interface Leadership {
   /** Of the open slots not yet proposed: what was accepted there in the highest ballot. */
   readonly found: Map<number, Entry>
   foundTo: number
-  /** Slots up to here were chosen, and somebody has only a snapshot of them: never to be proposed in. */
+  /** Slots up to here were chosen, and some member has only a snapshot of them: never to be proposed in. */
   floor: number
   /** When it began. */
   readonly sinceMs: number

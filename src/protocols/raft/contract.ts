@@ -19,7 +19,7 @@ import type { Message } from './message.ts'
 export interface RaftOptions {
   readonly id: MemberId
   /**
-   * A follower that hears nothing from a leader for this long, up to twice as long by chance, stands for
+   * A follower that hears nothing from a leader for this long, up to twice as long at random, stands for
    * election. 10 to 600_000, at least 3 × `heartbeatMs`. Default 1_000.
    */
   readonly electionMs?: number

@@ -47,6 +47,7 @@ interface Committed {
   readonly inTerm: number
 }
 
+/** Creates a checker of the five safety properties of Raft, for simulators that see all members. */
 export function raftInvariants(): RaftInvariants {
   const sights = new Map<MemberId, Sight>()
   const leaders = new Map<number, MemberId>()

@@ -28,8 +28,8 @@ export interface RaftState {
   /** A member that is no leader stands for election then. */
   electionAtMs: number
   /**
-   * Until then this member votes for nobody, because a leader it answered may count on that (thesis,
-   * 4.2.3 and 6.4.1). It outlives the leader's term, and a restart starts it anew.
+   * Until then this member grants no vote, because a leader it answered may count on that (thesis,
+   * 4.2.3 and 6.4.1). It outlives the leader's term, and a restart starts it again.
    */
   stickyUntilMs: number
   /** Answers to this member's own candidacy. */

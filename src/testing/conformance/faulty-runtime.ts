@@ -44,7 +44,7 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
   }
 
   async function run(file: SqlFile, batch: SqlBatch): Promise<SqlOutcome> {
-    if (isCut) throw new UnavailableError('the file is out of reach')
+    if (isCut) throw new UnavailableError('the file is unavailable')
     batches = (batches ?? 0) + 1
     const outcome = await file.run(batch)
     return new Promise((resolve, reject) => {
@@ -126,7 +126,7 @@ export function faultyRuntime(sound: Runtime): FaultyRuntime {
         ...sound.network,
         async connect(address, options) {
           isUsed = true
-          if (isCut) throw new UnavailableError(`${address} is out of reach`)
+          if (isCut) throw new UnavailableError(`${address} is unavailable`)
           return faultyStream(await sound.network.connect(address, options))
         },
       },

@@ -65,7 +65,7 @@ export interface EngineClientOptions {
   readonly namespace?: string
   /** Default 1_000. */
   readonly connectTimeoutMs?: number
-  /** After so long without an answer the outcome is unknown. Default 3_000. */
+  /** After this long without an answer the outcome is unknown. Default 3_000. */
   readonly answerTimeoutMs?: number
 }
 
@@ -85,6 +85,7 @@ export interface EmbeddedEngine extends Driver<EmbeddedPort> {
   connect(runtime: Runtime, options?: EngineClientOptions): EmbeddedEngineStores
 }
 
+/** Serves the SQLite stores from a simulated machine, so that nodes reach them over a faulty network. */
 export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}): EmbeddedEngine {
   const { machine = 'store', port = 4_000, durability = 'full' } = options
   const address = `${machine}:${port}`

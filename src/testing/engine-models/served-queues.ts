@@ -72,7 +72,7 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
   /** One that was held up on its way would take messages for a consumer that no longer waits for its answer. */
   function refuseOld(consumer: number, question: number): void {
     if ((lastQuestions.get(consumer) ?? 0) >= question)
-      throw new UnavailableError('asked anew since')
+      throw new UnavailableError('a later request replaced this one')
     lastQuestions.delete(consumer)
     lastQuestions.set(consumer, question)
     const [oldest] = lastQuestions.keys()

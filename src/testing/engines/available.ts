@@ -119,6 +119,7 @@ export interface Availability {
   readonly packages: readonly string[]
 }
 
+/** Whether an engine can be started on this machine, and how to install it if not. */
 export function engineAvailable(name: EngineName): Availability {
   const { file, packages } = programs[name]
   const available = runningUrl(name) !== undefined || find(programs[name]) !== undefined
@@ -164,7 +165,11 @@ export function suiteVerdict(
       return { run: false, as: 'skipped', reason: `${name} was not asked for` }
     }
     if (controlled && runningUrl(name) !== undefined) {
-      return { run: false, as: 'skipped', reason: `${name} runs elsewhere; nobody kills it` }
+      return {
+        run: false,
+        as: 'skipped',
+        reason: `${name} runs elsewhere, so the test cannot kill it`,
+      }
     }
     const { reason } = engineAvailable(name)
     if (reason !== undefined) {

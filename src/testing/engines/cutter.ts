@@ -40,6 +40,7 @@ interface Network {
   delayMs: number
 }
 
+/** Starts a TCP proxy in front of a server that can cut, delay or half-open its connections. */
 export async function cutter(serverUrl: string): Promise<Cutter> {
   let target = new URL(serverUrl)
   const port = await freePort()

@@ -21,6 +21,7 @@ export interface EngineSuiteOptions {
   readonly controlled?: boolean
 }
 
+/** Adapts a test runner so that a suite names its engines, and is skipped if they are not installed. */
 export function engineSuiteWith(
   describe: DescribeFunction,
   { controlled = false }: EngineSuiteOptions = {},

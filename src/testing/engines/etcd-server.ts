@@ -11,6 +11,7 @@ import { freePorts } from './ports.ts'
 import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
 
+/** Starts one etcd server for tests. */
 export async function etcdServer(): Promise<EngineServer> {
   const running = runningServer('etcd')
   if (running !== undefined) return running

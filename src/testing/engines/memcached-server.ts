@@ -13,6 +13,7 @@ export interface MemcachedServerOptions {
   readonly memoryMegabytes?: number
 }
 
+/** Starts a memcached server for tests. */
 export async function memcachedServer(options: MemcachedServerOptions = {}): Promise<EngineServer> {
   const running = runningServer('memcached')
   if (running !== undefined) return running

@@ -8,7 +8,11 @@ import { type EngineServer, runningServer, startServer } from './engine-server.t
 import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'
 
-/** @param settings as in the server's configuration file: `{ authorization: { user, password } }`. */
+/**
+ * Starts a NATS server with JetStream for tests.
+ *
+ * @param settings as in the server's configuration file: `{ authorization: { user, password } }`.
+ */
 export async function natsServer(settings: object = {}): Promise<EngineServer> {
   return runningServer('nats') ?? startMember(settings)
 }

@@ -28,6 +28,7 @@ log4j.appender.console.layout=org.apache.log4j.PatternLayout
 log4j.appender.console.layout.ConversionPattern=%d %p %c{1} %m%n
 `
 
+/** Starts one ZooKeeper server for tests. */
 export async function zookeeperServer(): Promise<EngineServer> {
   const running = runningServer('zookeeper')
   if (running !== undefined) return running

@@ -3,7 +3,8 @@
  * of its test suite, with the faults each must survive.
  */
 
-import type { FaultKind, SimulateOptions } from '../simulator/world.ts'
+import type { FaultKind } from '../simulator/faults/fault-kind.ts'
+import type { SimulateOptions } from '../simulator/world.ts'
 import type { Scenario } from '../world.ts'
 import { cacheScenario } from './cache/cache.sim.ts'
 import { clusterFaults, clusterTrial } from './cluster/cluster.sim.ts'

@@ -29,7 +29,7 @@ export interface Core {
 export interface Platform {
   /**
    * Calls `step` until it answers `false`, and lets all promises of one step settle before the next.
-   * An error that nobody caught goes to `unhandled` while the step that caused it is current.
+   * An uncaught error goes to `unhandled` while the step that caused it is current.
    */
   drive(
     step: () => boolean,

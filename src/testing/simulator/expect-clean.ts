@@ -4,13 +4,15 @@
 import type { Fault, SimulationFailure, SimulationReport } from './world.ts'
 
 export interface CleanOptions {
-  /** Seeds that a judge may leave undecided. Default 0: what nobody could judge is no pass. */
+  /** Seeds that a checker may leave undecided. Default 0: an undecided seed does not pass. */
   readonly undecidedMax?: number
 }
 
 /**
+ * Throws unless a simulation passed. The error says how to replay a failure.
+ *
  * @param countingMin how many seeds must have counted (see `SimulationReport.seedsThatCount`); default 1.
- * @throws {SimulationError} a seed failed, a judge could not decide, or too few seeds did anything.
+ * @throws {SimulationError} a seed failed, a checker could not decide, or too few seeds did anything.
  */
 export function expectClean(
   report: SimulationReport,
@@ -25,7 +27,7 @@ export function expectClean(
     const judges = undecided.map(
       ([judge, seeds]) => `\n  ${seeds} ${seeds === 1 ? 'seed' : 'seeds'}: ${judge}`,
     )
-    throw new SimulationError(`a judge could not decide:${judges.join('')}`, undefined)
+    throw new SimulationError(`a checker could not decide:${judges.join('')}`, undefined)
   }
   if (report.seedsThatCount >= countingMin) return report
   const reasons = Object.entries(report.notCounted).map(([why, seeds]) => `\n  ${seeds}: ${why}`)

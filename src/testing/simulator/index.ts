@@ -10,6 +10,7 @@ export {
   type Violation,
 } from './exploration/explore.ts'
 export { leastKey, permutations } from './exploration/explore-symmetry.ts'
+export type { FaultKind } from './faults/fault-kind.ts'
 export { faultKinds, optionalFaultKinds } from './faults/fault-plan.ts'
 export type { HttpReceiver, HttpReply } from './http/http-client.ts'
 export { inVirtualTimeOn } from './in-virtual-time.ts'
@@ -21,7 +22,6 @@ export type {
   ClientOptions,
   Fault,
   FaultControl,
-  FaultKind,
   Fixture,
   Machine,
   Process,

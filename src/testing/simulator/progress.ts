@@ -3,7 +3,7 @@
  * hit anything, prove nothing. So each run keeps book of what was struck and of what was made durable
  * afterwards, and says in words why it does not count.
  */
-import type { FaultKind } from './world.ts'
+import type { FaultKind } from './faults/fault-kind.ts'
 
 export interface Progress {
   /** Something became durable: an SQL commit, a sync that had something to do, or the scenario says so. */

@@ -5,24 +5,26 @@
 
 import { errorText } from '../../errors/describe-error.ts'
 import { isHoldfastError } from '../../errors.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import type { Core, Platform } from './core.ts'
 import { faultAtlas } from './faults/fault-atlas.ts'
 import { faultControl } from './faults/fault-control.ts'
+import type { FaultKind } from './faults/fault-kind.ts'
+import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
 import { type Incarnation, incarnation } from './machines/incarnation.ts'
-import { type SimulatedMachine, simulatedMachine } from './machines/machine.ts'
-import { type ProcessEvents, type SimulatedProcess, simulatedProcess } from './machines/process.ts'
-import { type Fabric, fabric } from './network/network.ts'
+import { simulatedMachine } from './machines/machine.ts'
+import { type ProcessEvents, simulatedProcess } from './machines/process.ts'
+import { fabric } from './network/network.ts'
 import { weather } from './network/network-conditions.ts'
 import { progress } from './progress.ts'
 import { RuntimeBypassedError } from './runtime-bypassed-error.ts'
 import { worldOf } from './scenario-world.ts'
 import { scheduler } from './scheduler.ts'
-import { type Draws, hashText, mix, seedKey } from './seeded-random.ts'
-import { type Histories, histories } from './timeline/histories.ts'
+import { hashText, mix, seedKey } from './seeded-random.ts'
+import type { Stage } from './stage.ts'
+import { histories } from './timeline/histories.ts'
 import { type Recording, recorder } from './timeline/recorder.ts'
 import { trace } from './timeline/trace.ts'
-import type { Fault, FaultKind, SimulationFailure, World } from './world.ts'
+import type { Fault, SimulationFailure, World } from './world.ts'
 
 export interface RunOptions {
   readonly seed: number
@@ -53,39 +55,6 @@ export interface RunResult {
   /** Processes and clients that the scenario could do without. */
   readonly optional: readonly string[]
   readonly recording: Recording | undefined
-}
-
-/** The parts of a running world, for those who build the scenario's view and strike faults. */
-export interface Stage {
-  readonly seed: number
-  readonly core: Core
-  readonly fabric: Fabric
-  readonly machines: Map<string, SimulatedMachine>
-  readonly owners: Map<Incarnation, SimulatedProcess>
-  readonly invariants: Map<string, () => true | string>
-  readonly verifications: Verification[]
-  readonly histories: Histories
-  readonly reached: Set<string>
-  readonly healed: boolean
-  machine(name: string): SimulatedMachine
-  /** Adds a process and starts it. */
-  start(
-    machine: SimulatedMachine,
-    name: string,
-    role: SimulatedProcess['role'],
-    main: (runtime: Runtime) => Promise<void>,
-  ): SimulatedProcess
-  /** The run waits for this life of it no longer. */
-  ready(process: SimulatedProcess): void
-  fail(name: string, message: string, error?: unknown, kind?: string): void
-  /** Lets a synced bit flip where a majority can still mend it. @returns where. */
-  rot(draws: Draws): string | undefined
-}
-
-export interface Verification {
-  readonly name: string
-  readonly machine: string
-  readonly verify: (runtime: Runtime) => Promise<void>
 }
 
 type Phase = 'prepare' | 'faults' | 'healed' | 'over'

@@ -2,9 +2,8 @@
  * What a scenario sees of a run: the `World` of world.ts over the moving parts.
  */
 import { ConfigurationError } from '../../errors.ts'
-import type { SimulatedMachine } from './machines/machine.ts'
-import type { SimulatedProcess } from './machines/process.ts'
-import type { Stage } from './run.ts'
+import type { SimulatedMachine, SimulatedProcess } from './machines/contract.ts'
+import type { Stage } from './stage.ts'
 import type { History } from './timeline/history.ts'
 import type { FaultControl, Machine, Process, ProcessOptions, World } from './world.ts'
 

@@ -4,6 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Platform } from './core.ts'
+import type { FaultKind } from './faults/fault-kind.ts'
 import { faultKinds, planFaults } from './faults/fault-plan.ts'
 import { type Candidate, shrinkCase } from './faults/shrink.ts'
 import { type RunOptions, type RunResult, runOnce } from './run.ts'
@@ -11,7 +12,6 @@ import { hashText, mix } from './seeded-random.ts'
 import { timelineOf } from './timeline/timeline.ts'
 import type {
   Fault,
-  FaultKind,
   Fixture,
   SimulateOptions,
   SimulationFailure,
@@ -21,6 +21,7 @@ import type {
 
 export type Scenario = (world: World) => void | Promise<void>
 
+/** Runs a scenario over many seeds on the given platform, and returns the report. */
 export async function simulateOn(
   platform: Platform,
   options: SimulateOptions,

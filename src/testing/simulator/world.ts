@@ -5,8 +5,10 @@
  *
  * These are the types a scenario sees; `simulate` makes the world and runs it.
  */
+
 import type { NameAnswer, RecordsByType } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { FaultKind } from './faults/fault-kind.ts'
 import type { HttpReceiver } from './http/http-client.ts'
 import type { HistoryJudge } from './timeline/histories.ts'
 import type { History } from './timeline/history.ts'
@@ -25,8 +27,8 @@ export interface World {
   /** A record of who asked for what, and of what came back. Each name is a history of its own. */
   history<Input = unknown, Output = unknown>(name?: string): History<Input, Output>
   /**
-   * Lets a judge read a history (`world.history()`, or the one named) when all else is over. A violation
-   * fails the run under the judge's name; a seed that a judge cannot decide does not count, and is
+   * Lets a checker read a history (`world.history()`, or the one named) when all else is over. A violation
+   * fails the run under the checker's name; a seed that a checker cannot decide does not count, and is
    * reported as `undecided`.
    */
   check(judge: HistoryJudge, options?: { readonly history?: string }): void
@@ -53,7 +55,7 @@ export interface World {
     answer: NameAnswer<RecordsByType[Type]> | undefined,
   ): void
   /**
-   * From now on this receiver answers requests over HTTP to `93.184.215.14:443`, from all machines. Nobody listens at an
+   * From now on this receiver answers requests over HTTP to `93.184.215.14:443`, from all machines. No server listens at an
    * address of which nothing was said.
    */
   receives(address: string, receiver: HttpReceiver): void
@@ -70,8 +72,8 @@ export interface World {
 export interface Machine {
   readonly name: string
   /**
-   * Starts a process now, and again after each restart: `main` is its program. Returning ends it in
-   * good order; throwing is a crash that is reported as a failure of the run unless `mayThrow`.
+   * Starts a process now, and again after each restart: `main` is its program. Returning ends it
+   * gracefully; throwing is a crash that is reported as a failure of the run unless `mayThrow`.
    */
   process(
     name: string,
@@ -132,44 +134,6 @@ export interface FaultControl {
   stepWallClock(machine: string, byMs: number): void
 }
 
-/**
- * The kinds of random fault. A plan draws from these; each seed switches some off entirely. `'all'` is
- * what every correct program survives; the last three must be asked for by name.
- */
-export type FaultKind =
-  | 'kill'
-  | 'machine-crash'
-  | 'pause'
-  | 'partition'
-  | 'one-way-partition'
-  | 'stream-break'
-  | 'datagram-loss'
-  | 'hint-loss'
-  | 'slow-network'
-  | 'slow-disk'
-  | 'wall-clock-step'
-  | 'wall-clock-drift'
-  /** A power cut that also tears unsynced sectors in the middle. */
-  | 'torn-write'
-  /** Writes are refused for want of space: nothing happened. */
-  | 'disk-full'
-  /** A sync or commit fails part way: what it covered may or may not be on disk, now and later. */
-  | 'sync-failure'
-  /** A middlebox forgets connections: both sides go on, and hear nothing more from each other. */
-  | 'half-open'
-  /** Datagrams come doubled, and late by up to half a second. */
-  | 'datagram-disorder'
-  /** A machine's monotonic clock runs fast or slow, by no more than the drift margin of leases allows. */
-  | 'monotonic-drift'
-  /** A wall clock stands still. */
-  | 'wall-clock-freeze'
-  /** By name only: a machine stands still with its monotonic clock, as a suspended virtual machine. */
-  | 'suspend'
-  /** By name only: a power cut that takes the disk with it; never of more than a minority. */
-  | 'machine-loss'
-  /** By name only: a synced bit flips; never in more than a minority of the copies of a sector. */
-  | 'bit-rot'
-
 /** One planned fault: data, so that it can be shrunk, saved and drawn. */
 export interface Fault {
   readonly id: string
@@ -225,7 +189,7 @@ export interface SimulationReport {
   readonly seedsThatCount: number
   /** Why the other seeds do not count, and how many for each reason. */
   readonly notCounted: Readonly<Record<string, number>>
-  /** Judges that could not decide, and for how many seeds. Such a seed does not count. */
+  /** Checkers that could not decide, and for how many seeds. Such a seed does not count. */
   readonly undecided: Readonly<Record<string, number>>
   readonly events: number
   readonly virtualMs: number
@@ -261,9 +225,9 @@ export interface Timeline {
 
 export interface SimulationFailure {
   readonly seed: number
-  /** The invariant, judge or client that failed; `nondeterminism` if two runs of the seed differ. */
+  /** The invariant, checker or client that failed; `nondeterminism` if two runs of the seed differ. */
   readonly name: string
-  /** What sort of failure under that name: of an error its code, of a judge what it says. */
+  /** What sort of failure under that name: of an error its code, of a checker what it says. */
   readonly kind?: string
   readonly message: string
   readonly error?: unknown

@@ -16,7 +16,7 @@ export interface CausalStep {
 }
 
 /**
- *   thin air     a value was read that nobody wrote
+ *   thin air     a value was read that was never written
  *   cycle        a step comes before itself
  *   overwritten  a read saw a value, though it knew of one that came after it
  *   unwritten    a read saw nothing, though it knew of a write

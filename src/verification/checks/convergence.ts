@@ -20,6 +20,7 @@ export interface Updates {
 
 export type ConvergenceFinding = 'diverged' | 'lost' | 'phantom'
 
+/** Checks that all replicas end with the same data, and that no acknowledged write is missing. */
 export function checkConvergence(
   replicas: readonly Replica[],
   { acknowledged = [], attempted }: Updates = {},

@@ -18,7 +18,7 @@ export interface Sent {
 export interface Delivered {
   readonly id: string
   readonly at: number
-  /** When the store confirmed that the work is done; absent: never, or nobody knows. */
+  /** When the store confirmed that the work is done; absent: never, or unknown. */
   readonly settledAt?: number
 }
 
@@ -55,7 +55,7 @@ export function checkDelivery(
     if (at < send.calledAt) found.add('early', `"${id}" arrived before it was sent`)
     const done = settledAt.get(id)
     if (done !== undefined && done < at) {
-      found.add('again', `"${id}" was settled at ${done} and came again at ${at}`)
+      found.add('again', `"${id}" was settled at ${done} and was redelivered at ${at}`)
     } else if (once && arrived.has(id)) found.add('again', `"${id}" arrived twice`)
     if (settled !== undefined) settledAt.set(id, Math.min(settled, done ?? settled))
     if (ordered && send.key !== undefined && !arrived.has(id)) {

@@ -25,7 +25,9 @@ export type LeaseFinding =
   | 'never granted'
 
 /**
- * @param completeGrants were all grants recorded? Else a token that nobody was seen to get says nothing:
+ * Checks that the fencing tokens which a resource accepted for a name never decrease.
+ *
+ * @param completeGrants were all grants recorded? Else a token without a recorded grant says nothing:
  * its answer may have been lost.
  */
 export function checkLease(

@@ -20,7 +20,7 @@ export type SessionFinding =
 
 /**
  * Judged key by key. (Writes that must follow a read of another key need the order between keys:
- * `checkCausal` judges that.)
+ * `checkCausal` checks that.)
  * @param history steps in the order in which each process took them; open ones left out
  */
 export function checkSession(history: readonly SessionStep[]): CheckReport<SessionFinding> {

@@ -17,7 +17,11 @@ export type WrittenTogether = ReadonlyMap<number, number>
 
 export type SnapshotFinding = 'fork' | 'torn' | 'went back'
 
-/** @param realtime default true */
+/**
+ * Checks that reads of several keys are consistent snapshots.
+ *
+ * @param realtime default true
+ */
 export function checkSnapshots(
   snapshots: readonly Snapshot[],
   writes: readonly WrittenTogether[] = [],

@@ -16,7 +16,11 @@ export interface BankOptions {
   readonly negativeAllowed?: boolean
 }
 
-/** @param reads balances of all accounts, each read as of one instant */
+/**
+ * Checks that transfers conserve the total of all balances.
+ *
+ * @param reads balances of all accounts, each read as of one instant
+ */
 export function checkBank(
   reads: readonly ReadonlyMap<string, bigint>[],
   { accounts, total, negativeAllowed = false }: BankOptions,
@@ -103,7 +107,11 @@ function running(
   }
 }
 
-/** @param ids all that were given out, by whomever */
+/**
+ * Checks that no id was issued twice.
+ *
+ * @param ids all that were given out, by whomever
+ */
 export function checkUniqueIds(ids: readonly Value[]): CheckReport<'given twice'> {
   const found = findings<'given twice'>()
   const given = new Set<Value>()

@@ -7,6 +7,7 @@ import type { RecordedEvent } from './recorded.ts'
 /** `kv-text` is read like `jepsen-edn`; it differs in that a key never put reads as the empty text. */
 export type HistoryFormat = 'jepsen-edn' | 'jepsen-log' | 'kv-text' | 'jsonl'
 
+/** The supported notations of a recorded history. */
 export const historyFormats: readonly HistoryFormat[] = [
   'jepsen-edn',
   'jepsen-log',

@@ -1,5 +1,5 @@
 /**
- * A recorded history that cannot be read. A judge never guesses: one wrong line ends the reading, and the
+ * A recorded history that cannot be read. A checker never guesses: one wrong line ends the reading, and the
  * error says which. Judges import nothing, so this is not one of Holdfast's own errors.
  */
 export class HistoryFormatError extends Error {

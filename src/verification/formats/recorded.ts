@@ -25,7 +25,7 @@ export interface RecordedOperation {
   readonly key?: string
   /** The value of the call. */
   readonly asked: EdnValue
-  /** `failed`: it did not happen. `open`: nobody knows. */
+  /** `failed`: it did not happen. `open`: the outcome is unknown. */
   readonly end: 'ok' | 'failed' | 'open'
   /** The value of the answer: of those that ended `ok`, else null. */
   readonly answered: EdnValue

@@ -85,6 +85,7 @@ export const casRegisterMeaning: Translation<CasRegisterInput, RegisterOutput> =
   throw unfit(recorded, 'cas-register')
 }
 
+/** Translates a recorded operation for the register models. */
 export const registerMeaning: Translation<CasRegisterInput, RegisterOutput> = (recorded) => {
   if (recorded.f === 'cas') throw unfit(recorded, 'register')
   return casRegisterMeaning(recorded)

@@ -35,13 +35,13 @@ export interface IsolationOptions {
   readonly model: IsolationModel
   /** The level that `verdict` is about. Default `strict-serializable`. */
   readonly level?: IsolationLevel | undefined
-  /** Default true: judge real time. False if the recorded times do not come from one clock. */
+  /** Default true: check real time. False if the recorded times do not come from one clock. */
   readonly realtime?: boolean | undefined
-  /** Default true: judge the order within each process. */
+  /** Default true: check the order within each process. */
   readonly process?: boolean | undefined
   /** Default 1_000_000_000, some tens of seconds. The verdict is `unknown` when they are spent. */
   readonly stepsMax?: number | undefined
-  /** With `nowMs`: the verdict is `unknown` after so long. */
+  /** With `nowMs`: the verdict is `unknown` after this long. */
   readonly timeoutMs?: number | undefined
   readonly nowMs?: (() => number) | undefined
   /** 1 or more. Default 8: how many of each anomaly are told. */

@@ -23,14 +23,14 @@ export interface WriteStep {
   readonly value: Scalar
 }
 
-/** Reads a whole list. `null` is the list nobody has appended to. */
+/** Reads a whole list. `null` is a list that was never appended to. */
 export interface ReadListStep {
   readonly kind: 'read'
   readonly key: Scalar
   readonly value: readonly Scalar[] | null
 }
 
-/** Reads a register. `null` is the register nobody has written. */
+/** Reads a register. `null` is a register that was never written. */
 export interface ReadRegisterStep {
   readonly kind: 'read'
   readonly key: Scalar
@@ -43,7 +43,7 @@ export type RegisterStep = WriteStep | ReadRegisterStep
 /**
  *   committed  the client was told that it happened
  *   aborted    the client was told that it did not happen
- *   unknown    the client was told nothing, or that nobody knows
+ *   unknown    the client was told nothing, or that the outcome is unknown
  */
 export type TransactionStatus = 'committed' | 'aborted' | 'unknown'
 

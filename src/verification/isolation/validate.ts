@@ -74,7 +74,7 @@ function problemOfStep(
   if (value === null) return undefined
   if (model === 'rw-register')
     return isScalar(value) ? undefined : 'reads something that is no scalar'
-  if (!Array.isArray(value)) return 'reads something that is no list'
+  if (!Array.isArray(value)) return 'reads something that is not a list'
   budget.spend(value.length)
   return value.every(isScalar) ? undefined : 'reads a list with an element that is no scalar'
 }

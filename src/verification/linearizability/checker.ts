@@ -64,6 +64,7 @@ const sliceMax = 50_000
 const undecidedMax = 10
 const shownSteps = 100_000
 
+/** Checks whether a history is linearizable with respect to a model. */
 export function checkLinearizability<State, Input, Output>(
   history: History<Input, Output>,
   model: Model<State, Input, Output>,

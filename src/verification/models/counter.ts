@@ -9,6 +9,7 @@ export type CounterInput =
 /** Of a read, the number; of an add, the number after it, or null where the store does not say. */
 export type CounterOutput = bigint | null
 
+/** The model of a counter with additions and reads. */
 export function counter(initial = 0n): Model<bigint, CounterInput, CounterOutput> {
   return {
     name: 'counter',

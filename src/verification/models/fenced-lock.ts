@@ -16,7 +16,7 @@ export type FencedLockInput =
 export type FencedLockOutput = bigint | boolean | null
 
 export interface FencedLockState {
-  /** `someone`: an acquisition that took the lock, but nobody knows its token. */
+  /** `someone`: an acquisition that took the lock, but whose token is unknown. */
   readonly holder: bigint | 'nobody' | 'someone'
   /** Largest token given, as far as it is known. */
   readonly given: bigint
@@ -29,6 +29,7 @@ export interface FencedLockOptions {
   readonly expires?: boolean
 }
 
+/** The model of a lock with fencing tokens, and of the resource that compares them. */
 export function fencedLock({
   expires = true,
 }: FencedLockOptions = {}): Model<FencedLockState, FencedLockInput, FencedLockOutput> {

@@ -19,7 +19,11 @@ export interface KeyValueState {
 /** Of a get, the value, null if there is none. Of the others, anything. */
 export type KeyValueOutput = string | null
 
-/** @param unset what a key holds that was never put: null, or '' where the store knows no difference. */
+/**
+ * The model of a key-value store with get, put and append. Each key is checked separately.
+ *
+ * @param unset what a key holds that was never put: null, or '' where the store knows no difference.
+ */
 export function keyValue(
   unset: string | null = null,
 ): Model<KeyValueState, KeyValueInput, KeyValueOutput> {

@@ -22,7 +22,11 @@ export interface MultiRegisterState {
   readonly hash: number
 }
 
-/** @param initial what registers hold that were never written: the same for all, or by key, others null. */
+/**
+ * The model of several registers that transactions read and write atomically.
+ *
+ * @param initial what registers hold that were never written: the same for all, or by key, others null.
+ */
 export function multiRegister(
   initial: Value | ReadonlyMap<string, Value> = null,
 ): Model<MultiRegisterState, MultiRegisterInput, MultiRegisterOutput> {

@@ -8,6 +8,7 @@ export interface MutexInput {
 /** Of an acquire, false: it was refused, so it was held. Of a release, anything. */
 export type MutexOutput = boolean
 
+/** The model of a lock without owners or tokens. */
 export function mutex(): Model<boolean, MutexInput, MutexOutput> {
   return {
     name: 'mutex',

@@ -20,10 +20,12 @@ export type CasRegisterInput =
  */
 export type RegisterOutput = Value
 
+/** The model of a register with read and write. */
 export function register(initial: Value = null): Model<Value, RegisterInput, RegisterOutput> {
   return casRegister(initial, 'register')
 }
 
+/** The model of a register with read, write and compare-and-set. */
 export function casRegister(
   initial: Value = null,
   name = 'cas-register',

@@ -17,6 +17,7 @@ export type SetInput = ElementInput | { readonly type: 'read' }
  */
 export type SetOutput = boolean | null | readonly Value[]
 
+/** The model of a set with add, remove, membership tests and reads of all values. */
 export function set(): Model<PersistentSet, SetInput, SetOutput> {
   return {
     name: 'set',
@@ -48,7 +49,7 @@ export function set(): Model<PersistentSet, SetInput, SetOutput> {
   }
 }
 
-/** Faster by far where nobody reads all: each value is a part of its own. */
+/** Faster by far if no operation reads the whole set: each value is a part of its own. */
 export function setByElement(): Model<PersistentSet, ElementInput, SetOutput> {
   const { describe, reads, ...model } = set()
   return {

@@ -11,7 +11,8 @@ import type {
 } from '../../../protocols/keyspace/contract.ts'
 import { foundingState, keyspaceMachine } from '../../../protocols/keyspace/keyspace.ts'
 import { adapt } from '../../world/adapt.ts'
-import type { Member, MemberContext, Note, Text } from '../../world/experiment.ts'
+import type { Note, Text } from '../../world/appearance.ts'
+import type { Member, MemberContext } from '../../world/experiment.ts'
 
 export interface CapView {
   readonly isCopy: boolean

@@ -1,7 +1,9 @@
 /**
  * The tour of CAP: four readers of one split keyspace, of which each gets one answer fewer than the one before.
  */
-import type { Experiment, Goal, Text } from '../../world/experiment.ts'
+
+import type { Text } from '../../world/appearance.ts'
+import type { Experiment, Goal } from '../../world/experiment.ts'
 import { ask, cut, happened, joinAll, linksBetween } from '../../world/goals.ts'
 import { type Scene, viewOf } from '../../world/scene.ts'
 import { type CapView, copies, waiting } from './member.ts'

@@ -3,7 +3,8 @@
  */
 import { threePhaseCommit } from '../../../transactions/three-phase-commit/three-phase-commit.ts'
 import { twoPhaseCommit } from '../../../transactions/two-phase-commit/two-phase-commit.ts'
-import type { Chip, Experiment, Shape } from '../../world/experiment.ts'
+import type { Shape } from '../../world/appearance.ts'
+import type { Chip, Experiment } from '../../world/experiment.ts'
 import { lastNote, linksBetween } from '../../world/goals.ts'
 import { viewOf } from '../../world/scene.ts'
 import { CoordinatorMember, type Define } from './coordinator.ts'
@@ -162,7 +163,7 @@ export const threePhase: Commit = {
   id: '3pc',
   name: ['Three-phase commit', '三阶段提交'],
   about: [
-    'One phase more ends the waiting, and a split network loses money.',
+    'One phase more ends the waiting, and a network partition loses money.',
     '多一个阶段就不必等待，但网络一分区就会丢钱。',
   ],
   source: 'src/transactions/three-phase-commit',

@@ -8,7 +8,8 @@ import type { RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
 import { decisionSpace } from '../../../primitives/decision/conditional-write.ts'
 import { decodeDocument } from '../../../primitives/decision/decision-document.ts'
 import { idOf, type Verdict } from '../../../transactions/coordinator/state.ts'
-import type { Member, MemberContext, Text } from '../../world/experiment.ts'
+import type { Text } from '../../world/appearance.ts'
+import type { Member, MemberContext } from '../../world/experiment.ts'
 import { Outbox } from '../../world/outbox.ts'
 
 export type Call =

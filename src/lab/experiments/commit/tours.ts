@@ -1,7 +1,9 @@
 /**
  * The tours of two-phase and three-phase commit: the first blocks, and the second splits.
  */
-import type { Experiment, Goal, Move, Text } from '../../world/experiment.ts'
+
+import type { Text } from '../../world/appearance.ts'
+import type { Experiment, Goal, Move } from '../../world/experiment.ts'
 import { cut, happened, isBroken, kill, lastNote, restart, wipe } from '../../world/goals.ts'
 import { type Scene, viewOf } from '../../world/scene.ts'
 import type { CommitView, Stage } from './servers.ts'
@@ -99,7 +101,7 @@ export const twoPhaseTour: Experiment<CommitView>['tour'] = [
       },
     ],
     lesson: [
-      'All databases commit, or none does. While the log is out of reach, prepared databases wait and keep their locks.',
+      'All databases commit, or none does. While the log is unavailable, prepared databases wait and keep their locks.',
       '所有数据库要么都提交，要么都不提交。日志无法访问时，已准备的数据库只能持锁等待。',
     ],
   },

@@ -5,7 +5,8 @@ import { MesiCache } from '../../../protocols/mesi/cache.ts'
 import type { CacheEvent, LineState, MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
 import { adapt } from '../../world/adapt.ts'
-import type { Member, MemberContext, Note } from '../../world/experiment.ts'
+import type { Note } from '../../world/appearance.ts'
+import type { Member, MemberContext } from '../../world/experiment.ts'
 
 export interface MesiView {
   /** `expired`: it has the line, and no lease to use it. */

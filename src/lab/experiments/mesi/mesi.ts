@@ -2,7 +2,8 @@
  * MESI in the Lab: three caches and their directory. Colour is the value.
  */
 import type { MesiMessage } from '../../../protocols/mesi/contract.ts'
-import type { Experiment, Fill, Text } from '../../world/experiment.ts'
+import type { Fill, Text } from '../../world/appearance.ts'
+import type { Experiment } from '../../world/experiment.ts'
 import { lastNote, linksBetween } from '../../world/goals.ts'
 import { hueOf } from '../../world/layout.ts'
 import { alive, type MemberState, type Scene } from '../../world/scene.ts'
@@ -69,7 +70,7 @@ export const mesi: Experiment<MesiView, MesiMessage<string>> = {
     if (ids.length === 0) return ['No cache has the key', '没有缓存持有这个键']
     if (holders.every(({ view }) => view.state === 'S'))
       return [
-        `${ids.join(' and ')} may read, and nobody may write`,
+        `${ids.join(' and ')} may read, and no cache may write`,
         `${ids.join(' 和 ')} 可以读，谁都不能写`,
       ]
     return [`The key is owned by ${ids.join(' and ')}`, `这个键归 ${ids.join(' 和 ')} 所有`]

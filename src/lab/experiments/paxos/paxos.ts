@@ -83,7 +83,7 @@ export const paxos: Experiment<PaxosView, Message, PaxosDisk> = {
     const value = lastNote(scene, 'learned')?.value
     return value
       ? [`${value} is chosen`, `${value} 已被选定`]
-      : ['Nobody knows of a chosen value', '还没有成员知道选定了什么']
+      : ['No member knows of a chosen value', '还没有成员知道选定了什么']
   },
   table: ({ members }) => ({
     columns: [

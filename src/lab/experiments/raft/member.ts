@@ -10,7 +10,8 @@ import type {
 import type { Entry } from '../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import { deadlineMs, raft, step, take } from '../../../protocols/raft/raft.ts'
-import type { Member, MemberContext, Note, Text } from '../../world/experiment.ts'
+import type { Note, Text } from '../../world/appearance.ts'
+import type { Member, MemberContext } from '../../world/experiment.ts'
 import { Outbox } from '../../world/outbox.ts'
 import { alive, type MemberState, type Scene } from '../../world/scene.ts'
 

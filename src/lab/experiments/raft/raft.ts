@@ -3,7 +3,8 @@
  */
 import type { RestoredState } from '../../../protocols/raft/contract.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
-import type { Chip, Experiment, Text } from '../../world/experiment.ts'
+import type { Text } from '../../world/appearance.ts'
+import type { Chip, Experiment } from '../../world/experiment.ts'
 import { firstSeen } from '../../world/goals.ts'
 import { circleOf } from '../../world/layout.ts'
 import { alive, reach } from '../../world/scene.ts'
@@ -61,7 +62,7 @@ export const raft: Experiment<RaftView, Message, RestoredState> = {
       if (alive(scene).every(({ id }) => reach(scene, id) < majority))
         return ['Too few are left to decide', '剩下的成员太少，无法做决定']
       const id = alive(scene).find(({ view }) => view.role === 'candidate')?.id
-      return id ? [`${id} wants to lead`, `${id} 想成为领导者`] : ['Nobody leads', '还没有领导者']
+      return id ? [`${id} wants to lead`, `${id} 想成为领导者`] : ['No leader', '还没有领导者']
     }
     const { id, view, status } = top
     const [english, chinese] = [

@@ -28,7 +28,7 @@ function split(scene: Now, size: number): Action {
 
 export const tour: Experiment<RaftView>['tour'] = [
   {
-    title: ['Somebody has to lead', '总得有人领头'],
+    title: ['One member has to lead', '总得有人领头'],
     story: [
       'Five members keep one log, and only a leader may add to it. The ring around each is its election timeout. The first to run out asks the others.',
       '五个成员共同维护一份日志，只有领导者才能追加内容。每个成员外圈的圆环是它的选举超时，谁先耗尽，谁就去询问其他成员。',

@@ -21,7 +21,7 @@ export const tour: Experiment<RingView>['tour'] = [
       },
     ],
     lesson: [
-      'The router asked nobody. The names of the servers are all that it needs to compute the owner.',
+      'The router asked no server. The names of the servers are all that it needs to compute the owner.',
       '路由器没有询问任何人。只要知道服务器的名字，就能算出所有者。',
     ],
   },

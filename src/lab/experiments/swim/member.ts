@@ -5,7 +5,8 @@ import type { DetectorEvent, MemberState } from '../../../protocols/failure-dete
 import type { SwimMessage } from '../../../protocols/swim/message.ts'
 import { Swim, type SwimView } from '../../../protocols/swim/swim.ts'
 import { adapt } from '../../world/adapt.ts'
-import type { Member, MemberContext, Note } from '../../world/experiment.ts'
+import type { Note } from '../../world/appearance.ts'
+import type { Member, MemberContext } from '../../world/experiment.ts'
 import { Outbox } from '../../world/outbox.ts'
 import { alive, type Scene } from '../../world/scene.ts'
 

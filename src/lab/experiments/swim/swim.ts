@@ -83,7 +83,7 @@ export const swim: Experiment<SwimView, SwimMessage> = {
           `${all} 个成员中有 ${suspect} 个怀疑 ${id}`,
         ]
       if (status !== 'running')
-        return [`${id} is silent, and nobody has noticed`, `${id} 沉默了，还没有成员察觉`]
+        return [`${id} is silent, and no member has noticed`, `${id} 沉默了，还没有成员察觉`]
     }
     return ['All see each other alive', '所有成员都认为彼此存活']
   },

@@ -4,7 +4,8 @@
 import type { KademliaEvent, KademliaMessage } from '../../../protocols/kademlia/contract.ts'
 import { kademlia } from '../../../protocols/kademlia/kademlia.ts'
 import { adapt } from '../../world/adapt.ts'
-import type { Member, MemberContext, Note } from '../../world/experiment.ts'
+import type { Note } from '../../world/appearance.ts'
+import type { Member, MemberContext } from '../../world/experiment.ts'
 import { alive, type Scene } from '../../world/scene.ts'
 
 export interface TableView {

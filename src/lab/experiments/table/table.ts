@@ -53,7 +53,7 @@ export const table: Experiment<TableView, KademliaMessage> = {
         `${last.who} 正在查找离 1110 最近的成员`,
       ]
     const holders = holdersOf(scene)
-    if (holders.length === 0) return ['Nobody has the key 1110', '还没有成员保存键 1110']
+    if (holders.length === 0) return ['No member has the key 1110', '还没有成员保存键 1110']
     return [
       `The key 1110 is kept by ${holders.join(' and ')}`,
       `键 1110 由 ${holders.join(' 和 ')} 保存`,

@@ -1,7 +1,9 @@
 /**
  * The tour of the distributed hash table: a write, a lookup over several hops, and the repair of a lost copy.
  */
-import type { Experiment, Goal, Text } from '../../world/experiment.ts'
+
+import type { Text } from '../../world/appearance.ts'
+import type { Experiment, Goal } from '../../world/experiment.ts'
 import { happened, kill } from '../../world/goals.ts'
 import { alive, type Scene } from '../../world/scene.ts'
 import { group, holdersOf, type TableView } from './member.ts'
@@ -71,7 +73,7 @@ export const tour: Experiment<TableView>['tour'] = [
       },
     ],
     lesson: [
-      'A read gives the newest value among the closest members that answer, and lost copies are made again. The sides of a split network do not agree.',
+      'A read gives the newest value among the closest members that answer, and lost copies are made again. The sides of a network partition do not agree.',
       '读取返回有应答的最近成员中最新的值，丢失的副本会被补上。但网络分区时，两边并不保证一致。',
     ],
   },

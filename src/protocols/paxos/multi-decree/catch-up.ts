@@ -7,8 +7,9 @@
  * weigh it below a value that lost.
  */
 import { type Ballot, compareBallots, type NodeId, sameBallot } from '../ballot.ts'
-import type { PlacedEntry, Snapshot } from '../contract.ts'
+import type { Snapshot } from '../contract.ts'
 import { sameValue, sizeOf } from '../durable.ts'
+import type { PlacedEntry } from '../entry.ts'
 import type { Message } from '../message.ts'
 import { type PaxosState, record, restElection, send, stepDown } from '../state.ts'
 import { checkPlace } from './member-removal.ts'

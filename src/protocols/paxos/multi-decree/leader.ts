@@ -8,8 +8,8 @@
  * new ones decide, asks those, and waits.
  */
 import { compareBallots, sameBallot } from '../ballot.ts'
-import type { Configuration, Value } from '../contract.ts'
 import { configurationAt } from '../durable.ts'
+import type { Configuration, Value } from '../entry.ts'
 import type { Message } from '../message.ts'
 import {
   acceptors,

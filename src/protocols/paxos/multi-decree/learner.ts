@@ -18,10 +18,12 @@ export interface Tally<Value> {
   readonly from: readonly NodeId[]
 }
 
+/** Creates a learner, which detects when a quorum has accepted a value in one ballot. */
 export function learner<Value>(quorums: Quorums): Learner<Value> {
   return { quorums, tallies: [], chosen: undefined }
 }
 
+/** Returns the learner's state after an acceptor's answer. */
 export function learnerStep<Value>(state: Learner<Value>, message: Answer<Value>): Learner<Value> {
   if (message.kind !== 'accepted' || state.chosen !== undefined) return state
   const { ballot, value, from } = message

@@ -6,8 +6,8 @@
  * knew is gone. A member that is not admitted (its disk may be a new one under an old name) answers nothing.
  */
 import { compareBallots, sameBallot } from '../ballot.ts'
-import type { PlacedEntry } from '../contract.ts'
 import { sizeOf } from '../durable.ts'
+import type { PlacedEntry } from '../entry.ts'
 import type { Message } from '../message.ts'
 import { acceptors, follow, type PaxosState, record, send, sendDurably } from '../state.ts'
 import { askToLearn, learnCommit, teach } from './catch-up.ts'

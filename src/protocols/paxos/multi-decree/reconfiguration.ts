@@ -4,7 +4,8 @@
  * learned of it.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import type { Configuration, ConfigurationChange, Refusal } from '../contract.ts'
+import type { ConfigurationChange, Refusal } from '../contract.ts'
+import type { Configuration } from '../entry.ts'
 import { quorums } from '../quorum.ts'
 import { current, type PaxosState } from '../state.ts'
 

@@ -19,7 +19,7 @@ export interface Log {
   taken: number
   /** The tail was cut since the last write was handed out. */
   cutDue: boolean
-  /** How often the tail was cut, for judges and people. */
+  /** How often the tail was cut, for checkers and diagnostics. */
   cuts: number
   readonly writes: PendingWrite[]
 }

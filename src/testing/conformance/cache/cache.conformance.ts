@@ -20,7 +20,7 @@ const claim = { ttlMs: hourMs, staleMs: 0 }
 
 async function rightOf(store: CacheStore, space: string, asked = claim): Promise<FillRight> {
   const { right } = await store.read(space, 'key', asked)
-  check(right, 'the right is given')
+  check(right, 'the lease is granted')
   return right
 }
 
@@ -41,14 +41,14 @@ export const cacheStoreCases: readonly CacheCase[] = [
     shows: ['CS-1'],
     async run({ store, another, unique }) {
       const [space, other] = [unique('space'), await another()]
-      checkEqual((await store.read(space, 'key')).right, undefined, 'a look claims nothing')
+      checkEqual((await store.read(space, 'key')).right, undefined, 'a plain read claims nothing')
       const stores = Array.from({ length: 20 }, (_, index) => (index % 2 ? store : other))
       const answers = await Promise.all(
         stores.map(async (by) => ({ by, ...(await by.read(space, 'key', claim)) })),
       )
       const [first, ...more] = answers.filter(({ right }) => right)
-      check(first?.right && more.length === 0, 'one right')
-      checkEqual((await store.read(space, 'key')).value, undefined, 'a right is no value')
+      check(first?.right && more.length === 0, 'one lease')
+      checkEqual((await store.read(space, 'key')).value, undefined, 'a lease is not a value')
       check(await first.by.fill(first.right, 'one', hourMs), 'it fills')
       check(!(await first.by.fill(first.right, 'two', hourMs)), 'only once')
       for (const asked of [claim, undefined]) {
@@ -173,7 +173,7 @@ export const cacheStoreCases: readonly CacheCase[] = [
     },
   },
   {
-    name: 'a right from before a restart does not pass for one from after it',
+    name: 'a lease from before a restart does not pass for one from after it',
     shows: ['CI-1'],
     async run(fixture) {
       const { store, restart, unique } = fixture

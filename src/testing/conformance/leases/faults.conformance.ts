@@ -94,7 +94,7 @@ export const faultCases: readonly LeaseCase[] = [
     },
   },
   {
-    name: 'out of reach, every call fails with an error of ours, and works again afterwards',
+    name: 'while unavailable, every call fails with an error of ours, and works again afterwards',
     shows: ['G-8'],
     async run(bench) {
       const { store, network, unique, passMs } = bench

@@ -63,7 +63,7 @@ export const holdingCases: readonly LeaseCase[] = [
     },
   },
   {
-    name: 'a lease that has ended is lost, though nobody came after it',
+    name: 'a lease that has ended is lost, though no other holder followed',
     shows: ['LK-3', 'LK-4'],
     skip: withSessions,
     async run(bench) {

@@ -87,7 +87,7 @@ export const limitCases: readonly LeaseCase[] = [
     },
   },
   {
-    name: 'an evicted holder has lost its lease, and the first in line gets the name',
+    name: 'an evicted holder has lost its lease, and the first waiter gets the name',
     shows: ['LK-10'],
     skip: (store) => withoutInspection(store) ?? withoutLine(store),
     async run(bench) {

@@ -70,7 +70,7 @@ export const sharingCases: readonly LeaseCase[] = [
     },
   },
   {
-    name: 'a waiting process hears of a free permit at once, though the first in line is dead',
+    name: 'a waiting process hears of a free permit at once, though the first waiter is dead',
     shows: ['LK-6'],
     skip: withoutPermits,
     async run(bench) {

@@ -42,7 +42,7 @@ export const waitingCases: readonly LeaseCase[] = [
             await work(lease)
             const following = requestFor(bench, name, { line: { fair: false, wake() {} } })
             const { held, next } = await one.release(lease, following)
-            check(held, 'nobody took it from its holder')
+            check(held, 'no waiter took it from its holder')
             lease = next?.lease ?? (await waited(bench, one, following))
           }
           await work(lease)
@@ -60,7 +60,7 @@ export const waitingCases: readonly LeaseCase[] = [
     run: fairLine,
   },
   {
-    name: 'a holder who dies leaves the name to the first in line, not to a newcomer',
+    name: 'a holder who dies leaves the name to the first waiter, not to a newcomer',
     shows: ['LK-6'],
     skip: (store) => withoutLine(store) ?? withSessions(store),
     async run(bench) {
@@ -120,7 +120,7 @@ export const waitingCases: readonly LeaseCase[] = [
         const lease = await waited(bench, one, requestFor(bench, name))
         await one.release(lease)
       })
-      await eventually(bench, 20_000, 'all stand in line', async () => {
+      await eventually(bench, 20_000, 'all are waiting', async () => {
         const asked = await requests()
         await passMs(500)
         return asked >= before + 30 && asked === (await requests())

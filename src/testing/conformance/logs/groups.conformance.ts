@@ -61,7 +61,7 @@ export const groupCases: readonly LogCase[] = [
     }),
   },
   {
-    name: 'a group can begin at the end or at a time, and what comes while nobody reads is kept for it',
+    name: 'a group can begin at the end or at a time, and what comes while no member reads is kept for it',
     shows: [],
     run: onLog(async ({ append, join, until }, { passMs }) => {
       await append(...spread(8, 'old'))
@@ -77,7 +77,7 @@ export const groupCases: readonly LogCase[] = [
       const since = join('since', { begin: new Date(beganMs) })
       await until('the other one, too', () => since.got.length >= 8)
       const isNew = ({ id }: { readonly id: string }) => id.startsWith('new')
-      check(again.got.every(isNew) && since.got.every(isNew), 'nobody gets the old ones')
+      check(again.got.every(isNew) && since.got.every(isNew), 'no group gets the old ones')
     }),
   },
   {
@@ -106,7 +106,7 @@ export const groupCases: readonly LogCase[] = [
     ),
   },
   {
-    name: 'a partition whose work fails is given out anew',
+    name: 'a partition whose work fails is assigned again',
     shows: [],
     run: onLog(
       async ({ append, join, until }) => {

@@ -45,7 +45,7 @@ export const deliveryCases: readonly QueueCase[] = [
     }),
   },
   {
-    name: 'each of many messages goes to one of two consumers, and none comes again',
+    name: 'each of many messages goes to one of two consumers, and none is redelivered',
     shows: ['QU-1', 'QU-8'],
     run: onQueue(async ({ queue, store, consume, until }, { another, passMs }) => {
       const consumers = [store, await another()].map((own) =>

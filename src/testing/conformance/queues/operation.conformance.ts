@@ -151,7 +151,7 @@ const figures: readonly QueueCase[] = [
 
 const limits: readonly QueueCase[] = [
   {
-    name: 'a full queue says so, and takes again when it has room',
+    name: 'a full queue says so, and accepts again when it has capacity',
     shows: ['QU-5'],
     skip: needs('lengthMax'),
     run: onQueue(
@@ -190,7 +190,7 @@ const limits: readonly QueueCase[] = [
         checkEqual(before, { lengthMax: 500, retainMs: 600_000 }, 'what holds')
         const after = await other.declare(queue, { retainMs: 5_000 })
         checkEqual(after, { lengthMax: 500, retainMs: 5_000 }, 'after a change')
-        checkEqual(await store.declare(queue, {}), after, 'for everybody')
+        checkEqual(await store.declare(queue, {}), after, 'for all callers')
       },
       { lengthMax: 500 },
     ),

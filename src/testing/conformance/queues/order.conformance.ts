@@ -94,7 +94,7 @@ const order: readonly QueueCase[] = [
     }),
   },
   {
-    name: 'whoever is taken back, first or behind, holds up nobody',
+    name: 'a cancelled message, first or behind, blocks no other',
     shows: ['KO-1'],
     skip: needs('orderByKey', 'cancel'),
     run: onQueue(async ({ queue, store, publish, consume }) => {

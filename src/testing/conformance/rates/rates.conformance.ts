@@ -88,7 +88,7 @@ export const rateStoreCases: readonly RateCase[] = [
       checkEqual(limits[0]?.retryAfterMs, 0, 'the user could')
       check((limits[1]?.retryAfterMs ?? 0) > 0, 'the tenant cannot')
       const look = await store.take([bucket(user, { ...slow, burst: 5, cost: 0 })])
-      checkEqual(look, { allowed: true, limits: [{ remaining: 3, retryAfterMs: 0 }] }, 'a look')
+      checkEqual(look, { allowed: true, limits: [{ remaining: 3, retryAfterMs: 0 }] }, 'a read')
     },
   },
   {

@@ -152,7 +152,7 @@ export const additionCases: readonly RecordCase[] = [
     },
   },
   {
-    name: 'what is no number is refused and stays as it is',
+    name: 'a value that is not a number is refused and stays as it is',
     shows: [],
     async run({ store, unique }) {
       const space = unique('records')

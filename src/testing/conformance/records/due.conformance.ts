@@ -35,7 +35,7 @@ export const dueCases: readonly RecordCase[] = [
     },
   },
   {
-    name: 'a taker that was paused past its time is refused by version, also for a sign of life',
+    name: 'a taker that was paused past its time is refused by version, also for a heartbeat',
     shows: ['G-4'],
     skip: withoutDue,
     async run(bench) {
@@ -57,14 +57,14 @@ export const dueCases: readonly RecordCase[] = [
       check(next.version > old.version, 'versions grow')
       const late = { space, key: 'k', expected: old.version }
       checkEqual(await store.put({ ...late, value: 'late' }), undefined, 'a late write')
-      checkEqual(await store.put({ ...late, dueInMs: 0 }), undefined, 'a late sign of life')
+      checkEqual(await store.put({ ...late, dueInMs: 0 }), undefined, 'a late heartbeat')
       const end = { space, key: 'k', value: 'done', dueInMs: 'never' } as const
       await written(other, { ...end, expected: next.version })
       checkEqual(await other.take(space, { limit: 1, holdMs: 60_000 }), { records: [] }, 'the end')
     },
   },
   {
-    name: 'a sign of life moves the due time and keeps the value; take says when the next is due',
+    name: 'a heartbeat moves the due time and keeps the value; take says when the next is due',
     shows: [],
     skip: withoutDue,
     async run(bench) {

@@ -130,7 +130,7 @@ export const faultCases: readonly RecordCase[] = [
     },
   },
   {
-    name: 'out of reach, a store fails with an error of ours; afterwards it works and its watches, too',
+    name: 'while unavailable, a store fails with an error of ours; afterwards it works and its watches, too',
     shows: ['G-8'],
     async run(bench) {
       const { store, another, network, passMs, unique } = bench
@@ -145,7 +145,7 @@ export const faultCases: readonly RecordCase[] = [
       network.cut()
       await passMs(100)
       const heard = await store.get(space, 'k').then(() => 'a record', outcomeOf)
-      check(heard === 'not-applied' || heard === 'unknown', `out of reach it said ${heard}`)
+      check(heard === 'not-applied' || heard === 'unknown', `while unavailable it said ${heard}`)
       network.heal()
       await eventually(bench, 10_000, 'the store is back', () =>
         store.get(space, 'k').catch(() => undefined),

@@ -96,7 +96,7 @@ const ends: readonly RecordCase[] = [
         checkEqual(await store.list(space, { limit: 10 }), [], 'the list without it')
         for (const expected of [...seen, born, died]) {
           const late = await store.put({ space, key: 'a', value: 'late', expected })
-          checkEqual(late, undefined, 'a write by a version of an earlier life')
+          checkEqual(late, undefined, 'a write by a version of an earlier incarnation')
         }
         check(born > (seen.at(-1) ?? 0n) && died > born, `${born}, ${died} after ${seen.join()}`)
         seen.push(born, died)
@@ -104,7 +104,7 @@ const ends: readonly RecordCase[] = [
     },
   },
   {
-    name: 'an expired record is absent for every call and can be created anew',
+    name: 'an expired record is absent for every call and can be created again',
     shows: ['IK-5'],
     async run({ store, passMs, unique }) {
       const space = unique('records')

@@ -74,7 +74,7 @@ export const sessionCases: readonly RegistryCase[] = [
     },
   },
   {
-    name: 'a session lives by its signs of life, and ends without them on both sides',
+    name: 'a session is kept by its heartbeats, and ends without them on both sides',
     shows: ['RG-5'],
     async run(bench) {
       const { store, another, network, passMs, unique } = bench

@@ -51,7 +51,7 @@ export const watchCases: readonly RegistryCase[] = [
     },
   },
   {
-    name: 'entries of a process that gives no sign of life vanish from watches',
+    name: 'entries of a process that sends no heartbeat vanish from watches',
     shows: ['G-13'],
     async run(bench) {
       const { store, another, network, unique } = bench

@@ -10,7 +10,7 @@ import { freePorts } from '../ports.ts'
 import { run } from '../template.ts'
 import { dataFolder } from '../workspace.ts'
 
-/** Both are about the second listener. The first one takes everybody. */
+/** Both are about the second listener. The first one accepts all clients. */
 export interface KafkaServerOptions {
   /** The port that it advertises. A client connects to what is advertised, so only thus it stays behind a `cutter`. */
   readonly proxyPort?: number
@@ -49,6 +49,7 @@ const smallAndQuick = {
   'broker.session.timeout.ms': 4_000, // how long a failover takes
 }
 
+/** Starts one Kafka broker in KRaft mode for tests. */
 export async function kafkaServer(options: KafkaServerOptions = {}): Promise<KafkaServer> {
   const running = runningServer('kafka')
   if (running !== undefined) return { ...running, secondUrl: running.url }

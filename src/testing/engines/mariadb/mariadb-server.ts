@@ -19,6 +19,7 @@ const PROTOCOL_VERSION = 10
 /** As root, MariaDB runs only if it is told so by name. */
 const asUser = (): string[] => (process.getuid?.() === 0 ? ['--user=root'] : [])
 
+/** Starts a MariaDB server for tests: user `root`, no password, database `test`. */
 export async function mariadbServer(options: MariadbServerOptions = {}): Promise<EngineServer> {
   const running = runningServer('mariadb')
   if (running !== undefined) return running

@@ -7,6 +7,7 @@ import { type EngineServer, runningServer, startServer } from '../engine-server.
 import { freePorts } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 
+/** Starts one OpenSearch node for tests, without the security plugin. This takes many seconds. */
 export async function opensearchServer(): Promise<EngineServer> {
   const running = runningServer('opensearch')
   if (running !== undefined) return running

@@ -18,6 +18,7 @@ export interface PgbouncerOptions {
   readonly poolSize?: number
 }
 
+/** Starts PgBouncer in front of a Postgres server, for tests. */
 export async function pgbouncer(
   postgres: Pick<EngineServer, 'host' | 'port'>,
   options: PgbouncerOptions = {},

@@ -30,6 +30,7 @@ max_prepared_transactions = 64
 fsync = off
 `
 
+/** Starts a Postgres primary and streaming standbys whose roles `replication()` can change. */
 export async function postgresGroup(
   size = 3,
   options: PostgresServerOptions = {},

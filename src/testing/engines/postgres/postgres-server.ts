@@ -26,6 +26,7 @@ const defaults = {
   wal_retrieve_retry_interval: '100ms',
 }
 
+/** Starts a Postgres server for tests: user `postgres`, no password. */
 export async function postgresServer(options: PostgresServerOptions = {}): Promise<EngineServer> {
   return (
     runningServer('postgres') ??

@@ -12,7 +12,7 @@ import { type PostgresServerOptions, startPostgres } from './postgres-server.ts'
 
 export interface PostgresReplicatedOptions extends PostgresServerOptions {
   /**
-   * Commits wait for the standby, so that none is lost in a failover; while the standby is away they hang. Default:
+   * Commits wait for the standby, so that none is lost in a failover; while the standby is down they hang. Default:
    * `false`.
    */
   readonly synchronous?: boolean
@@ -31,6 +31,7 @@ export interface PostgresReplicated extends AsyncDisposable {
 
 const WITHIN_MS = 60_000
 
+/** Starts a Postgres primary and a streaming standby. Only `failOver` promotes the standby. */
 export async function postgresReplicated(
   options: PostgresReplicatedOptions = {},
 ): Promise<PostgresReplicated> {

@@ -28,6 +28,7 @@ export interface PrometheusServer extends EngineServer {
   query(expression: string): Promise<readonly PrometheusSample[]>
 }
 
+/** Starts a Prometheus server for tests, which scrapes and evaluates rules every second. */
 export async function prometheusServer(
   options: PrometheusServerOptions = {},
 ): Promise<PrometheusServer> {

@@ -26,6 +26,7 @@ const defaults = {
   'disk_free_limit.absolute': '50MB',
 }
 
+/** Starts a RabbitMQ server for tests. This takes seconds, so share it among tests. */
 export async function rabbitmqServer(options: RabbitmqServerOptions = {}): Promise<EngineServer> {
   const running = runningServer('rabbitmq')
   if (running !== undefined) return running

@@ -30,6 +30,7 @@ const WITHIN_MS = 60_000
 const cluster = async ({ port }: EngineServer, words: string): Promise<string> =>
   String(await redisCommand(port, 'CLUSTER', ...words.split(' ')))
 
+/** Starts a Redis Cluster for tests: three primaries, each with a replica. Needs Redis 7. */
 export async function redisCluster(options: RedisClusterOptions = {}): Promise<RedisClusterGroup> {
   const { replicas = 1, downAfterMs = 15_000 } = options
   const servers: EngineServer[] = []

@@ -41,6 +41,7 @@ const SENTINELS = 3
 const QUORUM = 2
 const WITHIN_MS = 60_000
 
+/** Starts a Redis primary with replicas and three Sentinels, for tests. */
 export async function redisSentinel(
   options: RedisSentinelOptions = {},
 ): Promise<RedisSentinelGroup> {

@@ -17,6 +17,7 @@ export interface RedisServerOptions {
   readonly settings?: Readonly<Record<string, string>>
 }
 
+/** Starts a Redis or Valkey server for tests, with an append-only file. */
 export async function redisServer(options: RedisServerOptions = {}): Promise<EngineServer> {
   return runningServer('redis') ?? startRedis(await freePort(), options)
 }

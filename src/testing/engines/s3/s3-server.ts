@@ -9,6 +9,7 @@ import { type EngineServer, runningServer, startServer } from '../engine-server.
 import { freePort } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 
+/** Starts a MinIO server for tests, with the empty bucket `holdfast`. */
 export async function s3Server(): Promise<EngineServer> {
   const running = runningServer('s3')
   if (running !== undefined) return running

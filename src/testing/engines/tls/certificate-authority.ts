@@ -31,6 +31,7 @@ policy = subject
 extendedKeyUsage = serverAuth, clientAuth
 `
 
+/** Creates a certificate authority for tests. Needs the program `openssl`. */
 export function certificateAuthority(): CertificateAuthority {
   const root = openssl({ settings }, [
     `req -x509 ${newKey} -extensions root -days 2 -subj /CN=${randomUUID()} -out cert`,

@@ -6,6 +6,7 @@ import { type EngineServer, runningServer, startServer } from '../engine-server.
 import { freePorts } from '../ports.ts'
 import { dataFolder } from '../workspace.ts'
 
+/** Starts a Zipkin server for tests, which keeps spans in memory. */
 export async function zipkinServer(): Promise<EngineServer> {
   const running = runningServer('zipkin')
   if (running !== undefined) return running

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Checkpoint, Checkpoints } from '../../../primitives/checkpoint/checkpoint.ts'
 import { expectClean, simulate } from '../../index.ts'
-import type { FaultKind, SimulationReport } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
+import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { type PositionTrialOptions, positionTrial } from './checkpoint.sim.ts'
 

@@ -11,7 +11,7 @@ import {
 } from '../../../drivers/cluster/state-machine/command.ts'
 import type { ClusterMachine } from '../../../drivers/cluster/state-machine/state-machine.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { FaultKind } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { ClusterTrial } from './cluster.sim.ts'
 
 export interface PlantedBug {

@@ -20,7 +20,8 @@ import { roundRobinPicker } from '../../../services/balancing/round-robin.ts'
 import { registerInstance } from '../../../services/discovery/instance-registration.ts'
 import { type ServiceView, serviceView } from '../../../services/discovery/service-view.ts'
 import type { Endpoint } from '../../../services/endpoint.ts'
-import type { FaultKind, World } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
+import type { World } from '../../simulator/world.ts'
 import { cutOffRuntime } from './partitioned-store.sim.ts'
 
 /** The faults that a machine with a file can suffer. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
-import type { FaultKind } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { type IdsPlant, idsTrial } from './ids.sim.ts'
 

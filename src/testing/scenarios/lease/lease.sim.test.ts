@@ -3,8 +3,9 @@ import { type Lease, type LeaseStore, leaseDriftMargin } from '../../../ports/le
 import type { HeldLease } from '../../../primitives/lease/lease-holder.ts'
 import type { Runtime } from '../../../runtime/index.ts'
 import { expectClean } from '../../simulator/expect-clean.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { simulate } from '../../simulator/node/index.ts'
-import type { FaultKind, SimulationReport } from '../../simulator/world.ts'
+import type { SimulationReport } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { type LeasePlant, leaseTrial } from './lease.sim.ts'
 

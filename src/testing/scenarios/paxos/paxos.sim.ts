@@ -15,7 +15,7 @@ import type {
 } from '../../../protocol-hosts/paxos/contract.ts'
 import { paxosHost } from '../../../protocol-hosts/paxos/host.ts'
 import type { PaxosStorage } from '../../../protocol-hosts/paxos/storage.ts'
-import type { Configuration } from '../../../protocols/paxos/contract.ts'
+import type { Configuration } from '../../../protocols/paxos/entry.ts'
 import { type PaxosState, step, take } from '../../../protocols/paxos/paxos.ts'
 import { type Quorums, quorums } from '../../../protocols/paxos/quorum.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -27,8 +27,9 @@ import {
   keyValue,
   type Operation,
 } from '../../../verification/index.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import type { Scenario } from '../../simulator/simulate.ts'
-import type { FaultKind, Process, World } from '../../simulator/world.ts'
+import type { Process, World } from '../../simulator/world.ts'
 import { keyValueMachine, type StoreCommand } from './key-value.sim.ts'
 
 export const paxosTrialFaults: readonly FaultKind[] = [

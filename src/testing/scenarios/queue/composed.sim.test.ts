@@ -1,7 +1,7 @@
 import { env } from 'node:process'
 import { expect, it } from 'vitest'
 import { expectClean, simulate } from '../../index.ts'
-import type { FaultKind } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { composedQueueTrial } from './composed.sim.ts'
 

@@ -7,8 +7,8 @@ import type { RaftStorage } from '../../../protocol-hosts/raft/storage/storage-c
 import type { RaftOutputs, RaftWrite } from '../../../protocols/raft/contract.ts'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { FaultKind } from '../../simulator/world.ts'
-import type { Bug } from './raft-member.sim.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
+import type { Bug } from './raft-contract.sim.ts'
 
 export interface PlantedBug {
   readonly name: string

@@ -2,59 +2,18 @@
  * One machine of the trial: who it is, by what its disk says; a host for as long as it runs; clients who
  * work on it; and an operator who acts while it leads.
  */
+
 import { isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { type Observer, silentObserver } from '../../../observability/observer.ts'
-import type { RaftHost } from '../../../protocol-hosts/raft/contract.ts'
-import { type RaftHostParts, raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
+import { raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
 import type { MemberId } from '../../../protocols/raft/log/entry.ts'
-import type { RaftState } from '../../../protocols/raft/state.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { History } from '../../simulator/timeline/history.ts'
 import type { World } from '../../simulator/world.ts'
-import {
-  decodeAnswer,
-  encodeCommand,
-  type KvInput,
-  type KvMachine,
-  type KvOutput,
-  kvMachine,
-} from './kv-machine.sim.ts'
+import { decodeAnswer, encodeCommand, type KvInput, kvMachine } from './kv-machine.sim.ts'
+import type { RunningMember, Trial } from './raft-contract.sim.ts'
 import { operate } from './raft-operator.sim.ts'
-
-/** A bug to plant. */
-export interface Bug {
-  readonly parts?: Partial<RaftHostParts>
-  readonly runtime?: (runtime: Runtime) => Runtime
-  /** Believes that what is not known did not happen. */
-  readonly forgetsDoubt?: boolean
-  /** A lost disk comes back under its old name. */
-  readonly sameName?: boolean
-  readonly machine?: (machine: KvMachine) => KvMachine
-}
-
-export interface LiveMember {
-  readonly id: MemberId
-  readonly host: RaftHost
-  readonly machine: KvMachine
-}
-
-export interface Trial {
-  readonly world: World
-  readonly history: History<KvInput, KvOutput>
-  /** Machines whose members are the first ones. */
-  readonly founders: readonly string[]
-  /** By machine: what runs there now, or did when it died. */
-  readonly live: Map<string, LiveMember>
-  /** Machines that have had a member. */
-  readonly begun: Set<string>
-  phase: 'working' | 'healed' | 'quiet'
-  /** Operations answered since the healing, by member. */
-  readonly served: Map<MemberId, number>
-  readonly bug: Bug
-  watch(state: RaftState): void
-}
 
 export const timing = { electionMs: 150, heartbeatMs: 40 } as const
 
@@ -129,15 +88,6 @@ async function life(
   if (reason.kind === 'fault') world.fail('fault', `${id}: ${reason.error.stack}`)
   if (reason.kind === 'disk') world.reached('a member stopped because of its disk')
   return reason.kind === 'removed' ? 'removed' : 'stopped'
-}
-
-export interface RunningMember {
-  readonly trial: Trial
-  readonly runtime: Runtime
-  readonly id: MemberId
-  readonly host: RaftHost
-  readonly machine: KvMachine
-  running(): boolean
 }
 
 /**

@@ -6,7 +6,7 @@ import { isHoldfastError } from '../../../errors.ts'
 import type { ConfigurationChange } from '../../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { RunningMember, Trial } from './raft-member.sim.ts'
+import type { RunningMember, Trial } from './raft-contract.sim.ts'
 
 export async function operate(member: RunningMember): Promise<void> {
   const { trial, runtime, host, id } = member

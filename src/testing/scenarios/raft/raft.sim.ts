@@ -16,9 +16,11 @@ import type { RaftState } from '../../../protocols/raft/state.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { linearizable } from '../../../verification/checker.ts'
-import type { FaultKind, World } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
+import type { World } from '../../simulator/world.ts'
 import { type KvInput, type KvOutput, kvModel } from './kv-machine.sim.ts'
-import { type Bug, type LiveMember, memberProgram, type Trial } from './raft-member.sim.ts'
+import type { Bug, LiveMember, Trial } from './raft-contract.sim.ts'
+import { memberProgram } from './raft-member.sim.ts'
 
 export const raftTrialFaults: readonly FaultKind[] = [
   'kill',

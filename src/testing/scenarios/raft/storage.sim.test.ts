@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Disk, DiskFile } from '../../../runtime/disk.ts'
 import { expectClean, simulate } from '../../index.ts'
-import type { FaultKind, SimulationFailure } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
+import type { SimulationFailure } from '../../simulator/world.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { type StorageTrialOptions, storageTrial } from './storage.sim.ts'
 

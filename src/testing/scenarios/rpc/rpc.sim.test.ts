@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import { expectClean, simulate } from '../../index.ts'
-import type { FaultKind } from '../../simulator/world.ts'
+import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
 import { badDay, type Ledger, rollingRestart } from './rpc.sim.ts'
 import { brokenStreams } from './streams.sim.ts'

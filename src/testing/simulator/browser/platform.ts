@@ -26,6 +26,7 @@ interface Complaint {
   preventDefault(): void
 }
 
+/** The platform for `simulateOn` in a browser. Seeds give the same traces as on Node. */
 export function browserPlatform(options: BrowserPlatformOptions = {}): Platform {
   const { openDatabase = refuse } = options
   return {

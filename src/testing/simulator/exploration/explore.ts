@@ -42,7 +42,7 @@ export interface Action<State> {
   /** For the path to a violation: what happened, and to whom. */
   readonly name: string
   /**
-   * If it throws, that is a violation, too: assertions in the code on trial count. The same state again
+   * If it throws, that is a violation, too: assertions in the code under test count. The same state again
    * (the very object) says cheaply that nothing changed.
    */
   next(): State

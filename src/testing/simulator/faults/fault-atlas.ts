@@ -3,7 +3,7 @@
  * that have it may be rotten at once. A file that only one machine has never rots: nobody could mend it.
  */
 
-import type { SimulatedMachine } from '../machines/machine.ts'
+import type { SimulatedMachine } from '../machines/contract.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { MayRot } from '../storage/disk.ts'
 import { sectorBytes } from '../storage/disk-file.ts'

@@ -4,9 +4,10 @@
  * counted.
  */
 
-import type { Stage } from '../run.ts'
-import type { Fault, FaultControl, FaultKind } from '../world.ts'
+import type { Stage } from '../stage.ts'
+import type { Fault, FaultControl } from '../world.ts'
 import { type Blow, blows } from './fault-injectors.ts'
+import type { FaultKind } from './fault-kind.ts'
 
 export interface Faults {
   readonly byHand: FaultControl

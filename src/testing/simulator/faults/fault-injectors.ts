@@ -3,10 +3,11 @@
  * `undefined` where nothing was there to strike, so that only faults that hit are counted.
  */
 
-import type { SimulatedMachine } from '../machines/machine.ts'
-import type { Stage } from '../run.ts'
+import type { SimulatedMachine } from '../machines/contract.ts'
 import { drawsOf, hashText, mix } from '../seeded-random.ts'
-import type { Fault, FaultKind } from '../world.ts'
+import type { Stage } from '../stage.ts'
+import type { Fault } from '../world.ts'
+import type { FaultKind } from './fault-kind.ts'
 import { chosenLinks, chosenMachine, chosenProcess, mayCrash } from './fault-targets.ts'
 
 /** Who was struck, and how it ends; `undefined` if nothing was there to strike. */

@@ -4,7 +4,8 @@
  * spreads them out (swarm testing): a bug that needs ten kills and nothing else gets its chance too.
  */
 import { type Draws, drawsOf, hashText, mix, seedKey } from '../seeded-random.ts'
-import type { Fault, FaultKind } from '../world.ts'
+import type { Fault } from '../world.ts'
+import type { FaultKind } from './fault-kind.ts'
 
 /** What `'all'` means: the kinds that every correct program survives, in the order of drawing. */
 export const faultKinds: readonly FaultKind[] = [

@@ -2,10 +2,9 @@
  * Whom a fault strikes. A random target is a rank, not a name, so that a fault keeps its target when
  * others are taken from the plan.
  */
-import type { SimulatedMachine } from '../machines/machine.ts'
-import type { SimulatedProcess } from '../machines/process.ts'
-import type { Stage } from '../run.ts'
+import type { SimulatedMachine, SimulatedProcess } from '../machines/contract.ts'
 import { hashText, mix } from '../seeded-random.ts'
+import type { Stage } from '../stage.ts'
 import type { Fault } from '../world.ts'
 
 /**

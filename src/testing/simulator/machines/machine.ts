@@ -2,39 +2,13 @@
  * A machine is what its processes share and what outlives them: clocks, disk, SQL files, an address.
  * A power cut ends all of its processes at once and takes what was not synced.
  */
-import type { Disk } from '../../../runtime/disk.ts'
-import type { Network } from '../../../runtime/network.ts'
-import type { SqlEngine } from '../../../runtime/sql.ts'
+
 import type { Core } from '../core.ts'
 import type { Fabric } from '../network/network.ts'
-import type { Draws } from '../seeded-random.ts'
-import { type MayRot, machineDisk } from '../storage/disk.ts'
+import { machineDisk } from '../storage/disk.ts'
 import { sqlDisk } from '../storage/sql.ts'
-import type { Incarnation } from './incarnation.ts'
-import { type MachineClock, machineClock } from './machine-clock.ts'
-import type { SimulatedProcess } from './process.ts'
-
-export interface SimulatedMachine {
-  readonly name: string
-  readonly clock: MachineClock
-  readonly processes: Map<string, SimulatedProcess>
-  /** Those that start with the machine, once it has power again. */
-  readonly interrupted: Set<SimulatedProcess>
-  isUp(): boolean
-  network(owner: Incarnation): Network
-  disk(owner: Incarnation): Disk
-  sql(owner: Incarnation): SqlEngine
-  /** Power cut. `torn`: sectors being written tear in the middle. `lost`: the disk is gone too. */
-  crash(options?: { readonly torn?: boolean; readonly lost?: boolean }): void
-  hasLostDisk(): boolean
-  restart(): void
-  /** Flips a bit of a synced sector, if one may rot. @returns what rotted. */
-  rot(draws: Draws, mayRot: MayRot): string | undefined
-  /** Does a file of this path have so many bytes? */
-  holds(path: string, sizeBytes: number): boolean
-  /** The world is over. */
-  close(): void
-}
+import type { SimulatedMachine, SimulatedProcess } from './contract.ts'
+import { machineClock } from './machine-clock.ts'
 
 export function simulatedMachine(core: Core, fabric: Fabric, name: string): SimulatedMachine {
   const clock = machineClock(core, name)

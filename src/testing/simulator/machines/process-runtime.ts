@@ -10,8 +10,8 @@ import type { Tasks } from '../../../runtime/tasks.ts'
 import type { Core } from '../core.ts'
 import { streamOf } from '../network/network-conditions.ts'
 import { type Draws, drawId, drawsOf, hashText, mix } from '../seeded-random.ts'
+import type { SimulatedMachine } from './contract.ts'
 import type { Incarnation } from './incarnation.ts'
-import type { SimulatedMachine } from './machine.ts'
 import type { MachineClock } from './machine-clock.ts'
 
 const century = 100 * 366 * 86_400_000

@@ -2,41 +2,13 @@
  * A process is a program and its present life, if it has one. Its end is sudden or in good order; a
  * start is always a new incarnation with nothing but what is on disk.
  */
+
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Core } from '../core.ts'
 import { hashText, mix } from '../seeded-random.ts'
-import { type Death, type Incarnation, incarnation } from './incarnation.ts'
-import type { SimulatedMachine } from './machine.ts'
+import type { ProcessRole, SimulatedMachine, SimulatedProcess } from './contract.ts'
+import { type Incarnation, incarnation } from './incarnation.ts'
 import { processRuntime } from './process-runtime.ts'
-
-export interface SimulatedProcess {
-  /** `machine/process` */
-  readonly name: string
-  readonly machine: SimulatedMachine
-  readonly role: ProcessRole
-  alive(): boolean
-  /** Did its program return? Then it stays ended. */
-  finished(): boolean
-  start(): void
-  /** It never starts: the scenario can do without it. */
-  leaveOut(): void
-  end(death: Death): void
-  pause(durationMs: number): void
-  resume(): void
-}
-
-export interface ProcessRole {
-  /** Left alone by random faults. */
-  readonly protected: boolean
-  /** As in `ProcessOptions`. */
-  readonly mayThrow: boolean | 'misfortune'
-  /** The run waits for it. */
-  readonly awaited: boolean
-  /** The scenario makes sense without it: shrinking may leave it out. */
-  readonly optional?: boolean
-  /** What its failure is called. Default: its name. */
-  readonly title?: string
-}
 
 export interface ProcessEvents {
   /** A new life begins. */

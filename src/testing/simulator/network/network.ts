@@ -120,14 +120,14 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
       const record = recorder?.message(said)
       scheduler.after(nature, travelUs, 'connect', () => {
         if (weather.isCut(source, host) || weather.isCut(host, source) || !isUp(host)) {
-          if (record !== undefined) record.dropped = isUp(host) ? 'cut' : 'nobody there'
+          if (record !== undefined) record.dropped = isUp(host) ? 'cut' : 'no listener'
           return
         }
         if (!owner.alive) return // its kernel refuses the answer, so the server never accepts
         const backUs = weather.travelUs(host, source, draws)
         const listening = listeners.get(target)
         if (listening === undefined) {
-          if (record !== undefined) record.dropped = 'nobody there'
+          if (record !== undefined) record.dropped = 'no listener'
           const refused = (): void => reject(new UnavailableError(`${target} refused to connect`))
           scheduler.after(owner, backUs, 'refused', () => settle(refused))
           return
@@ -184,7 +184,7 @@ export function fabric(core: Core, isUp: (host: string) => boolean): Fabric {
       const arrive = (): void => {
         const bound = sockets.get(target)
         if (bound === undefined || weather.isCut(source, host) || !isUp(host)) {
-          if (record !== undefined) record.dropped = bound === undefined ? 'nobody there' : 'cut'
+          if (record !== undefined) record.dropped = bound === undefined ? 'no listener' : 'cut'
           return
         }
         recorder?.arrived(record, bound.owner.name)

@@ -66,7 +66,7 @@ export function wire(core: Core, isUp: (host: string) => boolean, delivered: Del
       return
     }
     if (to.over || !to.owner.alive) {
-      if (record !== undefined) record.dropped = 'nobody there'
+      if (record !== undefined) record.dropped = 'no listener'
       reset(to, from)
       return
     }

@@ -7,7 +7,7 @@ import type { Core } from '../core.ts'
 import { type HistoryOperation, type KeptHistory, keptHistory } from './history.ts'
 import { shortText } from './history-text.ts'
 
-/** A judge of `holdfast/verification`, or your own. */
+/** A checker of `holdfast/verification`, or your own. */
 export interface HistoryJudge<Input = unknown, Output = unknown> {
   /** The verdict class under which a run fails: `linearizable(register)`. */
   readonly name: string
@@ -16,7 +16,7 @@ export interface HistoryJudge<Input = unknown, Output = unknown> {
 }
 
 export interface Judgement {
-  /** `unknown`: the judge ran out of steps, or the history does not say enough. The seed does not count. */
+  /** `unknown`: the checker ran out of steps, or the history does not say enough. The seed does not count. */
   readonly verdict: 'ok' | 'violation' | 'unknown'
   /** What sort of violation: shrinking keeps to it. */
   readonly kind?: string
@@ -75,7 +75,7 @@ export function histories(core: Core): Histories {
     undecided: () => undecided,
     reasonNotToCount() {
       const [unsure] = undecided
-      return unsure === undefined ? undefined : `a judge could not decide: ${unsure}`
+      return unsure === undefined ? undefined : `a checker could not decide: ${unsure}`
     },
   }
 }

@@ -11,10 +11,10 @@ import type { Incarnation } from '../machines/incarnation.ts'
 import { shortText } from './history-text.ts'
 import type { DrawnOperation } from './recorder.ts'
 
-/** The fields that judges of `holdfast/verification` read, and what became of the call. */
+/** The fields that checkers of `holdfast/verification` read, and what became of the call. */
 export interface HistoryOperation<Input = unknown, Output = unknown> {
   /**
-   * `machine/process`, with `#2`, `#3` … for its next life, and for calls that it makes while an earlier
+   * `machine/process`, with `#2`, `#3` … for its next incarnation, and for calls that it makes while an earlier
    * one is open: under one name one call is made at a time.
    */
   readonly process: number | string

@@ -15,7 +15,7 @@ export interface Message {
   /** `undefined`: still on its way when the run ended, or never came. */
   arrivedUs: number | undefined
   readonly sizeBytes: number
-  /** Why it never came: `lost`, `cut`, `stalled`, `nobody there`. */
+  /** Why it never came: `lost`, `cut`, `stalled`, `no listener`. */
   dropped: string | undefined
 }
 

@@ -208,7 +208,7 @@ function show(from, until) {
 function zoom(factor, around = (fromUs + untilUs) / 2) {
   show(around - (around - fromUs) * factor, around + (untilUs - around) * factor)
 }
-/** The window that holds what a judge blames, or else the last happenings. */
+/** The window that holds what a checker blames, or else the last events. */
 function theEnd() {
   const times = [...run.messages.map((m) => m.sentUs), ...run.marks.map((m) => m.atUs)]
   times.sort((a, b) => a - b)

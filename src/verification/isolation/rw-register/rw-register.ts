@@ -95,7 +95,7 @@ function explainMiss(
   const readBy = (version: Version): boolean =>
     register.readers.get(version)?.includes(source) === true
   if (index.assumptions.initialState !== false && readBy(null)) {
-    return `${nameText(source)} read ${key} as nobody had written it, and ${wrote}`
+    return `${nameText(source)} read ${key} as never written, and ${wrote}`
   }
   const before = register.before.get(written)?.find(({ version }) => readBy(version))
   if (before === undefined) return undefined

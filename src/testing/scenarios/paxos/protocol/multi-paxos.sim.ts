@@ -10,8 +10,9 @@
  * somebody's command or nothing at all.
  */
 import type { NodeId } from '../../../../protocols/paxos/ballot.ts'
-import type { DurableState, Value } from '../../../../protocols/paxos/contract.ts'
+import type { DurableState } from '../../../../protocols/paxos/contract.ts'
 import { applyRecord, newMember } from '../../../../protocols/paxos/durable.ts'
+import type { Value } from '../../../../protocols/paxos/entry.ts'
 import type { Message } from '../../../../protocols/paxos/message.ts'
 import { type PaxosState, paxos, step, take } from '../../../../protocols/paxos/paxos.ts'
 import { quorums } from '../../../../protocols/paxos/quorum.ts'
