@@ -1,5 +1,5 @@
 /**
- * The table of the house: its areas and who may import whom, who may touch the real machine, and
+ * The architecture as a table: areas and their allowed imports, folders that may use the real machine, and
  * the entry points of the package. All checks and the drawing read it.
  */
 
@@ -8,17 +8,25 @@ export const features = ['coordination', 'messaging', 'services', 'data', 'trans
 const foundation = ['errors', 'runtime', 'runtime/lifecycle', 'observability', 'ports', 'protocols']
 const underFeatures = [...foundation, 'resilience', 'protocol-hosts', 'primitives']
 
-/** From the top: what stands on a floor uses its own floor and those below. */
-export const floors = ['trials', 'door', 'features', 'engines', 'mechanisms', 'contracts', 'ground']
+/** The layers, from the top. An area imports only from its own layer and those below. */
+export const floors = [
+  'tools',
+  'entry',
+  'features',
+  'engines',
+  'mechanisms',
+  'contracts',
+  'foundation',
+]
 
 /**
  * An area is a folder below `src`, or a file beside them; the longest name that fits a path counts. `:types`
- * means that only types are imported. `floor` is where the area stands in the drawing.
+ * means that only types are imported. `floor` is the area's layer.
  */
 export const areas = {
-  errors: { about: 'did it happen?', floor: 'ground', imports: [] },
-  verification: { about: 'checkers of histories', floor: 'ground', imports: [] },
-  runtime: { about: 'time, network, disk, SQL', floor: 'ground', imports: ['errors'] },
+  errors: { about: 'codes and outcomes', floor: 'foundation', imports: [] },
+  verification: { about: 'checkers of histories', floor: 'foundation', imports: [] },
+  runtime: { about: 'time, network, disk, SQL', floor: 'foundation', imports: ['errors'] },
   'runtime/lifecycle': {
     about: 'open, retry, stop',
     floor: 'contracts',
@@ -26,7 +34,7 @@ export const areas = {
   },
   codecs: { about: 'values beyond JSON', floor: 'mechanisms', imports: ['errors', 'ports'] },
   'runtime/nodejs': {
-    about: 'the real ones',
+    about: 'the runtime on Node',
     floor: 'engines',
     imports: ['errors', 'runtime', 'runtime/lifecycle', 'observability'],
   },
@@ -36,7 +44,7 @@ export const areas = {
     imports: ['errors', 'runtime', 'runtime/lifecycle'],
   },
   ports: {
-    about: 'what we ask of an engine',
+    about: 'interfaces of engines',
     floor: 'contracts',
     imports: ['errors', 'runtime:types', 'observability:types'],
   },
@@ -52,7 +60,7 @@ export const areas = {
   },
   resilience: { about: 'policies around a call', floor: 'mechanisms', imports: foundation },
   'observability/tracing/recorder': {
-    about: 'keeps traces',
+    about: 'stores traces',
     floor: 'mechanisms',
     imports: foundation,
   },
@@ -67,7 +75,7 @@ export const areas = {
     imports: foundation,
   },
   drivers: {
-    about: 'keep a port with an engine',
+    about: 'ports on engines',
     floor: 'engines',
     imports: [
       ...foundation,
@@ -84,7 +92,14 @@ export const areas = {
     features.map((name, index) => [
       name,
       {
-        about: ['agree', 'send', 'call', 'store', 'commit together', 'work together'][index],
+        about: [
+          'locks, elections',
+          'queues, topics',
+          'RPC, gateway',
+          'caches, shards',
+          'sagas, commits',
+          'schedules, jobs',
+        ][index],
         floor: 'features',
         imports: [
           ...underFeatures,
@@ -108,10 +123,10 @@ export const areas = {
     floor: 'engines',
     imports: [...foundation, 'runtime/nodejs'],
   },
-  'observability/index': { about: 'its entry point', floor: 'door', imports: ['*'] },
+  'observability/index': { about: 'its entry point', floor: 'entry', imports: ['*'] },
   node: {
     about: 'opens ports, starts, stops',
-    floor: 'door',
+    floor: 'entry',
     imports: [
       'errors',
       'runtime',
@@ -124,19 +139,19 @@ export const areas = {
     ],
   },
   index: {
-    about: 'what a program imports first',
-    floor: 'door',
+    about: 'main entry point',
+    floor: 'entry',
     imports: ['errors', 'node', 'ports'],
   },
-  migrations: { about: 'all schemas', floor: 'door', imports: ['*'] },
+  migrations: { about: 'all schemas', floor: 'entry', imports: ['*'] },
   adapters: {
-    about: 'a place in each framework',
-    floor: 'door',
+    about: 'web frameworks',
+    floor: 'entry',
     imports: [...underFeatures, ...features, 'node'],
   },
   console: {
-    about: 'the page',
-    floor: 'door',
+    about: 'dashboard',
+    floor: 'entry',
     imports: [
       ...underFeatures,
       ...features,
@@ -147,12 +162,12 @@ export const areas = {
     ],
   },
   'testing/simulator': {
-    about: 'the world from a seed',
+    about: 'the runtime from a seed',
     floor: 'engines',
     imports: ['errors', 'runtime'],
   },
   'testing/simulator/node': {
-    about: 'the world on Node',
+    about: 'the simulator on Node',
     floor: 'engines',
     imports: ['errors', 'runtime', 'runtime/nodejs', 'testing/simulator'],
   },
@@ -161,10 +176,10 @@ export const areas = {
     floor: 'engines',
     imports: [...foundation, 'protocol-hosts', 'drivers'],
   },
-  compat: { about: 'the API of 0.1', floor: 'trials', imports: ['*'] },
-  testing: { about: 'trials, contract cases', floor: 'trials', imports: ['*'] },
-  lab: { about: 'protocols in a browser', floor: 'trials', imports: ['*'] },
-  cli: { about: 'commands', floor: 'trials', imports: ['*'] },
+  compat: { about: 'the API of 0.1', floor: 'tools', imports: ['*'] },
+  testing: { about: 'scenarios, conformance', floor: 'tools', imports: ['*'] },
+  lab: { about: 'protocols in a browser', floor: 'tools', imports: ['*'] },
+  cli: { about: 'commands', floor: 'tools', imports: ['*'] },
 }
 
 /** Besides `testing` itself and tests, only these may import it. */
@@ -173,7 +188,7 @@ export const importTesting = ['cli', 'lab', 'compat']
 /** Folders that run in a browser, bundled with the packages that they import. */
 export const pageFolders = ['src/console/page/', 'src/lab/page/']
 
-/** Folders that may touch the real machine: Node's modules, real time, real chance. */
+/** Folders that may touch the real machine: Node's modules, real time and randomness. */
 export const machineFolders = [
   'src/runtime/nodejs/',
   'src/observability/profiling/v8/',

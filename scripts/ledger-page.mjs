@@ -69,10 +69,7 @@ export function ledgerPage(path) {
 
 <!-- Written by \`node scripts/ledger.mjs\`. -->
 
-What the built-in scenarios (\`holdfast simulate\`) were put through with nothing planted in the program. Seeds are
-derived from the commit, the scenario's name and a running number, so nobody chose them; \`ledger.jsonl\` beside this
-page has every stretch of them, and \`node scripts/ledger.mjs --minutes 30\` goes on where it ends. A seed *counts* if
-the run came to its end, three faults hit, and something was stored after the first. A run stops at the first failure.
+Seeds that the built-in scenarios ran on unchanged code. docs/internals/verification.md explains which seeds count.
 
 Commit \`${last.commit}\`, code \`${last.code.slice(0, 12)}\`:
 

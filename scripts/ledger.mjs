@@ -1,17 +1,17 @@
 /**
- * Runs all scenarios in turn on a clean copy of a commit, with seeds derived from it, keeps book in a
- * ledger, and prints the page about it. Run again, it goes on where it stopped.
+ * Runs all scenarios in turn on a clean copy of a commit, with seeds derived from it, records them in a
+ * ledger, and writes a report. The next run resumes where this one stopped.
  *
  *   node scripts/ledger.mjs --minutes 30 [--nice 10] [--workers 2] [--commit HEAD] [--until 1000000]
- *                           [--only lock,saga] [--ledger tests/ledger/ledger.jsonl] [--page docs/ledger.md]
+ *                           [--only lock,saga] [--ledger tests/ledger/ledger.jsonl] [--page build/ledger.md]
  *   node scripts/ledger.mjs --render
  *
  * Exit code 1: a seed failed. The ledger keeps it, and nothing more is run for this commit's scenario.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { setPriority, tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ledgerPage, sectionsIn } from './ledger-page.mjs'
 import { root } from './sources.mjs'
@@ -25,7 +25,7 @@ const { values } = parseArgs({
     until: { type: 'string', default: '1000000' },
     only: { type: 'string' },
     ledger: { type: 'string', default: join(root, 'tests/ledger/ledger.jsonl') },
-    page: { type: 'string', default: join(root, 'docs', 'ledger.md') },
+    page: { type: 'string', default: join(root, 'build', 'ledger.md') },
     render: { type: 'boolean', default: false },
   },
 })
@@ -84,4 +84,7 @@ if (!values.render) {
   setPriority(Number(values.nice))
   process.exitCode = run()
 }
-if (existsSync(ledger)) writeFileSync(values.page, ledgerPage(ledger))
+if (existsSync(ledger)) {
+  mkdirSync(dirname(values.page), { recursive: true })
+  writeFileSync(values.page, ledgerPage(ledger))
+}

@@ -9,9 +9,9 @@
  *
  * `--measure` shrinks what was found and looks whether fewer faults would have done; `--head` takes the last commit instead of the working tree; `--check` only looks for stale mutants;
  * `--clean-only` tries the unchanged program and no mutants; `--write` keeps what was found in
- * tests/mutants/results.json, beside what is known of the others, and rewrites docs/mutants.md from it.
+ * tests/mutants/results.json, beside what is known of the others, and rewrites build/mutants.md from it.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -111,7 +111,8 @@ function keep(half) {
     mutant: mutants.find((mutant) => mutant.id === id),
     ...rest,
   }))
-  writeFileSync(join(root, 'docs/mutants.md'), page(clean, named, found))
+  mkdirSync(join(root, 'build'), { recursive: true })
+  writeFileSync(join(root, 'build/mutants.md'), page(clean, named, found))
 }
 
 /** @returns how many were wrong */
@@ -142,7 +143,7 @@ async function tryMutants(copy, list) {
     const before = JSON.parse(readFileSync(kept, 'utf8')).found?.results ?? []
     const newest = new Map([...before, ...results].map((one) => [one.id, one]))
     keep({ found: { seeds, results: mutants.flatMap(({ id }) => newest.get(id) ?? []) } })
-  } else if (asked.write === true) console.error('docs/mutants.md was not written')
+  } else if (asked.write === true) console.error('build/mutants.md was not written')
   return wrong
 }
 

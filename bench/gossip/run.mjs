@@ -2,9 +2,9 @@
  * SWIM, phi accrual and gossip in large simulated groups, beside the formulas of their papers. Time is virtual and
  * seeds are fixed, so the figures are the same on every machine.
  *
- *   node bench/gossip/run.mjs [--write]      `--write` adds the costly rows, and renews docs/gossip-figures.md
+ *   node bench/gossip/run.mjs [--write]      `--write` adds the costly rows, and redraws docs/images/gossip.svg
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { loadScenario } from '../load-scenario.mjs'
 import { chart } from './chart.mjs'
 
@@ -13,14 +13,9 @@ const writes = process.argv.includes('--write')
 const mean = (values) => values.reduce((sum, value) => sum + value) / values.length
 const seeds = (length, run) => Array.from({ length }, (_, index) => run(index + 1))
 const spread = (values) => `${mean(values).toFixed(1)} (${Math.max(...values).toFixed(1)})`
-const tables = []
-function row(...cells) {
-  tables.at(-1).push(`| ${cells.join(' | ')} |`)
-  console.log(tables.at(-1).at(-1))
-}
+const row = (...cells) => console.log(`| ${cells.join(' | ')} |`)
 function table(...heads) {
   console.log()
-  tables.push([])
   row(...heads)
   row(...heads.map(() => '---'))
 }
@@ -33,7 +28,7 @@ table(
   'false suspicions',
   'false deaths',
   'first suspected',
-  'dead at all',
+  'known dead to all',
 )
 const cases = [
   [10, 'no loss', {}],
@@ -113,15 +108,10 @@ function distribution(title, name) {
 }
 
 if (writes) {
-  const page = new URL('../../docs/gossip-figures.md', import.meta.url)
-  writeFileSync(
-    page,
-    readFileSync(page, 'utf8').replace(/(^\|.*\n)+/gm, () => `${tables.shift().join('\n')}\n`),
-  )
   const panels = [
     distribution('SWIM: crashes that one suspects', 'suspected'),
     distribution('SWIM: crashes that all know', 'removed'),
     { title: 'Gossip: members with a change', unit: 'rounds, at 30 % loss', curves: convergence },
   ]
-  writeFileSync(new URL('images/gossip.svg', page), chart(panels))
+  writeFileSync(new URL('../../docs/images/gossip.svg', import.meta.url), chart(panels))
 }
