@@ -1,3 +1,6 @@
+/**
+ * A scene is the immutable state of a run at one moment. The page draws scenes, so a step back is a look-up.
+ */
 import type { Look, Note, Shape, Text } from './appearance.ts'
 
 /** A fault, a request, or `next` for the tour. The target is a member, or links with dots between them. */
