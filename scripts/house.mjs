@@ -223,7 +223,7 @@ export const packagesOf = {
   'src/codecs/': /^devalue$/,
   'src/runtime/dns/': /^dns-packet$/,
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
-  'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/decisions/0041-doors-from-schemas.md
+  'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
   'src/data/cache/': /^lru-cache$/,
@@ -233,7 +233,7 @@ export const packagesOf = {
   'src/compute/schedule/': /^croner$/,
   'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
-  'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/decisions/0023-tls-in-the-network.md
+  'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/internals/design/services.md
   'src/testing/scenarios/': /^(zod|fast-check|vitest|@photostructure\/sqlite)$/,
 }
 

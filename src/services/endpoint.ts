@@ -9,7 +9,7 @@ export interface Endpoint {
   readonly address: string
   /** Relative capacity, 0 to 1_000. 0: drain, no new calls. */
   readonly weight: number
-  /** The instance's name, stable over restarts: `order-1`. For people. */
+  /** The name of the process, such as `order-1`. */
   readonly instance: string
   readonly metadata: Readonly<Record<string, string>>
 }
@@ -24,7 +24,7 @@ export interface EndpointSource {
   recheck?(): void
 }
 
-/** A list that never changes. */
+/** Creates an endpoint source whose list never changes. */
 export function fixedEndpoints(endpoints: readonly Endpoint[]): EndpointSource {
   return { endpoints: () => endpoints, subscribe: () => () => {} }
 }

@@ -12,14 +12,16 @@ export const services: Section = {
     '{service}: {calls} calls were not finished when the service stopped; their callers get an error',
   ),
   endpointsLost: warn(
-    '{service}: its endpoints can no longer be followed[: {error}]; the next call tries anew',
+    '{service}: its endpoints can no longer be followed[: {error}]; the next call retries',
   ),
   callerRefused: warn('{service}: {caller} is not allowed to call {procedure}[ ({reason})]'),
   callerRefusedOften: error(
-    '{caller} was refused ten times within a minute, last at {service}/{procedure}; find out why it calls',
+    '{caller} was refused ten times within a minute, last at {service}/{procedure}; check that caller and the allow list',
   ),
-  tlsHandshakeFailed: warn('{remote} was not let in[: {error}]'),
-  rpcProtocolViolated: warn('[{remote}: ]not our protocol[: {error}]; the connection was closed'),
+  tlsHandshakeFailed: warn('the TLS handshake with {remote} failed[: {error}]'),
+  rpcProtocolViolated: warn(
+    '[{remote}: ]RPC protocol violation[: {error}]; the connection was closed',
+  ),
   instanceRegistered: info('{service}: {instance} is registered'),
   instanceDeregistered: info('{service}: {instance} is no longer registered'),
   endpointsChanged: debug('{service}: {count} endpoints'),
@@ -27,32 +29,38 @@ export const services: Section = {
     '{service}: too many instances expired at once; {held} endpoints are kept on the list for now',
   ),
   registryLost: warn(
-    '{service}: the registry is out of reach[: {error}]; calls go to the endpoints last known',
+    '{service}: the registry is unavailable[: {error}]; calls go to the endpoints last known',
   ),
-  registryRegained: recovery('{service}: the registry is back'),
+  registryRegained: recovery('{service}: the registry is available again'),
   membersUnknown: warn(
     '{name}: the registry is unavailable[: {error}]; all members are suspect until it recovers',
   ),
   endpointEjected: warn(
-    '{service}: {instance} failed {failures} calls in a row; it gets none for {forMs}',
+    '{service}: {instance} failed {failures} calls in a row; it is ejected for {forMs}',
   ),
-  healthCheckFailed: warn('{service}: {instance} fails its checks[: {error}]; it gets no calls'),
+  healthCheckFailed: warn(
+    '{service}: {instance} fails its health checks[: {error}]; it gets no calls',
+  ),
   endpointReturned: recovery('{service}: {instance} gets calls again'),
   panicBegan: error('{service}: only {usable} of {listed} endpoints are usable; all get calls'),
   panicEnded: recovery('{service}: {usable} of {listed} endpoints are usable; only they get calls'),
   rolloutAdvanced: info('{service}: release {release} gets {percent} % of the users'),
-  rolloutCommitted: info('{service}: release {release} has all users, and keeps them'),
+  rolloutCommitted: info('{service}: release {release} is committed and serves all users'),
   rolloutRolledBack: warn('{service}: the rollout[ of {release}] was rolled back[: {reason}]'),
-  splitUnknown: warn('{service}: the traffic split is out of reach[: {error}]; the last one stays'),
+  splitUnknown: warn(
+    '{service}: the traffic split cannot be read[: {error}]; the last known split stays in use',
+  ),
   nameUnresolved: warn(
-    '{service}: no name server could say where {name} is[: {error}]; calls go to the endpoints last known',
+    '{service}: the DNS lookup of {name} failed[: {error}]; calls go to the endpoints last known',
   ),
   entryUnreadable: warn('{service}: an entry of the registry cannot be read; it is left out'),
-  resurrectionRefused: info('{service}: an old entry of an instance that left came back; refused'),
+  resurrectionRefused: info(
+    '{service}: ignored a stale registry entry of an instance that has deregistered',
+  ),
   lastKnownGoodNotSaved: warn(
     '{service}: the list of endpoints could not be saved[ to {path}][: {error}]; a restart without registry starts empty',
   ),
   lastKnownGoodUnusable: warn(
-    '{service}: the saved list of endpoints[ in {path}] cannot be used[: {error}]; waits for the registry',
+    '{service}: the saved list of endpoints[ in {path}] cannot be used[: {error}]; waiting for the registry',
   ),
 }

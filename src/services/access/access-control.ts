@@ -45,14 +45,14 @@ export function requireAccess(options: AccessOptions): ReturnType<typeof allowLi
   if (tokens !== undefined) requireFunction(`tokens.verify of "${service}"`, tokens?.verify)
   if (allow !== undefined && !hasCertificates && tokens === undefined) {
     throw new ConfigurationError(
-      `${subject} names callers, but nothing proves who calls; expected holdfast({ tls }) or tokens`,
+      `${subject} lists callers, but callers are not authenticated; expected holdfast({ tls }) or tokens`,
     )
   }
   for (const entry of [...allowed.values()].flatMap((entries) => [...entries])) {
     if (isTokenEntry(entry) ? tokens !== undefined : hasCertificates) continue
     const expected = isTokenEntry(entry) ? 'tokens: bearerTokens(…)' : `"token:${entry}"`
     throw new ConfigurationError(
-      `${subject} names "${entry}", which nothing proves here; expected ${expected}`,
+      `${subject} names "${entry}", which cannot be authenticated here; expected ${expected}`,
     )
   }
   return allowed

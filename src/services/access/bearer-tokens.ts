@@ -19,14 +19,15 @@ const names = optionNames<BearerTokensOptions>(
 )
 
 export interface BearerTokensOptions {
-  /** The `iss` that a token must have. */
+  /** The required `iss` claim, 1 to 1,000 characters. */
   readonly issuer: string
-  /** The `aud` that a token must have, so that one for another service is of no use here. */
+  /** The required `aud` claim, 1 to 1,000 characters. Tokens issued for another audience are refused. */
   readonly audience: string
   /** The issuer's public keys: a JWK Set, or jose's `createRemoteJWKSet(url)`, which follows their rotation. */
   readonly keys: { readonly keys: readonly object[] } | ((header: never, token: never) => unknown)
 }
 
+/** Verifies the `authorization` header of a call. Pass it as `tokens` to `serve` or to a service route of a gateway. */
 export interface BearerTokens {
   /**
    * @param authorization the header: `Bearer …`.
@@ -56,7 +57,18 @@ const bearer = /^Bearer ([\w-]+\.[\w-]+\.[\w-]+)$/i
 const noSuchKey = /^ERR_(JWKS_(NO|MULTIPLE)_MATCHING_KEY|JOSE_NOT_SUPPORTED)/
 const codeOf = (error: unknown): string => describeError(error).code ?? ''
 
-/** For `tokens` of `serve` and of a gateway's service route. */
+/**
+ * Creates a JWT verifier for the `tokens` option of `serve` and of a gateway's service route.
+ *
+ * A token needs the given issuer and audience, `sub`, `exp`, and an asymmetric signature by one of the keys. Tokens
+ * cannot be revoked, and are accepted until 30 seconds after they expire.
+ *
+ * @example
+ * declare const jwk: object
+ * const tokens = bearerTokens({ issuer: 'https://login.example', audience: 'shop', keys: { keys: [jwk] } })
+ * const till = service('till', { procedures: { buy: procedure() } })
+ * serve(node, till, { buy() {} }, { tokens, allow: { buy: ['scope:buy'] } })
+ */
 export function bearerTokens(options: BearerTokensOptions): BearerTokens {
   requireGiven('options of bearerTokens', options)
   const { issuer, audience, keys } = options
@@ -107,6 +119,6 @@ function requirePublicKeys(set: BearerTokensOptions['keys']): void {
   const arePublic = keys.every((key) => typeof key?.kty === 'string' && !('d' in key || 'k' in key))
   if (keys.length > 0 && arePublic) return
   throw new InvalidArgumentError(
-    'keys of bearerTokens are no public keys; expected { keys: [jwk] } or createRemoteJWKSet(url)',
+    'keys of bearerTokens are not public keys; expected { keys: [jwk] } or createRemoteJWKSet(url)',
   )
 }

@@ -19,10 +19,11 @@ import { weightedRandomPicker } from './weighted-random.ts'
 
 const hashNames = optionNames<ConsistentHashOptions>({ loadMax: true })
 
+/** A load balancing algorithm, for the `balancer` option of `client` and of a gateway route. */
 export interface Balancer {
-  /** For people: `power-of-two`. */
+  /** The name shown in the console, such as `power-of-two`. */
   readonly balancer: string
-  /** For each client anew: it is told of this client's endpoints and calls alone. */
+  /** Creates the state of one client. It sees only that client's endpoints and calls. */
   picker(runtime: Pick<Runtime, 'random' | 'clock'>): Picker
 }
 
@@ -48,57 +49,64 @@ function byKey(this: ConsistentHashOptions, { random }: Parameters<PickerOf>[0])
 }
 
 /**
- * Of two drawn by weight, the one with fewer calls of this client in flight. For calls that differ in cost and servers
- * that differ in speed. The default of clients.
+ * Power of two choices, the default balancer: draws two endpoints by weight and picks the one with fewer of this
+ * client's calls in flight. It suits calls that differ in cost and servers that differ in speed.
  */
 export function powerOfTwo(): Balancer {
   return { balancer: 'power-of-two', picker: byCallsInFlight }
 }
 
-/** Everybody in turn, however busy. For calls that are all alike on servers that are all alike. */
+/**
+ * Round robin: picks each endpoint in turn, ignoring load and any weight above 0. It suits uniform calls on uniform
+ * servers.
+ */
 export function roundRobin(): Balancer {
   return { balancer: 'round-robin', picker: byTurn }
 }
 
-/** In turn, in exact proportion to the weights, and never many times in a row. */
+/** Smooth weighted round robin: interleaves the endpoints in exact proportion to their weights. */
 export function smoothWeighted(): Balancer {
   return { balancer: 'smooth-weighted', picker: bySmoothTurn }
 }
 
-/** By chance, in proportion to the weights. */
+/** Picks an endpoint at random, in proportion to the weights. */
 export function weightedRandom(): Balancer {
   return { balancer: 'weighted-random', picker: byChance }
 }
 
-/** Of all, the one with the fewest calls in flight for its weight. For few endpoints and calls that last. */
+/** Picks the endpoint with the fewest calls in flight relative to its weight. It suits long calls on few endpoints. */
 export function leastConnections(): Balancer {
   return { balancer: 'least-connections', picker: byConnections }
 }
 
-/** Of all, the one with the fewest calls in flight; weights decide only between equals. */
+/** Picks the endpoint with the fewest calls in flight. Weights only break ties. */
 export function leastActive(): Balancer {
   return { balancer: 'least-active', picker: byActive }
 }
 
-/** Of two drawn by weight, the one that should answer first, by its last answers and what it has to do. */
+/** Draws two endpoints by weight and picks the one with the lower recent latency (peak EWMA) times calls in flight. */
 export function leastResponseTime(): Balancer {
   return { balancer: 'least-response-time', picker: byResponseTime }
 }
 
-/** Of two drawn by weight, the one that is less busy with everybody's calls. Servers must say so: `reportLoad: true`. */
+/** Draws two endpoints by weight and picks the one that reports less load. Servers need `reportLoad: true`. */
 export function leastLoad(): Balancer {
   return { balancer: 'least-load', picker: byLoad }
 }
 
 export interface ConsistentHashOptions {
   /**
-   * Nobody gets more than this times its share of the calls in flight: 1.05 to 10. Default: no bound, and a popular key
-   * is one endpoint's own trouble.
+   * Bounded load: no endpoint gets more than this multiple of its share of the calls in flight, and the excess goes to
+   * the next endpoint on the ring. 1.05 to 10.
+   * @defaultValue no bound
    */
   readonly loadMax?: number
 }
 
-/** Equal keys go to the same endpoint: `stock.reserve(order, { key: order.userId })`. Without a key, to anyone. */
+/**
+ * Sends calls with equal `key` options to the same endpoint. When an endpoint joins or leaves, only its share of the
+ * keys moves. A call without a key goes to a random endpoint.
+ */
 export function consistentHash(options: ConsistentHashOptions = {}): Balancer {
   requireOptions('options of consistentHash()', options)
   const { loadMax } = options
@@ -108,7 +116,7 @@ export function consistentHash(options: ConsistentHashOptions = {}): Balancer {
   return keepUnknownOptions('consistentHash()', options, hashNames, made)
 }
 
-/** The same for addresses as keys: a client's address, of IPv6 its network. Many clients behind one router are one. */
+/** Consistent hashing for keys that are IP addresses. An IPv6 address counts as its /64 network. */
 export function ipHash(): Balancer {
   return { balancer: 'ip-hash', picker: byAddress }
 }

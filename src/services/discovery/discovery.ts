@@ -15,28 +15,39 @@ import { serviceView } from './service-view.ts'
 
 const names = optionNames<DiscoveryOptions>({ from: true, file: true })
 
-/** An empty list means that nobody is there. A list is news, and news is old: who is on it may be dead. */
+/** The last known endpoints of a service. The list can be stale, so a listed endpoint may have crashed. */
 export type Endpoints = Observed<readonly Endpoint[]>
 
 /** Where a list comes from, if not from the registry: `dns('stock.internal')`. */
 export interface EndpointsFrom {
-  /** For people. */
+  /** A description of the source, for diagnostics. */
   readonly from: string
-  /** Begins to follow it. */
+  /** Starts following the source. */
   follow(node: HoldfastNode, name: string): FollowedEndpoints
 }
 
 export interface DiscoveryOptions {
-  /** Default: the registry. */
+  /**
+   * Takes the endpoints from `dns(name)`.
+   * @defaultValue the registry
+   */
   readonly from?: EndpointsFrom
-  /** Keeps the last known list of the registry in this file too, for a start while the registry is away. */
+  /**
+   * A file that caches the registry's list, so that the process can start while the registry is unavailable.
+   * @defaultValue no file
+   */
   readonly file?: string
 }
 
 /**
- * Follows a service.
+ * Service discovery: follows the endpoints of a service. While the registry is unavailable, the last known list stays in
+ * use.
  *
- * @param name that of the `service` or `registration`; of a service in version 2 or later `inventory@2`.
+ * @param name The name of a `service` or `registration`. A service of version 2 or later is named like `inventory@2`.
+ * @example
+ * const resizers = discovery(node, 'resizer')
+ * await node.start()
+ * console.log(resizers.current().map(({ address }) => address))
  */
 export function discovery(
   node: HoldfastNode,

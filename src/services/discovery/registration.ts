@@ -21,17 +21,34 @@ const names = optionNames<RegistrationOptions>(
 )
 
 export interface RegistrationOptions {
-  /** `host:port`, as callers reach it. */
+  /** The `host:port` that callers connect to. */
   readonly address: string
-  /** How long after the death of this process may callers still see it? 500 to 3_600_000. Default 5_000. */
+  /**
+   * How long the address stays listed after the last heartbeat of this process. 500 to 3_600_000.
+   * @defaultValue 5_000
+   */
   readonly ttlMs?: number
-  /** Relative capacity, 0 (no new calls) to 1_000. Default 1. */
+  /**
+   * Relative capacity, for load balancing. 0 (no new calls) to 1_000.
+   * @defaultValue 1
+   */
   readonly weight?: number
-  /** Version, zone, tags. At most 32 pairs, 4_096 characters together. */
+  /**
+   * Labels that consumers can read, such as a zone. At most 32 pairs and 4_096 characters in total.
+   * @defaultValue `{}`
+   */
   readonly metadata?: Readonly<Record<string, string>>
 }
 
-/** Registers an address from `node.start()` on, and keeps it registered until it is stopped. */
+/**
+ * Registers an address for service discovery, such as that of an HTTP server. `serve` registers itself.
+ *
+ * The address is listed from `node.start()` until the registration stops, or until `ttlMs` after a crash.
+ *
+ * @example
+ * registration(node, 'resizer', { address: '10.0.0.5:7000', metadata: { zone: 'b' } })
+ * await node.start()
+ */
 export function registration(
   node: HoldfastNode,
   name: string,

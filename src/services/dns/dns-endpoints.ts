@@ -23,8 +23,12 @@ const restMs = 1_000
 const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 
 /**
- * @param name `_stock._tcp.shop.internal` or `stock.shop.internal` asks for SRV records, which name hosts and ports;
- * `stock.shop.internal:7000` for addresses. Search domains are not tried.
+ * Takes endpoints from DNS, for the `from` option of `discovery`. If a lookup fails, the last list stays in use.
+ *
+ * @param name A name with a port (`stock.internal:7000`) looks up addresses; a name without one looks up SRV records.
+ * Search domains are not tried.
+ * @example
+ * const warehouse = discovery(node, 'warehouse', { from: dns('stock.internal:7000') })
  */
 export function dns(name: string): EndpointsFrom {
   requireText('name for dns()', name, 260)
@@ -32,7 +36,7 @@ export function dns(name: string): EndpointsFrom {
   const port = digits === undefined ? undefined : Number(digits)
   if (!isName(host) || port === 0 || (port ?? 0) > 65_535) {
     throw new InvalidArgumentError(
-      `name for dns() is ${JSON.stringify(name.slice(0, 60))}; expected a name of a host, with a port or without`,
+      `name for dns() is ${JSON.stringify(name.slice(0, 60))}; expected a host name with an optional port`,
     )
   }
   const from: DnsSource = { from: `dns ${name}`, host, port, follow }

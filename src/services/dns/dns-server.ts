@@ -26,14 +26,17 @@ const names = optionNames<DnsServerOptions>(
 )
 
 export interface DnsServerOptions {
-  /** `host:port` for UDP and TCP. Port 53 needs rights; resolvers are pointed to any port by their configuration. */
+  /** The `host:port` to listen on, for UDP and TCP. Port 53 needs privileges. */
   readonly listen: string
-  /** How long others may remember an answer. 1_000 to 3_600_000, default 5_000. Lower: changes are seen sooner. */
+  /**
+   * The TTL of answers. With a lower value, resolvers see changes sooner and ask more often. 1_000 to 3_600_000.
+   * @defaultValue 5_000
+   */
   readonly ttlMs?: number
 }
 
 export interface DnsServer extends Running {
-  /** With the real port; `undefined` before the start. */
+  /** The listening address, with the actual port. It is `undefined` before the start. */
   readonly address: string | undefined
 }
 
@@ -45,7 +48,15 @@ const firstNewsMs = 5_000
 /** A question is a name and little else. */
 const questionBytesMax = 4_096
 
-/** @param zone `shop.internal`: the service `inventory` is found as `inventory.shop.internal`. */
+/**
+ * Serves the registry over DNS (A, AAAA and SRV records), for programs that do not use Holdfast. It is authoritative for
+ * one zone and refuses all other names.
+ *
+ * @param zone With `shop.internal`, the service `inventory` resolves as `inventory.shop.internal`.
+ * @example
+ * dnsServer(node, 'shop.internal', { listen: '127.0.0.1:5353' })
+ * await node.start()
+ */
 export function dnsServer(node: HoldfastNode, zone: string, options: DnsServerOptions): DnsServer {
   requireNode(node)
   requireText('zone of the DNS server', zone, 200)

@@ -19,7 +19,7 @@ export async function loadConnectPackages(): Promise<ConnectPackages> {
     }
   } catch (cause) {
     throw new ConfigurationError(
-      'the doors for gRPC and Connect need two packages: npm install @connectrpc/connect @bufbuild/protobuf (version 2 or later)',
+      'gRPC and Connect endpoints need two packages: npm install @connectrpc/connect @bufbuild/protobuf (version 2 or later)',
       { cause },
     )
   }

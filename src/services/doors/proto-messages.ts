@@ -3,7 +3,7 @@
  * union or a record, is a `google.protobuf.Value`.
  *
  * The number of a field is a hash of its name. So fields may be added, removed and reordered, and old clients still read
- * the right ones. These rules are a wire format: see docs/decisions/0041-doors-from-schemas.md.
+ * the right ones. These rules are a wire format: see docs/internals/design/services.md.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'

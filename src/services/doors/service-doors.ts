@@ -64,7 +64,7 @@ export async function serviceDoors(
       )
       exchange.onOver(() => {
         timer.cancel()
-        gone.abort('the client has left')
+        gone.abort('the client disconnected')
       })
       await answer(exchange, gone.signal).catch((error) => fail(exchange, doorProblem(error)))
     }

@@ -14,21 +14,45 @@ import { isStream } from '../rpc/streaming/stream-schema.ts'
 
 export type Door = 'http' | 'connect' | 'grpc'
 
+/** A gateway route that exposes procedures of a service over HTTP, Connect or gRPC. */
 export interface ServiceRoute {
+  /** The definition that `service()` returned. */
   readonly service: Service<Procedures>
-  /** Their output may be a stream; their input may not. One without an input schema gets no input. */
+  /**
+   * The 1 to 1_000 procedures to expose. Outputs may be streams; inputs may not. A procedure without an input schema
+   * gets no input.
+   */
   readonly procedures: readonly string[]
-  /** Default `['http']`. The others need the packages `@connectrpc/connect` and `@bufbuild/protobuf`. */
+  /**
+   * The protocols to serve. `connect` and `grpc` need the packages `@connectrpc/connect` and `@bufbuild/protobuf`.
+   * @defaultValue `['http']`
+   */
   readonly doors?: readonly Door[]
-  /** Callers need a token, which goes on to the service. Without this, everybody may call, with the gateway's rights. */
+  /**
+   * Requires a bearer token, and forwards it to the service.
+   * @defaultValue none: the route is public, and calls have the rights of the gateway
+   */
   readonly tokens?: BearerTokens
-  /** Who may call what: `token:SUBJECT`, `token:*` or `scope:SCOPE`. With `tokens` the default is nobody. */
+  /**
+   * The permitted callers of each procedure: `token:SUBJECT`, `token:*` or `scope:SCOPE`. It needs `tokens`.
+   * @defaultValue with `tokens`, every call is denied
+   */
   readonly allow?: Allow<Procedures>
-  /** The web pages that may call, served by this gateway: `https://shop.example`. Default: none. */
+  /**
+   * The exact origins of web pages that may call, such as `https://shop.example`. No CORS headers are sent.
+   * @defaultValue none
+   */
   readonly origins?: readonly string[]
-  /** For a call with all its attempts, or a whole stream. Callers may ask for less. 1 to 3_600_000, default 30_000. */
+  /**
+   * The deadline of a call with all its attempts, or of a whole stream. gRPC and Connect callers may ask for less. 1 to
+   * 3_600_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
-  /** Each call takes one under the address of its client (of IPv6, the network), or gets 429. */
+  /**
+   * A rate limiter, keyed by client address (the /64 network for IPv6). Excess calls get 429.
+   * @defaultValue none
+   */
   readonly limiter?: Limiter
 }
 
@@ -47,8 +71,9 @@ export function requireServiceRoute(subject: string, route: ServiceRoute): void 
     throw new InvalidArgumentError(`"${name}" of ${subject} takes a stream; expected one input`)
   }
   requireAccess(accessOf(route))
-  requireList(`doors of ${subject}`, doors, 3)
-  for (const door of doors) requireOneOf(`a door of ${subject}`, door, ['http', 'connect', 'grpc'])
+  requireList(`\`doors\` of ${subject}`, doors, 3)
+  for (const door of doors)
+    requireOneOf(`a protocol in \`doors\` of ${subject}`, door, ['http', 'connect', 'grpc'])
   if (origins !== undefined) requireList(`origins of ${subject}`, origins, 1_000)
   for (const origin of origins ?? []) requireText(`an origin of ${subject}`, origin, 300)
 }

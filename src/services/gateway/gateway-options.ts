@@ -77,55 +77,98 @@ const healthNames = optionNames<NonNullable<GatewayOptions['health']>>(
 
 const tlsNames = optionNames<NonNullable<GatewayOptions['tls']>>({ cert: true, key: true })
 
+/** A gateway route that proxies HTTP and WebSocket requests. */
 export interface Route {
-  /** `/login`, or `/images/*` for `/images` and all below it. The most specific route wins. The path goes on unchanged. */
+  /** An exact path (`/login`), or a prefix (`/images/*`). The most specific route wins. The path is forwarded unchanged. */
   readonly path: string
   /** The name of a `registration` or `discovery` whose endpoints speak plain HTTP/1.1. */
   readonly to: string
-  /** Default `powerOfTwo()`. Its key is the address of the client. */
+  /**
+   * The load balancer. Its key is the client address.
+   * @defaultValue `powerOfTwo()`
+   */
   readonly balancer?: Balancer
-  /** Keeps a browser on one endpoint while that is well. */
+  /**
+   * Sticky sessions: a cookie keeps a browser on one endpoint while that endpoint is healthy.
+   * @defaultValue none
+   */
   readonly sticky?: 'cookie'
-  /** Until the response begins, for all attempts and the upload together. 1 to 3_600_000, default 30_000. */
+  /**
+   * The time until the response begins, including the upload and all attempts. 1 to 3_600_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
-  /** How many endpoints may get a request that is safe to repeat. 1 to 20, default 3. */
+  /**
+   * How many endpoints may receive a request that is safe to repeat. 1 to 20.
+   * @defaultValue 3
+   */
   readonly attemptsMax?: number
-  /** Every request is safe to repeat, even at the same time. Default: only GET, HEAD and OPTIONS are. */
+  /**
+   * Declares every request safe to repeat, even concurrently. Otherwise only GET, HEAD and OPTIONS are.
+   * @defaultValue false
+   */
   readonly idempotent?: boolean
-  /** Pages of other origins that may write and open WebSockets; `*` leaves that to the endpoints. Default: none. */
+  /**
+   * Other origins whose pages may write and open WebSockets. `*` leaves the check to the endpoints.
+   * @defaultValue none
+   */
   readonly origins?: readonly string[]
-  /** Each request takes one under the address of its client (of IPv6, the network), or gets 429. */
+  /**
+   * A rate limiter, keyed by client address (the /64 network for IPv6). Excess requests get 429.
+   * @defaultValue none
+   */
   readonly limiter?: Limiter
 }
 
 export interface GatewayOptions {
   /** `host:port`, or `:port` for all interfaces. */
   readonly listen: string
-  /** 1 to 1_000. Nothing else can be reached. */
+  /** 1 to 1_000 routes. Any other path gets 404. */
   readonly routes: readonly (Route | ServiceRoute)[]
-  /** Asks each HTTP endpoint for this path every `everyMs` (10 to 3_600_000), and expects 2xx. */
+  /**
+   * Active health checks: requests `path` from each HTTP endpoint every `everyMs` (10 to 3_600_000), and expects 2xx.
+   * @defaultValue none
+   */
   readonly health?: { readonly path: string; readonly everyMs: number }
-  /** The share of a new or recovered HTTP endpoint grows from a tenth to all in this time. 0 (default) to 3_600_000. */
+  /**
+   * The time in which a new or recovered HTTP endpoint ramps up from a tenth of its share. 0 to 3_600_000.
+   * @defaultValue 0
+   */
   readonly slowStartMs?: number
-  /** For clients, in PEM. It is read once. */
+  /**
+   * The certificate and key for HTTPS, in PEM. They are read once.
+   * @defaultValue plain HTTP
+   */
   readonly tls?: { readonly cert: string; readonly key: string }
   /**
-   * The names that clients may use, without a port; others get 403. It stops DNS rebinding. Default: any, but no public
-   * name if the gateway listens on loopback without `tls` and `proxyHops`.
+   * The accepted host names, without ports. Others get 403, which prevents DNS rebinding.
+   * @defaultValue any name, but no public name on loopback without `tls` and `proxyHops`
    */
   readonly hosts?: readonly string[]
-  /** How many proxies of yours every request has passed: so much of `X-Forwarded-For` counts. 0 (default) to 10. */
+  /**
+   * The number of trusted proxies in front of the gateway, for reading `X-Forwarded-For`. 0 to 10.
+   * @defaultValue 0
+   */
   readonly proxyHops?: number
-  /** Requests and WebSockets in flight; more get 503. 1 to 1_000_000, default 4_096. */
+  /**
+   * The limit of requests and WebSockets in flight. Further ones get 503. 1 to 1_000_000.
+   * @defaultValue 4_096
+   */
   readonly requestsMax?: number
-  /** More are closed at once. 1 to 1_000_000, default 10_000. */
+  /**
+   * The limit of client connections. Further ones are closed. 1 to 1_000_000.
+   * @defaultValue 10_000
+   */
   readonly connectionsMax?: number
   /**
-   * A request or WebSocket on which no byte moves for so long is broken off. 100 to 86_400_000. Default: a minute, or a
-   * little more than the longest `timeoutMs`.
+   * The idle timeout of requests and WebSockets. 100 to 86_400_000.
+   * @defaultValue 60_000, or the longest `timeoutMs` plus 5_000 if that is more
    */
   readonly idleMs?: number
-  /** A larger request gets 413. 1 to 2^40, default 16 MiB. Calls of services have at most 1 MiB. */
+  /**
+   * The largest request body. A larger one gets 413. 1 to 2^40; service routes accept at most 1 MiB.
+   * @defaultValue 16 MiB
+   */
   readonly bodyBytesMax?: number
 }
 
@@ -152,7 +195,7 @@ export function requireGateway(name: string, options: GatewayOptions): void {
     requireInteger(`health.everyMs ${subject}`, health.everyMs, 10, 3_600_000)
   }
   if (tls !== undefined && ![tls?.cert, tls?.key].every((pem) => typeof pem === 'string' && pem)) {
-    throw new InvalidArgumentError(`tls ${subject} lacks a text; expected { cert, key } in PEM`)
+    throw new InvalidArgumentError(`tls ${subject} is incomplete; expected { cert, key } in PEM`)
   }
   if (hosts !== undefined) requireList(`hosts ${subject}`, hosts, 1_000)
   for (const host of hosts ?? []) requireText(`one of the hosts ${subject}`, host, 255)

@@ -11,11 +11,27 @@ import { checkGatewayNames, type GatewayOptions, requireGateway } from './gatewa
 import type { GatewayServer } from './gateway-server.ts'
 
 export interface Gateway extends Running {
-  /** With the real port; `undefined` before the start. */
+  /** The listening address, with the actual port. It is `undefined` before the start. */
   readonly address: string | undefined
 }
 
-/** Defines the gateway. It listens from `node.start()` on, which throws `configuration` if the port is taken. */
+/**
+ * Defines an API gateway: a load-balancing reverse proxy for HTTP and WebSocket, which can also expose services over
+ * HTTP, Connect and gRPC.
+ *
+ * A proxied request other than GET, HEAD or OPTIONS is delivered at most once, unless its route is `idempotent`. The
+ * gateway listens from `node.start()`, which throws `configuration` if the port is taken.
+ *
+ * @example
+ * gateway(node, 'front', {
+ *   listen: ':8080',
+ *   routes: [
+ *     { path: '/images/*', to: 'resizer' },
+ *     { path: '/*', to: 'web', sticky: 'cookie' },
+ *   ],
+ * })
+ * await node.start()
+ */
 export function gateway(node: HoldfastNode, name: string, options: GatewayOptions): Gateway {
   requireNode(node)
   requireText('name of the gateway', name, 100)

@@ -11,18 +11,22 @@ import {
 } from '../../ports/arguments.ts'
 
 export interface HashPlacement {
-  /** Where the key belongs: the same answer in every process and every version. */
+  /** Returns the node that owns the key. The result is the same in every process and every release. */
   pick(key: string): string
-  /** The owner and the next in line, each once; all of them if there are fewer than `count`. */
+  /** Returns `count` distinct nodes, the owner first, or all nodes if there are fewer. */
   pickAll(key: string, count: number): readonly string[]
 }
 
 export interface HashNodes {
-  /** Names, or names with weights: `{ 'cache-1': 2, 'cache-2': 1 }`. 1 to 1_000; their order does not matter. */
+  /**
+   * 1 to 1_000 names, or names with weights from 0.1 to 100: `{ 'cache-1': 2, 'cache-2': 1 }`. Their order matters only
+   * to `jumpHash`.
+   */
   readonly nodes: readonly string[] | Readonly<Record<string, number>>
   /**
-   * A secret that all processes share. With it, strangers who may choose their keys cannot aim them at one node.
-   * Another seed places every key anew.
+   * A secret shared by all processes, so that an attacker who chooses keys cannot aim them at one node. Changing it
+   * reassigns all keys.
+   * @defaultValue none
    */
   readonly seed?: string
 }

@@ -18,12 +18,20 @@ import {
 
 export interface HashRingOptions extends HashNodes {
   /**
-   * No node gets more than this times its share of all keys: 1.05 to 10. Default: no bound, and then the luckiest gets
-   * about a fifth more. Lower: more even, and more keys move when a node comes or goes.
+   * No node gets more than this multiple of its share of the key space. A lower value is more even, and moves more keys
+   * when a node joins or leaves. 1.05 to 10.
+   * @defaultValue no bound
    */
   readonly loadMax?: number
 }
 
+/**
+ * Consistent hashing on a ring: maps keys to nodes, and moves few keys when a node joins or leaves.
+ *
+ * @example
+ * const ring = hashRing({ nodes: ['cache-1', 'cache-2', 'cache-3'], loadMax: 1.25 })
+ * console.log(ring.pick('user-7'))
+ */
 export function hashRing(options: HashRingOptions): HashPlacement {
   const nodes = sortedByName(nodesOf('hashRing()', options))
   const { loadMax, seed } = options

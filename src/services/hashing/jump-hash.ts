@@ -14,7 +14,10 @@ import {
   requireKey,
 } from './hash-nodes.ts'
 
-/** Here the order of the nodes counts, and weights are whole numbers. */
+/**
+ * Jump consistent hashing: maps keys evenly to numbered shards. Add and remove nodes only at the end of the list.
+ * Weights must be integers.
+ */
 export function jumpHash(options: HashNodes): HashPlacement {
   const nodes = nodesOf('jumpHash()', options)
   const hash = textHash(options.seed)

@@ -18,6 +18,10 @@ import {
 /** A prime, so that every skip reaches every place. */
 const placesCount = 65_537
 
+/**
+ * Maglev hashing: maps keys evenly to nodes with one table lookup. A change of nodes also moves a few keys between the
+ * remaining ones.
+ */
 export function maglev(options: HashNodes): HashPlacement {
   const nodes = sortedByName(nodesOf('maglev()', options))
   const hash = textHash(options.seed)

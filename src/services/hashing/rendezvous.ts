@@ -13,6 +13,10 @@ import {
   sortedByName,
 } from './hash-nodes.ts'
 
+/**
+ * Rendezvous hashing: maps keys evenly to nodes, and moves the fewest keys when nodes change. Each pick scores every
+ * node.
+ */
 export function rendezvous(options: HashNodes): HashPlacement {
   const nodes = sortedByName(nodesOf('rendezvous()', options))
   const hash = textHash(options.seed)

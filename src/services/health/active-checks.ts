@@ -39,7 +39,10 @@ export async function checkEndpoint(
   for (;;) {
     const failure = await sleep(timers, pauseMs, { signal, background: true })
       .then(() => timed.execute((attempt) => probe(endpoint, attempt.signal), { signal }))
-      .then((answer) => (answer === false ? 'it says that it cannot serve' : undefined), errorText)
+      .then(
+        (answer) => (answer === false ? 'the endpoint reported that it is unhealthy' : undefined),
+        errorText,
+      )
     if (signal.aborted) return
     contrary = isHealthy === (failure === undefined) ? 0 : contrary + 1
     if (contrary === inARow) {

@@ -7,11 +7,12 @@
  */
 import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 
+/** The measurements of one release, at one end of their confidence interval. */
 export interface Health {
   readonly calls: number
-  /** Attempts that failed, or that their callers abandoned. A refusal by the application is no failure. */
+  /** The share of attempts that failed or that their callers abandoned, 0 to 1. Refusals do not count. */
   readonly errorShare: number
-  /** Up to 9 % too high. */
+  /** The 99th percentile of latency. The histogram overstates it by up to 9%. */
   readonly p99Ms: number
 }
 

@@ -20,7 +20,7 @@ export async function operateRollout(node: HoldfastNode, asked: RolloutAction): 
   requireText('name', asked.name, 100)
   const part = node.findPart('rollout', asked.name) as RolloutPart | undefined
   if (part === undefined) throw refuse(`this process has no rollout "${asked.name}"`)
-  if (!(await applied(part, asked))) throw refuse('it is not under way; nothing was changed')
+  if (!(await applied(part, asked))) throw refuse('the rollout is not running; nothing was changed')
 }
 
 async function applied({ verbs, request }: RolloutPart, asked: RolloutAction): Promise<boolean> {

@@ -130,7 +130,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     async run(input, options) {
       const { id } = await verbs.begin(input, options)
       return waiters.wait(keyOf(id), options?.signal).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(`the wait has ended, and the rollout "${id}" goes on`, {
+        throw new OutcomeUnknownError(`stopped waiting for the rollout "${id}", which continues`, {
           cause,
           details: { id },
         })
@@ -154,7 +154,10 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       const { stored } = await opened()
       await stored.decide(key, { status: 'rolled-back', reason }, { followUp: true })
       const end = await endOf(key).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(`"${id}" is decided, but callers may not know yet`, { cause })
+        throw new OutcomeUnknownError(
+          `the rollout "${id}" has ended, but the traffic split may not be updated yet`,
+          { cause },
+        )
       })
       waiters.left(key, end)
       return end?.status === 'rolled-back'

@@ -33,22 +33,44 @@ const names = optionNames<RolloutOptions>(
 export interface RolloutOptions {
   /** A service, or the name of a `registration`. */
   readonly service: Service<Procedures> | string
-  /** Of the users: 1 to 20 rising steps from 0.01, and the last is 100. Blue-green: `[100]`. */
+  /**
+   * The percentage of users at each step: 1 to 20 increasing values from 0.01, ending with 100. `[100]` is a blue-green
+   * release.
+   */
   readonly percents: readonly number[]
-  /** A step lasts at least so long. 100 to 86_400_000. */
+  /** The minimum duration of a step. 100 to 86_400_000. */
   readonly everyMs: number
-  /** A step needs so many calls of each release. 20 to 1_000_000, default 200. */
+  /**
+   * The calls that each release needs before a step can pass. 20 to 1_000_000.
+   * @defaultValue 200
+   */
   readonly callsMin?: number
   /**
-   * Is the new release good enough? It is asked often, with the best and the worst figures that the calls so far allow.
-   * Leave some tolerance: the less there is, the more calls a step needs.
+   * Returns whether the new release is good enough. It is called repeatedly, with both ends of a confidence interval,
+   * and must be synchronous. The less tolerance it allows, the more calls a step needs.
    */
   readonly healthy: (next: Health, present: Health) => boolean
 }
 
 export type Rollout = Durable<{ readonly release: string }, End>
 
-/** Defines the rollout. Any started node that has defined it may control it. */
+/**
+ * Defines a canary or blue-green rollout, which shifts users to a new release in steps and rolls back if `healthy`
+ * fails.
+ *
+ * Its state is stored, so any started node that defines it continues it after a crash. It does not start or stop
+ * processes.
+ *
+ * @example
+ * const canary = rollout(node, 'web', {
+ *   service: 'web',
+ *   percents: [1, 10, 50, 100],
+ *   everyMs: 600_000,
+ *   healthy: (next, present) => next.errorShare <= present.errorShare + 0.01,
+ * })
+ * await node.start()
+ * const { status } = await canary.run({ release: '2.4.0' }, { id: 'web-2.4.0' })
+ */
 export function rollout(node: HoldfastNode, name: string, options: RolloutOptions): Rollout {
   requireNode(node)
   requireSegment('name of the rollout', name)

@@ -36,7 +36,7 @@ export function decoded<Value>(subject: string, text: string): Value {
   try {
     value = JSON.parse(text)
   } catch (cause) {
-    throw new CorruptDataError(`${subject} is no JSON`, { cause })
+    throw new CorruptDataError(`${subject} is not JSON`, { cause })
   }
   if (value?.format === 1) return value as Value
   throw new FormatTooNewError(`${subject} has format ${value?.format}; this process reads 1`)

@@ -212,7 +212,7 @@ export function rpcClient<P extends Procedures>(
     if (parentMs === undefined || signal?.aborted) return timeoutMs
     const leftMs = Math.min(timeoutMs, parentMs)
     if (leftMs > 0) return leftMs
-    throw new DeadlineExceededError('not-applied', 'the time allowed to the calling call is over')
+    throw new DeadlineExceededError('not-applied', 'the deadline of the parent call has passed')
   }
 
   const withdrawSnapshot = observer.snapshot(`rpc/${service.name}`, () => ({

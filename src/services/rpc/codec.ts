@@ -16,7 +16,7 @@ export interface Codec {
    * @throws {InvalidArgumentError} the value cannot be carried.
    */
   encode(value: unknown, damaged?: (damage: Damage) => void): Uint8Array
-  /** May throw anything if the bytes are not of this codec: they come from a stranger. */
+  /** Decodes untrusted bytes. It may throw anything if they are not in this format. */
   decode(bytes: Uint8Array): unknown
 }
 

@@ -29,15 +29,24 @@ export interface Zlib {
 }
 
 export interface GzipOptions {
-  /** Smaller messages are sent as they are. 1 to 4 MiB, default 1_024. */
+  /**
+   * Smaller messages are not compressed. 1 to 4 MiB.
+   * @defaultValue 1_024
+   */
   readonly sizeBytesMin?: number
-  /** 1 (default, fastest) to 9 (smallest). The work is done on the event loop. */
+  /**
+   * The zlib level, from 1 (fastest) to 9 (smallest). Compression runs on the event loop.
+   * @defaultValue 1
+   */
   readonly level?: number
 }
 
 const expansionMax = 100
 
-/** `gzip(zlib)`, with Node's zlib. */
+/**
+ * Compresses each message of a service with gzip. Pass the `node:zlib` module, and give the result to `service` as
+ * `compression`.
+ */
 export function gzip(zlib: Zlib, options: GzipOptions = {}): Compression {
   requireFunction('gzipSync of the zlib given to gzip()', zlib?.gzipSync)
   requireFunction('gunzipSync of the zlib given to gzip()', zlib.gunzipSync)
@@ -85,6 +94,9 @@ function unpacked(compression: Compression, bytes: Uint8Array, sizeBytesMax: num
   try {
     return compression.decompress(bytes, sizeBytesMax)
   } catch (cause) {
-    throw new LimitExceededError(`it is no gzip of at most ${sizeBytesMax} bytes`, { cause })
+    throw new LimitExceededError(
+      `the payload is not valid gzip, or expands to more than ${sizeBytesMax} bytes`,
+      { cause },
+    )
   }
 }

@@ -95,7 +95,7 @@ export function rpcConnection(
   const writer: FrameWriter = frameWriter(stream, 0)
   const handshake = timers.schedule(options.handshakeMs, () => {
     if (peer === undefined)
-      close(new UnavailableError(`${stream.remote} did not say hello in time`))
+      close(new UnavailableError(`${stream.remote} did not complete the handshake in time`))
   })
   let pulse = timers.schedule(options.keepalive.intervalMs, beat, { background: true })
 
@@ -179,7 +179,7 @@ export function rpcConnection(
   }
 
   function welcome(kind: number, body: Uint8Array): void {
-    if (kind !== frameKind.hello) throw new RpcProtocolError('the first frame is no hello')
+    if (kind !== frameKind.hello) throw new RpcProtocolError('the first frame is not a handshake')
     const hello = decodeHello(body)
     if (hello.codec !== options.codec) {
       throw new RpcProtocolError(`the peers use different codecs: ${hello.codec}, ${options.codec}`)

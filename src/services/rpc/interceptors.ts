@@ -14,7 +14,10 @@ export interface Intercepted {
   readonly input: unknown
 }
 
-/** `next(call)` goes on, with this call or a changed copy. What the interceptor returns is the answer. */
+/**
+ * Middleware around a call. `next(call)` continues with the call or a changed copy, and the return value is the
+ * response.
+ */
 export type Interceptor<Call> = (
   call: Call & Intercepted,
   next: (call: Call & Intercepted) => Promise<unknown>,

@@ -12,6 +12,10 @@ export interface Packer {
 
 export const msgpackName = 'msgpack/1'
 
+/**
+ * Creates the MessagePack codec, which preserves bytes and dates. Pass the `msgpackr` module or a `Packr` without shared
+ * structures, and give the result to `service` as `codec`.
+ */
 export function msgpack(packer: Packer): Codec {
   requireFunction('pack of the msgpackr given to msgpack()', packer?.pack)
   requireFunction('unpack of the msgpackr given to msgpack()', packer.unpack)

@@ -138,7 +138,7 @@ export function decodeRequest(bytes: Uint8Array): Request {
   const idEnd = routeEnd + 1 + (bytes[routeEnd] ?? 0)
   const headersBytes = ((bytes[idEnd] ?? 0) << 8) | (bytes[idEnd + 1] ?? 0)
   const at = idEnd + 2 + headersBytes
-  if (at > bytes.length) throw new RpcProtocolError('a request is cut short')
+  if (at > bytes.length) throw new RpcProtocolError('a request is truncated')
   return {
     route: shortText(bytes, fixedBytes + 1, routeEnd),
     callId: shortText(bytes, routeEnd + 1, idEnd),
@@ -172,11 +172,11 @@ function decodeHeaders(bytes: Uint8Array): Headers {
     throw new RpcProtocolError('the headers are not JSON', { cause })
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new RpcProtocolError('the headers are no record')
+    throw new RpcProtocolError('the headers are not an object')
   }
   const headers: Record<string, string> = Object.create(null)
   for (const [name, text] of Object.entries(value)) {
-    if (typeof text !== 'string') throw new RpcProtocolError('a header is no text')
+    if (typeof text !== 'string') throw new RpcProtocolError('a header is not a string')
     headers[name] = text
   }
   return headers

@@ -28,10 +28,11 @@ import { callAuthorizer, endWithCertificate } from './server/authorization.ts'
 import { type Drain, drainSessions } from './server/drain.ts'
 import { execute } from './server/execution.ts'
 import type { CallHistory } from './server/response-cache.ts'
-import { type ServedGroup, servedGroup } from './server/served-group.ts'
+import { servedGroup } from './server/served-group.ts'
 import { mismatchOf, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
+import type { ServedGroup, ServerSession } from './server/server-call.ts'
 import { abortCall, type RpcCall, type Served, type ServerCall } from './server/server-call.ts'
-import { type ServerSession, serverSession } from './server/server-session.ts'
+import { serverSession } from './server/server-session.ts'
 import type { InputOf, Procedures, ReturnedOf, Service } from './service.ts'
 
 export type Handlers<P extends Procedures> = {
@@ -122,7 +123,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     expiring.remove(this)
     const begun = !withdraw(this)
     const outcome = begun ? 'unknown' : 'not-applied'
-    const error = new DeadlineExceededError(outcome, 'the time allowed ran out on the server')
+    const error = new DeadlineExceededError(outcome, 'the deadline passed on the server')
     this.session.fail(this, error, !begun)
     if (begun) abortCall(this, error)
     else observer.count('rpcCallsDropped', { reason: 'deadline' })

@@ -37,7 +37,7 @@ export interface Procedure<Input, Output, Sent = unknown, Returned = unknown> {
   readonly input?: Schema<Input> | undefined
   /** Checked by the client on arrival. */
   readonly output?: Schema<Output> | undefined
-  /** Executing it twice is as good as once, so that a retry is allowed when the outcome is unknown. */
+  /** Whether a call may be retried after an unknown outcome. */
   readonly idempotent: boolean
   readonly oneWay?: boolean
   /** Only for type inference; absent at run time. */
@@ -50,11 +50,27 @@ export interface Procedure<Input, Output, Sent = unknown, Returned = unknown> {
 }
 
 export interface ProcedureOptions<Input, Output, Sent = unknown, Returned = unknown> {
+  /**
+   * A Standard Schema or `streamOf(…)`. The server validates the input before the handler runs.
+   * @defaultValue no validation
+   */
   readonly input?: SchemaOption<Input, Sent>
+  /**
+   * A Standard Schema or `streamOf(…)`. The client validates the output.
+   * @defaultValue no validation
+   */
   readonly output?: SchemaOption<Output, Returned>
-  /** Default `false`: at most once. */
+  /**
+   * Declares the handler idempotent, so that clients also retry after an unknown outcome. Otherwise it runs at most once
+   * for a call.
+   * @defaultValue false
+   */
   readonly idempotent?: boolean
-  /** The call resolves when the handler begins. How it ends, the caller never learns. Default `false`. */
+  /**
+   * Fire and forget: the call resolves when the handler starts, and the caller never learns the result. It excludes
+   * `output` and streams.
+   * @defaultValue false
+   */
   readonly oneWay?: boolean
 }
 
@@ -102,14 +118,22 @@ export interface Service<P extends Procedures> {
 
 export interface ServiceOptions<P extends Procedures> {
   /**
-   * 1 to 65_535, default 1. Raise it for incompatible changes: callers of a version find only processes that serve it, and
-   * a process can serve both while callers move.
+   * Raise it for incompatible changes. Clients find only processes that serve their version, and a process can serve
+   * several. 1 to 65_535.
+   * @defaultValue 1
    */
   readonly version?: number
-  /** `msgpack(msgpackr)`. Default: JSON. A server that has it still answers callers that do not. */
+  /**
+   * `msgpack(msgpackr)` sends MessagePack. A server that has it still answers JSON clients.
+   * @defaultValue JSON
+   */
   readonly codec?: Codec
-  /** `gzip(zlib)`, likewise. Default: none. */
+  /**
+   * `gzip(zlib)` compresses messages. A server that has it still answers clients that do not.
+   * @defaultValue none
+   */
   readonly compression?: Compression
+  /** The procedures by name. `close`, `then`, `constructor` and `toJSON` are reserved. */
   readonly procedures: P
 }
 
@@ -223,6 +247,6 @@ function requireName(subject: string, name: string): void {
   requireText(subject, name, nameLengthMax)
   if (namePattern.test(name)) return
   throw new InvalidArgumentError(
-    `${subject} "${name}" ; expected letters, digits, ".", "_" or "-", beginning with a letter`,
+    `${subject} is "${name}"; expected letters, digits, ".", "_" or "-", beginning with a letter`,
   )
 }

@@ -19,13 +19,20 @@ import { type Procedures, registeredName, type Service } from '../rpc/service.ts
 
 export interface HealthOptions {
   /**
-   * Calls this procedure of every endpoint, without an input, every `everyMs` (10 to 3_600_000). An endpoint that throws,
-   * returns `false` or is late twice in a row gets no calls until it has passed twice. Default: only failed calls tell.
+   * Active health checks: calls `procedure` on every endpoint, without an input, every `everyMs` (10 to 3_600_000). An
+   * endpoint that throws, returns `false` or times out twice in a row gets no calls until it has passed twice.
+   * @defaultValue none
    */
   readonly health?: { readonly procedure: string; readonly everyMs: number }
-  /** The share of a new or recovered endpoint grows from a tenth to all in this time. 0 (default) to 3_600_000. */
+  /**
+   * The time in which a new or recovered endpoint ramps up from a tenth of its share. 0 to 3_600_000.
+   * @defaultValue 0
+   */
   readonly slowStartMs?: number
-  /** While less than this share of the endpoints is usable, all get calls. 0 (never) to 1, default 0.3. */
+  /**
+   * The panic threshold: while less than this share of the endpoints is healthy, all get calls. 0 (never) to 1.
+   * @defaultValue 0.3
+   */
   readonly panicShare?: number
 }
 

@@ -72,18 +72,28 @@ const callNames = optionNames<CallOptions>(
 )
 
 export interface CallOptions extends Waiting {
-  /** For all attempts of this call together. 1 to 3_600_000. Default: the client's. */
+  /**
+   * The deadline of this call, for all attempts together. 1 to 3_600_000.
+   * @defaultValue the client's `timeoutMs`
+   */
   readonly timeoutMs?: number
   /**
-   * Names this request, in 1 to 80 characters: the same for every attempt, and the handler gets it. Default: one of our
-   * own. It makes nothing happen once by itself; with `idempotency` in the handler it does.
+   * Identifies the request, in 1 to 80 characters. Every attempt passes it to the handler as `call.id`. For a once-only
+   * effect, the handler must use it as an idempotency key.
+   * @defaultValue a generated id
    */
   readonly id?: string
-  /** What belongs together, in 1 to 200 characters: `consistentHash()` sends equal keys to the same endpoint. */
+  /**
+   * The routing key, 1 to 200 characters. `consistentHash()` sends equal keys to one endpoint, and a rollout sends them
+   * to one release.
+   */
   readonly key?: string
-  /** Metadata beside the input, at most 8 KiB as JSON. The handler gets it as `call.headers`. */
+  /** String metadata, at most 8 KiB as JSON. The handler gets it as `call.headers`. */
   readonly headers?: Headers
-  /** Goes before all that are not while calls wait at the server, and is the last to be refused there. */
+  /**
+   * Puts the call ahead of ordinary calls in the server's queue, and displaces one if the queue is full.
+   * @defaultValue false
+   */
   readonly urgent?: boolean
 }
 
@@ -97,20 +107,35 @@ type Method<Input, Output> = undefined extends Input
   : (input: Input, options?: CallOptions) => Promise<Output>
 
 export interface ClientOptions extends HealthOptions {
-  /** For all attempts together. 1 to 3_600_000. No default: only you know how long an answer is worth waiting for. */
+  /** The deadline of each call, for all attempts together. 1 to 3_600_000. */
   readonly timeoutMs: number
-  /** The first included. 1 to 20, default 3. An unknown outcome is tried again only if the procedure is idempotent. */
+  /**
+   * The number of attempts, including the first. After an unknown outcome, only `idempotent` procedures are retried. 1
+   * to 20.
+   * @defaultValue 3
+   */
   readonly attemptsMax?: number
-  /** Who gets the next call. Default `powerOfTwo()`. */
+  /**
+   * The load balancer.
+   * @defaultValue `powerOfTwo()`
+   */
   readonly balancer?: Balancer
-  /** Where the service is: `discovery(…)`, or addresses that never change. Default: what `serve` has registered. */
+  /**
+   * A `discovery(…)`, or 1 to 1_000 fixed `host:port` addresses.
+   * @defaultValue the processes that `serve` has registered
+   */
   readonly endpoints?: Endpoints | readonly string[]
   /**
-   * How many processes this one talks to, 1 to 10_000; others talk to others, so that all have their share. Default: all.
-   * For hundreds of clients and processes, which else are tens of thousands of connections.
+   * Subsetting: limits the processes of each release that this client connects to. Do not combine it with
+   * `consistentHash()`. 1 to 10_000.
+   * @defaultValue all
    */
   readonly endpointsMax?: number
-  /** Around every call with all its attempts, the first outermost. `timeoutMs` counts from the last `next`. */
+  /**
+   * Up to 100 middleware functions, the first outermost. They run once around all attempts, and `timeoutMs` starts at
+   * the innermost `next`.
+   * @defaultValue none
+   */
   readonly interceptors?: readonly Interceptor<CallOptions>[]
 }
 
@@ -118,7 +143,18 @@ export interface ClientOptions extends HealthOptions {
 const waitForReadyMs = 1_000
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'full' } as const
 
-/** Defines the client. Opens nothing: the first call does. */
+/**
+ * Defines an RPC client with one method for each procedure. It discovers the service, balances calls, and connects on
+ * first use.
+ *
+ * A call ends by its deadline. It is retried if it was not applied, and after an unknown outcome only if the procedure
+ * is `idempotent`.
+ *
+ * @example
+ * const inventory = service('inventory', { procedures: { count: procedure<string, number>() } })
+ * const stock = client(node, inventory, { timeoutMs: 2_000 })
+ * console.log(await stock.count('soap'))
+ */
 export function client<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,

@@ -56,10 +56,9 @@ const names = optionNames<ServeOptions>(
 )
 
 /**
- * What a handler is told beside its input.
+ * The context of a call, which a handler gets beside its input.
  *
- * The `id` is the same for every attempt. Attempts may reach different processes, and each may run the handler: what must
- * happen once is answered by `idempotency` (`holdfast/transactions`) with this id, not by a server's memory.
+ * Attempts share an `id` but may reach different processes. For a once-only effect, pass the `id` to `idempotency`.
  */
 export type Call = RpcCall
 
@@ -71,27 +70,48 @@ export type Handlers<P extends Procedures> = {
 }
 
 export interface ServeOptions<P extends Procedures = Procedures> {
-  /** How many calls at a time in this process? 1 to 100_000, default 256. 1_024 more wait; others are refused. */
+  /**
+   * How many handlers run at once in this process. Another 1_024 calls wait, and further ones are rejected. 1 to
+   * 100_000.
+   * @defaultValue 256
+   */
   readonly concurrency?: number
   /**
-   * How long after the death of this process may callers still see it? 500 to 3_600_000. Default 5_000. Where an engine may
-   * be away for long, during an election say, a longer time keeps the living listed.
+   * How long this process stays listed after its last heartbeat. A higher value survives longer pauses, and keeps
+   * crashed processes listed longer. 500 to 3_600_000.
+   * @defaultValue 5_000
    */
   readonly ttlMs?: number
-  /** Tells callers how busy this process is, for `leastLoad()`: at most one write a second. Default `false`. */
+  /**
+   * Publishes the load of this process for `leastLoad()`, with at most one registry write a second.
+   * @defaultValue false
+   */
   readonly reportLoad?: boolean
   /**
-   * Who may call what: the first name in a certificate, `token:SUBJECT`, `token:*` or `scope:SCOPE`. Needs `tls` or
-   * `tokens`; with either the default is nobody.
+   * The permitted callers of each procedure: the first name in a certificate, `token:SUBJECT`, `token:*` or
+   * `scope:SCOPE`. It needs `tls` or `tokens`.
+   * @defaultValue with `tls` or `tokens`, every call is denied
    */
   readonly allow?: Allow<P>
-  /** Verifies the header `authorization`. A call that has one is judged by its token alone. */
+  /**
+   * Verifies the `authorization` header. A call that has one is authorized by its token alone.
+   * @defaultValue none
+   */
   readonly tokens?: BearerTokens
-  /** Around every handler, the first outermost; after `allow`, the queue and the schema. */
+  /**
+   * Up to 100 middleware functions, the first outermost. They run after authorization, queueing and input validation.
+   * @defaultValue none
+   */
   readonly interceptors?: readonly Interceptor<Call>[]
-  /** How many streaming calls at a time in this process? 1 to 100_000, default 1_024; others are refused. */
+  /**
+   * The limit of streaming calls in this process. Further ones are rejected. 1 to 100_000.
+   * @defaultValue 1_024
+   */
   readonly streamsMax?: number
-  /** A stream ends if its window is full and its caller takes no item for so long. 2_000 to 86_400_000, default 60_000. */
+  /**
+   * How long an output stream with a full window waits for the caller to read before it fails. 2_000 to 86_400_000.
+   * @defaultValue 60_000
+   */
   readonly stallMaxMs?: number
 }
 
@@ -99,10 +119,16 @@ export interface ServeOptions<P extends Procedures = Procedures> {
 const spreadMs = 200
 
 /**
- * Answers calls from `node.start()` on, or at once if the node runs.
+ * Serves and registers an RPC service from `node.start()`, or at once if the node is running. On shutdown it
+ * deregisters, then finishes the calls in flight.
  *
- * A handler that returns `refuse('sold out')` says no: the caller gets it thrown, as `refused`, and nobody tries again.
- * One that throws is the event `callFailed`, and the outcome for the caller is `unknown`, whatever the error says.
+ * A handler that returns `refuse('sold out')` makes the caller throw `refused`, which is not retried. A handler that
+ * throws causes the event `callFailed`, and the caller's outcome is `unknown`.
+ *
+ * @example
+ * const inventory = service('inventory', { procedures: { count: procedure<string, number>() } })
+ * serve(node, inventory, { count: (sku) => (sku === 'soap' ? 7 : refuse('unknown product')) })
+ * await node.start()
  */
 export function serve<P extends Procedures>(
   node: HoldfastNode,

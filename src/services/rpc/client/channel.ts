@@ -21,7 +21,8 @@ import type { Endpoint } from '../../endpoint.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
-import { type ClientSession, type ClientSessionOptions, clientSession } from './client-session.ts'
+import { type ClientSessionOptions, clientSession } from './client-session.ts'
+import type { ClientSession } from './pending-call.ts'
 import { type Answer, connectionLost, type PendingCall } from './pending-call.ts'
 
 export interface Channel {
@@ -72,7 +73,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
     this.reject(
       new DeadlineExceededError(
         neverLeft ? 'not-applied' : 'unknown',
-        `no answer from ${endpoint.address} in the time allowed`,
+        `no answer from ${endpoint.address} before the deadline`,
       ),
     )
   }
@@ -227,7 +228,8 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
           call.reject(aborted(abandon(call), reason))
         }
         active += 1
-        if (left) return call.reject(new ClosedError(`the way to ${endpoint.address} is closed`))
+        if (left)
+          return call.reject(new ClosedError(`the connection to ${endpoint.address} is closed`))
         for (const signal of signals) signal.addEventListener('abort', abort, { once: true })
         expiring.add(call)
         dispatch(call)
@@ -254,6 +256,6 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
 
 export function aborted(neverLeft: boolean, cause: unknown): HoldfastError {
   return neverLeft
-    ? new CancelledError('the caller aborted before the request left', { cause })
-    : new OutcomeUnknownError('the caller aborted after the request had left', { cause })
+    ? new CancelledError('the caller aborted before the request was sent', { cause })
+    : new OutcomeUnknownError('the caller aborted after the request was sent', { cause })
 }

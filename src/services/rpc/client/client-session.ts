@@ -17,19 +17,7 @@ import { frameKind, noBytes } from '../framing/wire-format.ts'
 import { encodeRequest } from '../request.ts'
 import { RpcProtocolError } from '../rpc-error.ts'
 import { clientStreams } from '../streaming/client-streams.ts'
-import { connectionLost, type PendingCall } from './pending-call.ts'
-
-export interface ClientSession {
-  /** `leaving`: takes no new call, lives until those under way have ended. */
-  readonly state: 'opening' | 'open' | 'leaving' | 'closed'
-  readonly active: number
-  /** Only while `open`. Settles the call at once if a limit is reached. */
-  send(call: PendingCall): void
-  /** The caller gave up. @returns `true`: the server never got, and will never get, the request. */
-  abandon(call: PendingCall): boolean
-  leave(): void
-  close(error: HoldfastError): void
-}
+import { type ClientSession, connectionLost, type PendingCall } from './pending-call.ts'
 
 export interface ClientSessionOptions extends ConnectionOptions {
   /** Calls under way, at most. */
@@ -112,14 +100,14 @@ export function clientSession(
     cancelled(id) {
       const call = calls.get(id)
       calls.delete(id)
-      call?.reject(new OutcomeUnknownError('the server gave up on its answer'))
+      call?.reject(new OutcomeUnknownError('the server aborted its response'))
       settled()
     },
     goneAway(lastProcessed) {
       for (const call of calls.values()) {
         if (call.id <= lastProcessed || !calls.delete(call.id)) continue
         if (call.outgoing !== undefined) connection.withdraw(call.outgoing)
-        call.reject(new UnavailableError('the server is going away and did not take the call'))
+        call.reject(new UnavailableError('the server is shutting down and did not accept the call'))
       }
       leave()
       settled()
@@ -174,10 +162,10 @@ export function clientSession(
       return `the request takes ${bytes} bytes; the server accepts ${peerMessageBytesMax}`
     }
     if (calls.size >= options.callsMax) {
-      return `${options.callsMax} calls are under way on this connection`
+      return `${options.callsMax} calls are in flight on this connection`
     }
     if (connection.waitingBytes + bytes > options.sendBytesMax) {
-      return `${connection.waitingBytes} bytes wait to leave; the limit is ${options.sendBytesMax}`
+      return `${connection.waitingBytes} bytes are waiting to be sent; the limit is ${options.sendBytesMax}`
     }
     return undefined
   }

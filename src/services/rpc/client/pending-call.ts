@@ -5,7 +5,6 @@ import type { Deadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Outgoing } from '../framing/frame-writer.ts'
 import type { RequestParts } from '../request.ts'
 import type { ClientStreams, StreamPlan } from '../streaming/client-streams.ts'
-import type { ClientSession } from './client-session.ts'
 
 /** One payload, or the items of a stream. */
 export type Answer = Uint8Array | AsyncIterable<unknown>
@@ -35,5 +34,17 @@ export interface PendingCall extends Deadline {
 export function connectionLost(call: PendingCall, cause: HoldfastError): HoldfastError {
   return call.outgoing?.state === 'left'
     ? new OutcomeUnknownError('the connection ended before the answer came', { cause })
-    : new UnavailableError('the connection ended before the request had left', { cause })
+    : new UnavailableError('the connection ended before the request was sent', { cause })
+}
+
+export interface ClientSession {
+  /** `leaving`: takes no new call, lives until those under way have ended. */
+  readonly state: 'opening' | 'open' | 'leaving' | 'closed'
+  readonly active: number
+  /** Only while `open`. Settles the call at once if a limit is reached. */
+  send(call: PendingCall): void
+  /** The caller gave up. @returns `true`: the server never got, and will never get, the request. */
+  abandon(call: PendingCall): boolean
+  leave(): void
+  close(error: HoldfastError): void
 }

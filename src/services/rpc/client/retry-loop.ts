@@ -145,7 +145,7 @@ function aborted({ signals }: CallPlan): boolean {
 
 function cancelled({ signals }: CallPlan): CancelledError {
   const cause: unknown = signals.find((each) => each.aborted)?.reason
-  return new CancelledError('the caller aborted before the request left', { cause })
+  return new CancelledError('the caller aborted before the request was sent', { cause })
 }
 
 function asHoldfastError(error: unknown): HoldfastError {

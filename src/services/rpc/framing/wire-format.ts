@@ -110,9 +110,9 @@ export function decodeHello(bytes: Uint8Array): Hello {
     throw new RpcProtocolError('the peers have no version of the protocol in common')
   }
   const codecEnd = 19 + view.getUint8(18)
-  if (bytes.length <= codecEnd) throw new RpcProtocolError('a hello is cut short')
+  if (bytes.length <= codecEnd) throw new RpcProtocolError('the handshake is truncated')
   const nameEnd = codecEnd + 1 + view.getUint8(codecEnd)
-  if (bytes.length < nameEnd) throw new RpcProtocolError('a hello is cut short')
+  if (bytes.length < nameEnd) throw new RpcProtocolError('the handshake is truncated')
   const hello = {
     version,
     frameBytesMax: view.getUint32(6),
@@ -122,7 +122,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
     name: decodeText(bytes.subarray(codecEnd + 1, nameEnd)),
   }
   if (hello.frameBytesMax < chunkBytes || hello.windowBytes < chunkBytes) {
-    throw new RpcProtocolError('a hello asks for frames or windows smaller than a chunk')
+    throw new RpcProtocolError('the handshake asks for frames or windows smaller than a chunk')
   }
   return hello
 }
@@ -132,7 +132,7 @@ export function decodeText(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes)
   } catch (cause) {
-    throw new RpcProtocolError('a text is not valid UTF-8', { cause })
+    throw new RpcProtocolError('a string is not valid UTF-8', { cause })
   }
 }
 

@@ -5,8 +5,7 @@ import { DeadlineExceededError, refuse, UnavailableError } from '../../../errors
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Access } from '../../access/access-control.ts'
 import { OverloadedError } from '../rpc-error.ts'
-import type { Served, ServerCall } from './server-call.ts'
-import type { ServerSession } from './server-session.ts'
+import type { Served, ServerCall, ServerSession } from './server-call.ts'
 
 /** What waits for the verification of its token; more is refused. Each call counts its headers in full. */
 const verifyingBytesMax = 32 * 1_048_576
@@ -38,7 +37,7 @@ export function callAuthorizer(
       if (nowMs() < call.atMs) return resume(call)
       throw new DeadlineExceededError(
         'not-applied',
-        'the time ran out while the token was verified',
+        'the deadline passed while the token was verified',
       )
     } catch (error) {
       call.session.fail(call, error, !call.begun)

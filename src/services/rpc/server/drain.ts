@@ -5,7 +5,7 @@
  */
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { ServerSession } from './server-session.ts'
+import type { ServerSession } from './server-call.ts'
 
 export interface Drain {
   readonly over: Promise<void>

@@ -68,7 +68,7 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
       const known = running.get(key) ?? ended.get(key)
       if (known !== undefined) {
         if (known.fingerprint === fingerprint) return known.answer
-        throw new KeyReusedError('the id of this call came before with another request')
+        throw new KeyReusedError('the id of this call was already used for a different request')
       }
       const entry: Entry = {
         fingerprint,

@@ -6,22 +6,8 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { CallTable } from '../call-table.ts'
 import { streamFlags } from '../request.ts'
-import { type Admission, type AdmissionOptions, admission } from './admission.ts'
-import { abortCall, type ServerCall } from './server-call.ts'
-
-export interface ServedGroup {
-  readonly queue: Admission<ServerCall>
-  readonly closing: boolean
-  /** Calls that wait or are under way. */
-  readonly active: number
-  /** `false` for a streaming call beyond `streamsMax`. */
-  hasRoomFor(call: ServerCall): boolean
-  accepted(call: ServerCall): void
-  /** Answered, refused or abandoned. */
-  ended(call: ServerCall): void
-  /** Takes nothing new, waits for what was accepted, and aborts the rest. @returns how many that were. */
-  stop(timeoutMs: number): Promise<number>
-}
+import { type AdmissionOptions, admission } from './admission.ts'
+import { abortCall, type ServedGroup, type ServerCall } from './server-call.ts'
 
 export function servedGroup(
   timers: Timers,

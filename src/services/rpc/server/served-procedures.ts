@@ -10,8 +10,7 @@ import { flagsOf, requestFlag, streamFlags } from '../request.ts'
 import { UnimplementedError } from '../rpc-error.ts'
 import type { Procedures, Service } from '../service.ts'
 import { messageSchema } from '../streaming/stream-schema.ts'
-import type { ServedGroup } from './served-group.ts'
-import type { RpcCall, Served } from './server-call.ts'
+import type { RpcCall, Served, ServedGroup } from './server-call.ts'
 
 export interface ServingOptions {
   readonly concurrencyMax?: number

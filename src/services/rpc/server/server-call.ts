@@ -1,5 +1,6 @@
 /** One call on the server's side: what the procedure may know of it, and where its answer goes. */
 
+import type { HoldfastError } from '../../../errors.ts'
 import type { Schema } from '../../../ports/schema.ts'
 import type { Continuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Deadline } from '../../../runtime/lifecycle/deadlines.ts'
@@ -10,16 +11,15 @@ import type { Headers, Request } from '../request.ts'
 import { carryDeadline } from '../signal-deadline.ts'
 import type { ItemReader } from '../streaming/item-reader.ts'
 import type { ItemWriter } from '../streaming/item-writer.ts'
-import type { ServedGroup } from './served-group.ts'
-import type { ServerSession } from './server-session.ts'
+import type { Admission } from './admission.ts'
 
 /** What a procedure is told beside its input. */
 export interface RpcCall {
   /** The same for every attempt of the caller, also on another process. */
   readonly id: string
   /**
-   * Aborts when nobody waits for the answer any more: cancelled, deadline passed, connection gone. Give it to the calls
-   * that you make: they end no later than this one.
+   * Aborts when the caller cancels or disconnects, or the deadline passes. Pass it to nested calls, which then inherit
+   * the deadline.
    */
   readonly signal: AbortSignal
   /** Time left to answer, 0 or more. `Infinity` in an open stream and in a one-way call. */
@@ -109,4 +109,42 @@ export function abortCall(call: ServerCall, reason: unknown): void {
   call.over = true
   call.abortedBy ??= reason
   call.controller?.abort(reason)
+}
+
+export interface ServedGroup {
+  readonly queue: Admission<ServerCall>
+  readonly closing: boolean
+  /** Calls that wait or are under way. */
+  readonly active: number
+  /** `false` for a streaming call beyond `streamsMax`. */
+  hasRoomFor(call: ServerCall): boolean
+  accepted(call: ServerCall): void
+  /** Answered, refused or abandoned. */
+  ended(call: ServerCall): void
+  /** Takes nothing new, waits for what was accepted, and aborts the rest. @returns how many that were. */
+  stop(timeoutMs: number): Promise<number>
+}
+
+export interface ServerSession {
+  readonly remote: string
+  readonly host: string
+  readonly caller: string | undefined
+  readonly active: number
+  readonly waitingBytes: number
+  /** Does nothing if the call is over. */
+  succeed(call: ServerCall, payload: Uint8Array): void
+  /** The items that the caller sends, from the first read on. */
+  inputOf(call: ServerCall, decode: (bytes: Uint8Array) => unknown): AsyncIterable<unknown>
+  /** Answers with a stream, and resolves when it is over. @throws as `ItemWriter.write`: then `fail` the call. */
+  stream(
+    call: ServerCall,
+    items: AsyncIterable<unknown>,
+    encode: (item: unknown) => Uint8Array,
+    stallMaxMs: number,
+  ): Promise<void>
+  /** `vouched`: the outcome of the error holds for the whole call. */
+  fail(call: ServerCall, error: unknown, vouched: boolean): void
+  /** Takes no new requests, finishes those it has, then ends. */
+  drain(): void
+  close(error: HoldfastError): void
 }

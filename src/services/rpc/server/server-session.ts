@@ -14,31 +14,7 @@ import { OverloadedError, RpcProtocolError } from '../rpc-error.ts'
 import { streamWindowBytes } from '../streaming/flow-control.ts'
 import { itemReader } from '../streaming/item-reader.ts'
 import { itemWriter } from '../streaming/item-writer.ts'
-import type { ServerCall } from './server-call.ts'
-
-export interface ServerSession {
-  readonly remote: string
-  readonly host: string
-  readonly caller: string | undefined
-  readonly active: number
-  readonly waitingBytes: number
-  /** Does nothing if the call is over. */
-  succeed(call: ServerCall, payload: Uint8Array): void
-  /** The items that the caller sends, from the first read on. */
-  inputOf(call: ServerCall, decode: (bytes: Uint8Array) => unknown): AsyncIterable<unknown>
-  /** Answers with a stream, and resolves when it is over. @throws as `ItemWriter.write`: then `fail` the call. */
-  stream(
-    call: ServerCall,
-    items: AsyncIterable<unknown>,
-    encode: (item: unknown) => Uint8Array,
-    stallMaxMs: number,
-  ): Promise<void>
-  /** `vouched`: the outcome of the error holds for the whole call. */
-  fail(call: ServerCall, error: unknown, vouched: boolean): void
-  /** Takes no new requests, finishes those it has, then ends. */
-  drain(): void
-  close(error: HoldfastError): void
-}
+import type { ServerCall, ServerSession } from './server-call.ts'
 
 export interface ServerSessionOptions extends ConnectionOptions {
   /** Answers that may wait for a slow reader, in bytes. At twice this the connection is closed. */
@@ -97,7 +73,7 @@ export function serverSession(
     // Open streams are bounded by their windows, so they stand only in the way of further streams.
     const streamBytes = request.flags & streamFlags ? connection.streamBytes : 0
     if (draining && id > lastAccepted) {
-      session.fail(call, new UnavailableError('the server is going away'), true)
+      session.fail(call, new UnavailableError('the server is shutting down'), true)
     } else if (connection.waitingBytes + streamBytes > options.sendBytesMax) {
       refuseSlowReader(call)
     } else {
@@ -217,7 +193,7 @@ export function serverSession(
       endIfDrained()
     },
     goneAway() {
-      throw new RpcProtocolError('a client said goodbye')
+      throw new RpcProtocolError('a client sent a shutdown frame')
     },
     closed(error) {
       const reason = new CancelledError('the connection to the caller is gone', { cause: error })

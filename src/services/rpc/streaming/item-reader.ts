@@ -104,7 +104,7 @@ export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemRe
       if (ended !== undefined) return
       if (creditBytes <= 0) throw new RpcProtocolError('a stream overran its window')
       if (kind === frameKind.itemPart && body.length !== chunkBytes) {
-        throw new RpcProtocolError('a part of an item is no whole chunk')
+        throw new RpcProtocolError('a part of an item is not a whole chunk')
       }
       creditBytes -= costOf(body)
       // Waiting, it must not keep alive the large buffer that it came in.

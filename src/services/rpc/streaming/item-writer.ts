@@ -98,7 +98,7 @@ export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWr
       creditBytes += bytes
       // A peer that gives credit and never reads its socket would fill our memory.
       if (creditBytes + unsentBytes > streamWindowBytes) {
-        throw new RpcProtocolError('a stream got credit for bytes that have not left')
+        throw new RpcProtocolError('a stream got credit for bytes that were not sent')
       }
       if (bytes > 0) changed.notify()
     },

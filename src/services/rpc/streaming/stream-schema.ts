@@ -11,7 +11,14 @@ export interface StreamSchema<Item> extends Schema<AsyncIterable<Item>> {
   readonly streamOf: Schema<Item> | undefined
 }
 
-/** Many values, one after the other: as input, as output, or both. Without a schema they come as they were sent. */
+/**
+ * Marks the input or output of a procedure as a stream: an async iterable with backpressure, whose items arrive once and
+ * in order.
+ *
+ * @param schema Validates each item on arrival.
+ * @example
+ * const lines = procedure({ output: streamOf<string>() })
+ */
 export function streamOf<Item, Sent = Item>(
   schema?: SchemaOption<Item, Sent>,
 ): TypedSchema<AsyncIterable<Item>, AsyncIterable<Sent>> {
