@@ -228,8 +228,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
           call.reject(aborted(abandon(call), reason))
         }
         active += 1
-        if (left)
-          return call.reject(new ClosedError(`the connection to ${endpoint.address} is closed`))
+        if (left) return call.reject(new ClosedError(`channel to ${endpoint.address} is closed`))
         for (const signal of signals) signal.addEventListener('abort', abort, { once: true })
         expiring.add(call)
         dispatch(call)
