@@ -11,7 +11,7 @@ import { addSignal, jsonReply, type Step, within } from './exchange.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface DeadlineOptions {
-  /** How long may the work take? 1 to 86_400_000. */
+  /** Time limit until the response begins. 1 to 86_400_000. */
   readonly timeoutMs: number
 }
 
@@ -25,7 +25,7 @@ export function deadlineStep(options: DeadlineOptions): Step {
   return async (exchange) => {
     const over = new AbortController()
     addSignal(exchange.state, over.signal)
-    exchange.onGone(() => over.abort(new OutcomeUnknownError('the client has gone')))
+    exchange.onGone(() => over.abort(new OutcomeUnknownError('the client has disconnected')))
     const handled = exchange.proceed()
     if ((await within(timeoutMs, handled)) !== 'timeout' || exchange.hasBegun()) return handled
     const late = new DeadlineExceededError('unknown', `no response within ${timeoutMs} ms`)

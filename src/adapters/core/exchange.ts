@@ -3,7 +3,7 @@
  * contract, and each adapter translates its framework into it.
  */
 import type { Problem } from '../../services/http/problem.ts'
-import type { RequestSession } from './session.ts'
+import type { RequestSession } from './request-session.ts'
 
 /** Calls `proceed` or `answer`, or both. It throws only before either. */
 export type Step<Request = unknown> = (exchange: Exchange<Request>) => Promise<void>
@@ -34,11 +34,11 @@ export interface Exchange<Request = unknown> {
   hasBegun(): boolean
 }
 
-/** What handlers get. Each is there behind the middleware that it names. */
+/** The values that middleware gives to handlers. Each exists only behind the middleware that its comment names. */
 export interface RequestValues<Data = unknown> {
   /** `deadline`, `idempotent`: aborts when the work should stop. */
   signal: AbortSignal
-  /** `idempotent`: stands for the owner and the key, and is the same at every repeat. 32 hex digits. */
+  /** `idempotent`: a hash of the owner and the key, 32 hex digits. It is the same for every retry of the request. */
   requestId: string
   /** `withSession`. */
   session: RequestSession<Data>

@@ -11,7 +11,7 @@ import { outage } from '../../runtime/lifecycle/outage.ts'
 import { jsonReply, type Step, within } from './exchange.ts'
 
 export interface HealthOptions {
-  /** A further condition of readiness. If it throws or takes more than a second, the answer is no. */
+  /** An additional readiness check. If it throws or takes more than a second, `/readyz` answers 503. */
   readonly ready?: () => boolean | Promise<boolean>
 }
 

@@ -38,11 +38,16 @@ import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface IdempotentOptions<Request> {
   /**
-   * Whose request it is: the keys of two owners never meet. Default: the owner of the session. Without an owner all
-   * callers share the keys, and a repeat must have the same `Authorization` header and the same guest session.
+   * Returns the user or tenant of a request, 1 to 1_000 characters. Each owner has its own keys. Without an owner all
+   * callers share the keys, and a retry must have the same `Authorization` header and guest session.
+   * @defaultValue the owner of the session
    */
   readonly owner?: (request: Request) => string
-  /** A handler without a response loses the key after this time. 1 to 86_400_000. Default 300_000. */
+  /**
+   * How long a handler may take to respond. Then its signal aborts, the client gets 504 and the key is released. 1 to
+   * 86_400_000.
+   * @defaultValue 300_000
+   */
   readonly holdMaxMs?: number
 }
 
@@ -140,7 +145,11 @@ export function idempotentStep<Request>(
       // Once the handler has run, the store's `not-applied` would be a lie about the request.
       if (own !== undefined) return own
       if (!isHoldfastError(error) || error.code !== 'id-reused') throw error
-      return invalid(422, error.code, 'This Idempotency-Key came before with another request.')
+      return invalid(
+        422,
+        error.code,
+        'This Idempotency-Key was already used for a different request.',
+      )
     }
   }
 
@@ -150,7 +159,7 @@ export function idempotentStep<Request>(
   }
 }
 
-const busy = problem(409, 'in-progress', 'unknown', 'A request with this key is still at work.')
+const busy = problem(409, 'in-progress', 'unknown', 'A request with this key is still in progress.')
 const inProgress = jsonReply({ ...busy, headers: { ...busy.headers, 'retry-after': '1' } })
 const tooLarge = jsonReply(
   problem(

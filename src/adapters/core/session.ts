@@ -16,34 +16,29 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import { isForged, requireOrigins, strangePage } from '../../services/access/cross-site.ts'
 import { jsonReply, type Step } from './exchange.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
+import type { RequestSession } from './request-session.ts'
 
 export interface SessionCookieOptions {
-  /** 1 to 100 letters, digits, dots, dashes and underscores. Default: `__Host-` and the name of the sessions. */
+  /**
+   * The cookie's name: 1 to 100 letters, digits, dots, dashes and underscores.
+   * @defaultValue `__Host-` and the name of the sessions
+   */
   readonly cookie?: string
-  /** `false` lets the cookie travel over plain HTTP, and drops `__Host-` from the default name. Default `true`. */
+  /**
+   * `false` allows the cookie over plain HTTP, and drops `__Host-` from the default name.
+   * @defaultValue true
+   */
   readonly secure?: boolean
-  /** Default `Lax`. */
+  /**
+   * The cookie's `SameSite` attribute. `None` needs `secure`.
+   * @defaultValue 'Lax'
+   */
   readonly sameSite?: 'Strict' | 'Lax' | 'None'
-  /** Pages of other origins that may write; the rest get 403. `*` leaves that to you. Default: none. */
+  /**
+   * Other origins whose pages may send writing requests; the rest get 403. `'*'` turns this CSRF check off.
+   * @defaultValue []
+   */
   readonly origins?: readonly string[]
-}
-
-/** Change it before the response begins: the cookie is a header. `problems` answers 401 to the codes `session-…`. */
-export interface RequestSession<Data> {
-  /** `undefined`: there is no session, or it could not be read. */
-  readonly data: Data | undefined
-  readonly owner: string | undefined
-  /** Why it could not be read: an outage, or data that does not match the schema. Cookie and session stay. */
-  readonly error: HoldfastError | undefined
-  /** The data. @throws `session-missing`, `session-refused`, `session-unreadable`, or the error of an outage. */
-  require(): Data
-  /** Ends the present session, if there is one, and begins a new one. */
-  create(data: Data): Promise<Data>
-  /** @throws as `require`, and `session-ended` if it has ended or got a new id during this request. */
-  update(change: (data: Data) => Data): Promise<Data>
-  /** The same with a new id: for a login that keeps the guest's data, and for new privileges. */
-  renew(change?: (data: Data) => Data): Promise<Data>
-  delete(): Promise<void>
 }
 
 const names = optionNames<SessionCookieOptions>(

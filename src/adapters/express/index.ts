@@ -20,7 +20,7 @@ import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
 import { tracedMiddleware } from '../core/traced.ts'
 
 export type { RequestValues } from '../core/exchange.ts'
-export type { RequestSession } from '../core/session.ts'
+export type { RequestSession } from '../core/request-session.ts'
 
 /** Add your fields to this interface, and `request.holdfast.session` has their types. */
 export interface SessionData extends Record<string, unknown> {}
@@ -33,17 +33,27 @@ declare global {
   }
 }
 
-/** Aborts `request.holdfast.signal` when the client has gone or the time is over, and answers 504. */
+/**
+ * Request timeout: answers 504 if no response has begun within `timeoutMs`. Aborts `request.holdfast.signal` then, and
+ * when the client disconnects.
+ */
 export function deadline(options: DeadlineOptions): RequestHandler {
   return callbackMiddleware<Request>(deadlineStep(options))
 }
 
-/** Answers 429 when the limit of the request's key is used up. */
+/**
+ * Rate limit: counts the request against the limit of its key, sets the rate limit headers, and answers 429 when the limit
+ * is used up.
+ */
 export function limited(limiter: Limiter, key: (request: Request) => string): RequestHandler {
   return callbackMiddleware<Request>(limitedStep(limiter, key))
 }
 
-/** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. Put it after authentication and the body parser. */
+/**
+ * Implements the `Idempotency-Key` header: stores the response before it is sent, and replays it to retries. Answers 400
+ * without a key, 409 while the first request is in progress, and 422 for a reused key. After a 5xx response or a crash the
+ * handler runs again. Put it after authentication and the body parser.
+ */
 export function idempotent(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Request>,
@@ -59,7 +69,17 @@ export function withSession<Data>(
   return callbackMiddleware<Request>(sessionStep(sessions, options))
 }
 
-/** Answers `/healthz` and `/readyz`. */
+/**
+ * Liveness and readiness probes: `/healthz` answers 200 until the node has stopped, and `/readyz` between `node.start()`
+ * and `node.stop()`. Neither queries an engine.
+ *
+ * @example
+ * import { health } from 'holdfast/express'
+ * import express from 'express'
+ *
+ * const app = express()
+ * app.use(health(node))
+ */
 export function health(node: HoldfastNode, options?: HealthOptions): RequestHandler {
   return callbackMiddleware<Request>(healthStep(node, options))
 }
@@ -78,7 +98,16 @@ export function problems(): ErrorRequestHandler {
   }
 }
 
-/** Makes each request a span, in the trace of its `traceparent`. Put it first. */
+/**
+ * Records a server span for each request, and continues the trace of its `traceparent` header. Put it first.
+ *
+ * @example
+ * import { traced } from 'holdfast/express'
+ * import express from 'express'
+ *
+ * const app = express()
+ * app.use(traced(node))
+ */
 export function traced(node: HoldfastNode): RequestHandler {
   return tracedMiddleware(node)
 }

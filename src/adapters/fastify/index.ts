@@ -20,7 +20,7 @@ import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
 import { tracedMiddleware } from '../core/traced.ts'
 
 export type { RequestValues } from '../core/exchange.ts'
-export type { RequestSession } from '../core/session.ts'
+export type { RequestSession } from '../core/request-session.ts'
 
 /** Add your fields to this interface, and `request.holdfast.session` has their types. */
 export interface SessionData extends Record<string, unknown> {}
@@ -37,17 +37,27 @@ export type Hook = (
   done: (error?: Error) => void,
 ) => void
 
-/** Aborts `request.holdfast.signal` when the client has gone or the time is over, and answers 504. */
+/**
+ * Request timeout: answers 504 if no response has begun within `timeoutMs`. Aborts `request.holdfast.signal` then, and
+ * when the client disconnects.
+ */
 export function deadline(options: DeadlineOptions): Hook {
   return callbackMiddleware<FastifyRequest>(deadlineStep(options))
 }
 
-/** Answers 429 when the limit of the request's key is used up. */
+/**
+ * Rate limit: counts the request against the limit of its key, sets the rate limit headers, and answers 429 when the limit
+ * is used up.
+ */
 export function limited(limiter: Limiter, key: (request: FastifyRequest) => string): Hook {
   return callbackMiddleware<FastifyRequest>(limitedStep(limiter, key))
 }
 
-/** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. It needs the body, so it is a `preHandler`. */
+/**
+ * Implements the `Idempotency-Key` header: stores the response before it is sent, and replays it to retries. Answers 400
+ * without a key, 409 while the first request is in progress, and 422 for a reused key. After a 5xx response or a crash the
+ * handler runs again. It needs the body, so add it as a `preHandler`.
+ */
 export function idempotent(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<FastifyRequest>,
@@ -60,7 +70,17 @@ export function withSession<Data>(sessions: Sessions<Data>, options?: SessionCoo
   return callbackMiddleware<FastifyRequest>(sessionStep(sessions, options))
 }
 
-/** Answers `/healthz` and `/readyz`. */
+/**
+ * Liveness and readiness probes: `/healthz` answers 200 until the node has stopped, and `/readyz` between `node.start()`
+ * and `node.stop()`. Neither queries an engine.
+ *
+ * @example
+ * import { health } from 'holdfast/fastify'
+ * import Fastify from 'fastify'
+ *
+ * const app = Fastify()
+ * app.addHook('onRequest', health(node))
+ */
 export function health(node: HoldfastNode, options?: HealthOptions): Hook {
   return callbackMiddleware<FastifyRequest>(healthStep(node, options))
 }
@@ -84,7 +104,16 @@ function log({ log }: FastifyRequest, error: unknown): void {
   }
 }
 
-/** Makes each request a span, in the trace of its `traceparent`. Put it first. */
+/**
+ * Records a server span for each request, and continues the trace of its `traceparent` header. Put it first.
+ *
+ * @example
+ * import { traced } from 'holdfast/fastify'
+ * import Fastify from 'fastify'
+ *
+ * const app = Fastify()
+ * app.addHook('onRequest', traced(node))
+ */
 export function traced(node: HoldfastNode): Hook {
   return tracedMiddleware(node)
 }

@@ -19,23 +19,33 @@ import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
 import { middleware, replaceError, servedRequest } from './exchange.ts'
 
 export type { RequestValues } from '../core/exchange.ts'
-export type { RequestSession } from '../core/session.ts'
+export type { RequestSession } from '../core/request-session.ts'
 
 type Providing<Name extends keyof RequestValues, Data = unknown> = MiddlewareHandler<{
   Variables: Pick<RequestValues<Data>, Name>
 }>
 
-/** Aborts `c.get('signal')` when the client has gone or the time is over, and answers 504. */
+/**
+ * Request timeout: answers 504 if no response has begun within `timeoutMs`. Aborts `c.get('signal')` then, and when the
+ * client disconnects.
+ */
 export function deadline(options: DeadlineOptions): Providing<'signal'> {
   return middleware(deadlineStep(options))
 }
 
-/** Answers 429 when the limit of the request's key is used up. */
+/**
+ * Rate limit: counts the request against the limit of its key, sets the rate limit headers, and answers 429 when the limit
+ * is used up.
+ */
 export function limited(limiter: Limiter, key: (context: Context) => string): MiddlewareHandler {
   return middleware(limitedStep(limiter, key))
 }
 
-/** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. Put it after authentication. */
+/**
+ * Implements the `Idempotency-Key` header: stores the response before it is sent, and replays it to retries. Answers 400
+ * without a key, 409 while the first request is in progress, and 422 for a reused key. After a 5xx response or a crash the
+ * handler runs again. Put it after authentication.
+ */
 export function idempotent(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Context>,
@@ -51,7 +61,17 @@ export function withSession<Data>(
   return middleware(sessionStep(sessions, options))
 }
 
-/** Answers `/healthz` and `/readyz`. */
+/**
+ * Liveness and readiness probes: `/healthz` answers 200 until the node has stopped, and `/readyz` between `node.start()`
+ * and `node.stop()`. Neither queries an engine.
+ *
+ * @example
+ * import { health } from 'holdfast/hono'
+ * import { Hono } from 'hono'
+ *
+ * const app = new Hono()
+ * app.use(health(node))
+ */
 export function health(node: HoldfastNode, options?: HealthOptions): MiddlewareHandler {
   return middleware(healthStep(node, options))
 }
@@ -64,7 +84,16 @@ export function problems(): MiddlewareHandler {
   }
 }
 
-/** Makes each request a span, in the trace of its `traceparent`. Put it first. */
+/**
+ * Records a server span for each request, and continues the trace of its `traceparent` header. Put it first.
+ *
+ * @example
+ * import { traced } from 'holdfast/hono'
+ * import { Hono } from 'hono'
+ *
+ * const app = new Hono()
+ * app.use(traced(node))
+ */
 export function traced(node: HoldfastNode): MiddlewareHandler {
   requireNode(node)
   return (context, next) =>

@@ -1,5 +1,5 @@
 export type { RequestValues } from '../core/exchange.ts'
-export type { RequestSession } from '../core/session.ts'
+export type { RequestSession } from '../core/request-session.ts'
 export { HOLDFAST_NODE, HoldfastModule, type HoldfastModuleOptions } from './module.ts'
 export { Deadline, Idempotent, Limited, RequestValue } from './route-decorators.ts'
 export { Consume, RunOnce, type RunOnceOptions } from './worker-decorators.ts'

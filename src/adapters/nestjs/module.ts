@@ -25,9 +25,15 @@ export interface HoldfastModuleOptions<Data>
   readonly node: HoldfastNode
   /** Every request gets `request.holdfast.session`, before the guards run. */
   readonly sessions?: Sessions<Data>
-  /** `false` leaves the errors of Holdfast to your own exception filters. Default `true`. */
+  /**
+   * `false` leaves Holdfast's errors to your own exception filters.
+   * @defaultValue true
+   */
   readonly problems?: boolean
-  /** Makes each request a span, in the trace of its `traceparent`. Default `false`. */
+  /**
+   * Records a server span for each request.
+   * @defaultValue false
+   */
   readonly traced?: boolean
 }
 
@@ -47,6 +53,10 @@ const names = optionNames<HoldfastModuleOptions<unknown>>({
 /** The injection token of the node: `@Inject(HOLDFAST_NODE)`. */
 export const HOLDFAST_NODE: symbol = Symbol.for('holdfast.node')
 
+/**
+ * The NestJS module. It provides the node, starts it with the application, and shuts it down gracefully in the shutdown
+ * hooks.
+ */
 // biome-ignore lint/complexity/noStaticOnlyClass: NestJS knows a module by its class.
 export class HoldfastModule {
   /** A global module. It also answers `/healthz` and `/readyz`. For SIGTERM, call `app.enableShutdownHooks()`. */
@@ -128,7 +138,7 @@ function defineWorkers(node: HoldfastNode, discovery: DiscoveryService): readonl
       const workers: readonly Worker[] = Reflect.getMetadata(workerMark, prototype[name]) ?? []
       if (workers.length > 0 && (provider.isTransient || !provider.isDependencyTreeStatic())) {
         throw new ConfigurationError(
-          `${provider.name}.${name} runs by itself; expected a singleton provider`,
+          `${provider.name}.${name} is a consumer or cron job in a scoped provider; expected a singleton provider`,
         )
       }
       return workers.flatMap((worker) => worker(instance[name].bind(instance), application) ?? [])

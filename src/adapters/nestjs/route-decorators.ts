@@ -17,12 +17,18 @@ import { load } from './packages.ts'
 
 export type RouteDecorator = MethodDecorator & ClassDecorator
 
-/** Aborts `@RequestValue('signal')` when the client has gone or the time is over, and answers 504. */
+/**
+ * Request timeout: answers 504 if no response has begun within `timeoutMs`. Aborts `@RequestValue('signal')` then, and
+ * when the client disconnects.
+ */
 export function Deadline(options: DeadlineOptions): RouteDecorator {
   return intercepting(deadlineStep(options))
 }
 
-/** Answers 429 when the limit of the request's key is used up. */
+/**
+ * Rate limit: counts the request against the limit of its key, sets the rate limit headers, and answers 429 when the limit
+ * is used up.
+ */
 export function Limited<Request>(
   limiter: Limiter,
   key: (request: Request) => string,
@@ -30,7 +36,11 @@ export function Limited<Request>(
   return intercepting(limitedStep(limiter, key))
 }
 
-/** Reads `Idempotency-Key`, replays responses, and answers 400, 409 and 422 by itself. */
+/**
+ * Implements the `Idempotency-Key` header: stores the response before it is sent, and replays it to retries. Answers 400
+ * without a key, 409 while the first request is in progress, and 422 for a reused key. After a 5xx response or a crash the
+ * handler runs again.
+ */
 export function Idempotent<Request>(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Request>,
@@ -38,7 +48,7 @@ export function Idempotent<Request>(
   return intercepting(idempotentStep(idempotency, options))
 }
 
-/** Gives a parameter of the handler its value from `request.holdfast`. */
+/** Injects a value of `request.holdfast` into a parameter of the handler. */
 export function RequestValue(name: keyof RequestValues): ParameterDecorator {
   requireOneOf('name of the request value', name, ['signal', 'requestId', 'session'])
   const read = (_: unknown, context: ExecutionContext): unknown =>

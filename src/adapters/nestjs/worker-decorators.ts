@@ -23,7 +23,7 @@ export type Worker = (
 
 export type RunOnceOptions = Omit<ScheduleOptions, 'cron' | 'timeZone' | 'run'>
 
-/** The method is the handler of `queue.consume`. */
+/** Makes the method the handler of `queue.consume`. Its provider must be a singleton. */
 export function Consume<Payload>(
   queue: Queue<Payload, never>,
   options: ConsumeOptions,
@@ -34,9 +34,9 @@ export function Consume<Payload>(
 }
 
 /**
- * Put it above `@Cron(…)` of `@nestjs/schedule`, and one of all replicas runs each due time. The job becomes a
- * `schedule` of this name and leaves the `SchedulerRegistry`. The method gets `{ due, id, signal }`. If its replica
- * dies, another runs it again with the same id. As in NestJS, `missed` is `skip` by default.
+ * Runs a cron job on only one replica. Put it above `@Cron(…)` of `@nestjs/schedule`. The job becomes a `schedule` of this
+ * name and leaves the `SchedulerRegistry`. The method gets `{ due, id, signal }`. If its replica crashes, another runs it
+ * again with the same id. As in NestJS, `missed` defaults to `skip`.
  */
 export function RunOnce(name: string, options?: RunOnceOptions): MethodDecorator {
   requireText('name of the schedule', name, 100)
@@ -47,7 +47,7 @@ export function RunOnce(name: string, options?: RunOnceOptions): MethodDecorator
     const { cronTime: cron, timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone } = given
     if (typeof cron !== 'string' || given.utcOffset !== undefined || given.initialDelay) {
       throw new ConfigurationError(
-        `@RunOnce("${name}") expects @Cron below it, with a cron line and without utcOffset and initialDelay`,
+        `@RunOnce("${name}") expects @Cron below it, with a cron expression and without utcOffset and initialDelay`,
       )
     }
     Reflect.deleteMetadata('SCHEDULER_TYPE', method)

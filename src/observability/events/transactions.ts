@@ -6,26 +6,20 @@ import { debug, error, info, type Section, warn } from './description.ts'
 export const commits: Section = {
   transactionEnded: debug('{name}: {id} ended[: {status}]'),
   transactionStepFailed: warn('{name}: step {step} of {id} failed[ to {phase}][: {error}]'),
-  commitParked: error(
-    '{name}: {id} is parked[ at step {step}][: {error}]; it waits for an operator',
-  ),
-  transactionMixed: error('{name}: {id} ended half done[: {reason}]; somebody must put that right'),
+  commitParked: error('{name}: {id} is parked[ at step {step}][: {error}]; it needs an operator'),
+  transactionMixed: error('{name}: {id} ended partly applied[: {reason}]; repair the data by hand'),
   transactionUnclaimable: warn(
     '{definition}: {waiting} transactions wait for a process that has this version of the definition',
   ),
-  branchRecovered: info(
-    '{name}: the prepared branch {branch} was left behind[, and is {status} now]',
-  ),
-  branchRecoveryFailed: warn(
-    '{name}: could not look after prepared branches[: {error}]; tries again soon',
-  ),
+  branchRecovered: info('{name}: the prepared branch {branch} was recovered[ and is now {status}]'),
+  branchRecoveryFailed: warn('{name}: could not recover prepared branches[: {error}]; retrying'),
 }
 
 export const sagas: Section = {
   choreographyTimedOut: error(
-    '{choreography}: {id} has not ended in time; it waits for an event or an operator',
+    '{choreography}: {id} timed out; it is parked until an ending event arrives or an operator ends it',
   ),
-  sagaBegun: debug('{saga}: {id} begun[, version {version}]'),
+  sagaBegun: debug('{saga}: {id} started[, version {version}]'),
   sagaEnded: debug('{saga}: {id} ended[: {status}]'),
   sagaStepFailed: {
     ...warn(
@@ -35,28 +29,28 @@ export const sagas: Section = {
     except: { field: 'ending', value: 'refused', level: 'info' },
   },
   sagaCompensationFailed: error(
-    '{saga}: undoing step {step} of {id} {ending|failed}[ on attempt {attempt}[ of {attemptsMax}]][: {error}][; {next}]',
+    '{saga}: compensation of step {step} of {id} {ending|failed}[ on attempt {attempt}[ of {attemptsMax}]][: {error}][; {next}]',
   ),
-  sagaParked: error('{saga}: {id} is parked[ at step {step}][: {error}]; it waits for an operator'),
+  sagaParked: error('{saga}: {id} is parked[ at step {step}][: {error}]; it needs an operator'),
   sagaInterrupted: warn(
-    '{saga}: work on {id} was interrupted[: {error}]; another process, or this one, goes on from its record',
+    '{saga}: work on {id} was interrupted[: {error}]; it will resume from its stored state',
   ),
   sagaUnclaimable: warn(
     '{definition}: {waiting} sagas wait for a process that has this version of the definition',
   ),
-  idempotentTakeover: info('{name}: an earlier attempt did not end; a new one has begun'),
+  idempotentTakeover: info('{name}: an earlier attempt failed or crashed; running the work again'),
   decisionInterrupted: warn(
-    'work on {key} was interrupted[: {error}]; another process, or this one, goes on from its record',
+    'work on {key} was interrupted[: {error}]; it will resume from its stored state',
   ),
-  decisionUnreadable: error('the record of {id} cannot be read; it waits for an operator'),
-  dueDecisionsNotFound: warn('could not look for work that is due[: {error}]; looks again soon'),
+  decisionUnreadable: error('the record of {id} cannot be read; it needs an operator'),
+  dueDecisionsNotFound: warn('could not poll for due work[: {error}]; retrying'),
   idempotentAttemptLost: warn(
-    '{name}: this attempt took too long and another took over; its result is not used',
+    '{name}: this attempt lost its key to another attempt; its result is discarded',
   ),
   afterCommitFailed: error(
     '{name}: the transaction has committed, but an afterCommit hook failed[: {error}]',
   ),
   answersNotForgotten: warn(
-    '{name}: old answers in your database could not be forgotten[: {error}]; retrying',
+    '{name}: could not delete expired responses from your database[: {error}]; retrying',
   ),
 }

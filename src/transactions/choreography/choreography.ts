@@ -38,21 +38,31 @@ import {
 } from './watchdog.ts'
 
 export interface ChoreographyOptions<Event> {
-  /** Read by the group `choreography-NAME`. Send the events of one id with one `key`, so that they keep their order. */
+  /**
+   * The topic of the events. The consumer group `choreography-NAME` reads it. Send the events of one id with the same
+   * `key`, so that they stay in order.
+   */
   readonly from: Topic<Event, never>
-  /** Which transaction does the event belong to? 1 to 200 characters; `undefined`: none. */
+  /** Returns the id of the event's transaction, 1 to 200 characters, or `undefined` to ignore the event. */
   readonly id: (event: Event) => string | undefined
+  /** Returns the result if the event ends its transaction. */
   readonly end: (event: Event) => 'committed' | 'rolled-back' | undefined
-  /** Its name among the steps that `find` shows. 1 to 200 characters. Default: the id of its message. */
+  /**
+   * Returns the name under which `find` shows the event. 1 to 200 characters.
+   * @defaultValue the id of the message
+   */
   readonly step?: (event: Event) => string
-  /** From the first event that was read, by wall clocks. 1 to one year. */
+  /** Time limit from reading the first event, by wall clocks. After it the transaction is parked. 1 to one year. */
   readonly timeoutMs: number
-  /** Called at least once at the timeout, and until it succeeds: send the event that makes the services compensate. */
+  /**
+   * Called at least once after the timeout, and retried until it succeeds. Send the event that makes the services
+   * compensate.
+   */
   readonly overdue?: Watchdog['overdue']
 }
 
 export interface Choreography extends Pick<Durable<never, End>, 'wait' | 'find'> {
-  /** For operators: ends one that is parked, as `mixed`. `false`: it is not parked. */
+  /** For operators: ends a parked transaction as `mixed`, without further calls. Returns `false` if it is not parked. */
   force(id: string, reason: string): Promise<boolean>
 }
 
@@ -63,7 +73,19 @@ const names = optionNames<ChoreographyOptions<unknown>>(
   { topic: 'from', onTimeout: 'overdue' },
 )
 
-/** Watches from `node.start()` on. */
+/**
+ * Tracks an event-driven saga from `node.start()` on: correlates a topic's events by id, and parks a transaction that does
+ * not end in time. Compensation is up to your services.
+ *
+ * @example
+ * const events = topic<{ orderId: string; type: string }>(node, 'order-events')
+ * const delivery = choreography(node, 'delivery', {
+ *   from: events,
+ *   id: (event) => event.orderId,
+ *   end: (event) => (event.type === 'delivered' ? 'committed' : undefined),
+ *   timeoutMs: 86_400_000,
+ * })
+ */
 export function choreography<Event>(
   node: HoldfastNode,
   name: string,
@@ -170,7 +192,7 @@ function correlate<Event>(
       id: seen.id,
       body: seen,
     })
-    if (answer === 'full') throw new LimitExceededError(`too many events wait for "${id}"`)
+    if (answer === 'full') throw new LimitExceededError(`too many events are pending for "${id}"`)
   }
   options.from
     .group(`choreography-${name}`)

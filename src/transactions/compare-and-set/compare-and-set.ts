@@ -27,11 +27,11 @@ export interface VersionedRow {
 const columnsMax = 100
 
 /**
- * Writes the changes and the next version in your transaction.
- * @param table has the columns `id` and `version`. Names are compared exactly, as your ORM writes them; `shop.product`
- * is the table of a schema.
+ * Optimistic locking: updates a row in your transaction and increments its version, only if the version is still the one
+ * that you read.
+ * @param table has the columns `id` and `version`. Names are case-sensitive, and `shop.product` names a table in a schema.
  * @param changes 1 to 100 columns.
- * @returns the new version; `undefined` if the row has another one by now, or is gone: read it again.
+ * @returns the new version, or `undefined` if the row has changed or is gone.
  */
 export function compareAndSet<Tx extends Transaction>(
   tx: Tx,

@@ -146,9 +146,12 @@ export class Coordinator {
     )
     const before = opened.status === 'found' ? opened.decision.state : null
     if (before === null || isSameInput(before.input, input)) return
-    throw new KeyReusedError(`${way} "${name}" with id "${id}" was begun with other input`, {
-      details: { name, id },
-    })
+    throw new KeyReusedError(
+      `${way} "${name}" with id "${id}" was already started with different input`,
+      {
+        details: { name, id },
+      },
+    )
   }
 
   async close(drainMs: number): Promise<void> {
@@ -183,17 +186,13 @@ export class Coordinator {
 
   async #work(own: Round['own'], isNew: boolean): Promise<void> {
     const { name, version } = own.state
-    const round = new Round(
-      this.#node,
-      this.#planOf(own.state) as CommitPlan,
-      own,
-      this.#runner.deadlines,
-    )
+    const plan = this.#planOf(own.state) as CommitPlan
+    const round = new Round(this.#node, plan, own, this.#runner.deadlines)
     const span = causedBy(own.state, 'consumer', { name, id: round.id, version })
     this.#rounds.add(round)
     try {
       await this.#node.observer.span(`run ${name}`, span, () =>
-        fits(round.plan, own.state) ? coordinate(round, isNew) : block(round),
+        fits(plan, own.state) ? coordinate(round, plan.protocol, isNew) : block(round),
       )
     } finally {
       this.#rounds.delete(round)

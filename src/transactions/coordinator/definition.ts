@@ -108,7 +108,7 @@ export function coordinated<Step extends object>(
       const { id } = await made.begin(input, given)
       return made.wait(id, given).catch((cause: unknown) => {
         if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
-        const message = `${way} "${name}" with id "${id}" has begun and goes on; wait(id) tells its end`
+        const message = `${way} "${name}" with id "${id}" has started and continues in the background; call wait(id) for its result`
         throw new OutcomeUnknownError(message, { cause, details: { name, id } })
       })
     },
@@ -132,13 +132,15 @@ function requireStep(plan: CommitPlan, name: string, step: object): string {
   requireGiven(subject, step)
   if (plan.isComplete) {
     throw new InvalidArgumentError(
-      `${whole} is complete since the node's start or its first run; define step "${name}" before`,
+      `cannot add step "${name}" to ${whole} after the node's start or its first run; add all steps first`,
     )
   }
   if (plan.steps.length === stepsMax) {
-    throw new InvalidArgumentError(`${subject} is one too many; expected at most ${stepsMax}`)
+    throw new InvalidArgumentError(
+      `${subject} exceeds the limit; expected at most ${stepsMax} steps`,
+    )
   }
   if (plan.steps.some((known) => known.name === name))
-    throw new InvalidArgumentError(`${subject} is there twice`)
+    throw new InvalidArgumentError(`${subject} is defined twice`)
   return subject
 }

@@ -20,13 +20,16 @@ import {
   type StoredCommit,
 } from './state.ts'
 
-/** For operators. Each gives `false` unless the transaction is parked; `wait` tells what came of it. */
+/** Actions on a parked transaction. Each stores a request; `wait` gives the result. */
 export interface OperatorActions {
-  /** Tries the step again. */
+  /** For operators: retries the step at which the transaction is parked. Returns `false` if it is not parked. */
   retry(id: string): Promise<boolean>
-  /** Goes on as if the step had heard the decision, since you have put that right. Only this `step`, if you name one. */
+  /**
+   * For operators: continues as if the parked step had succeeded, after you have done its work by hand. Returns `false` if
+   * it is not parked, or is parked at another `step` than the one you name.
+   */
   skip(id: string, step?: string): Promise<boolean>
-  /** Ends it as it is, as `mixed`. */
+  /** For operators: ends a parked transaction as `mixed`, without further calls. Returns `false` if it is not parked. */
   force(id: string, reason: string): Promise<boolean>
 }
 
@@ -46,7 +49,8 @@ export function commitOperator(
     const key = commitKey(name, id)
     const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
     const answer = await (await log()).request(key, { id: requestId, body })
-    if (answer === 'full') throw new LimitExceededError(`too many requests wait for "${key}"`)
+    if (answer === 'full')
+      throw new LimitExceededError(`too many operator requests are pending for "${key}"`)
     // The owner sees it at its next write; if that is this process, let it be now.
     const own = (await decisionRunnerOf(node).runner()).owned(key)
     await own?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage

@@ -8,7 +8,7 @@
 import type { BranchOutcome } from '../../ports/database-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Participants } from './protocol.ts'
+import type { CommitProtocol, Participants } from './protocol.ts'
 import type { Round } from './round.ts'
 import { type CommitRequest, rolledBack, type Verdict } from './state.ts'
 
@@ -24,13 +24,17 @@ export function newXid({ clock, random }: Runtime, epoch: number): string {
 }
 
 /** Ends when the transaction is settled or given up. What it throws leaves it to the next owner. */
-export async function coordinate(round: Round, isNew: boolean): Promise<void> {
+export async function coordinate(
+  round: Round,
+  protocol: CommitProtocol<never>,
+  isNew: boolean,
+): Promise<void> {
   const { own, state } = round
   state.blocked = undefined
   const answered = ['cancel', ...own.requests.map(({ id }) => id)]
   if (obeyOperator(round) === 'forced') return settle(round, own.outcome ?? rolledBack('forced'))
   if (state.parked !== undefined) return own.giveUp({ state: round.written(), answered })
-  const participants = round.plan.protocol.participants(round)
+  const participants = protocol.participants(round)
   try {
     const verdict = own.outcome ?? (await decide(round, participants, isNew))
     if (verdict === undefined) return await postpone(round, answered)

@@ -4,12 +4,9 @@
  */
 
 import type { BranchOutcome } from '../../ports/database-store.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { StepContext } from '../steps/step.ts'
-import type { RetainedOptions } from '../steps/transaction-options.ts'
-import type { Round } from './round.ts'
-import type { Way } from './state.ts'
+import type { Round, RoundPlan } from './round.ts'
 
 export interface CommitProtocol<Step> {
   /** Checks a step and adds it. @returns how long one of its calls may take. @throws {InvalidArgumentError} */
@@ -45,20 +42,10 @@ export interface Arbiter {
   propose(outcome: BranchOutcome): Promise<BranchOutcome>
 }
 
-export interface CommitPlan {
-  readonly way: Way
-  readonly name: string
-  readonly options: RetainedOptions<unknown>
-  readonly inputValues: StoredValues
-  readonly steps: {
-    readonly name: string
-    readonly timeoutMs: number
-    readonly values: StoredValues
-  }[]
+export interface CommitPlan extends RoundPlan {
   readonly protocol: CommitProtocol<never>
   /** The coordinator works with it, so it takes no more steps. */
   isComplete: boolean
 }
 
 export const ttlMsDefault = 10_000
-export const callMsDefault = 30_000

@@ -5,13 +5,14 @@
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
+import type { StoredValues } from '../../ports/values/stored-values.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { type StepError, stepError, stepErrorFields } from '../saga/state.ts'
 import { type AttemptEnding, attempt } from '../saga/step-attempt.ts'
 import { checkedOutput } from '../steps/checked-input.ts'
 import type { StepContext } from '../steps/step.ts'
-import { type CommitPlan, callMsDefault } from './protocol.ts'
+import type { RetainedOptions } from '../steps/transaction-options.ts'
 import {
   type BranchState,
   type CommitRequest,
@@ -19,14 +20,30 @@ import {
   idOf,
   resultsOf,
   type Verdict,
+  type Way,
 } from './state.ts'
+
+/** What a round needs of the definition. */
+export interface RoundPlan {
+  readonly way: Way
+  readonly name: string
+  readonly options: RetainedOptions<unknown>
+  readonly inputValues: StoredValues
+  readonly steps: {
+    readonly name: string
+    readonly timeoutMs: number
+    readonly values: StoredValues
+  }[]
+}
+
+export const callMsDefault = 30_000
 
 type Work = (context: StepContext<unknown>) => unknown
 type Phase = 'try' | 'run' | 'prepare' | 'finish'
 
 export class Round {
   readonly node: HoldfastNode
-  readonly plan: CommitPlan
+  readonly plan: RoundPlan
   readonly own: Ownership<CommitState, Verdict>
   readonly id: string
   readonly state: CommitState
@@ -38,7 +55,7 @@ export class Round {
   /** Calls in flight. The ownership itself has only one listener. */
   readonly #listeners = new Map<object, () => void>()
 
-  constructor(node: HoldfastNode, plan: CommitPlan, own: Round['own'], deadlines: Deadlines) {
+  constructor(node: HoldfastNode, plan: RoundPlan, own: Round['own'], deadlines: Deadlines) {
     const { clock } = node.runtime
     const { timeoutMs = Number.POSITIVE_INFINITY } = plan.options
     this.node = node

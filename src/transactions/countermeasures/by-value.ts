@@ -11,7 +11,7 @@ export interface ByValueOptions<Input, Risky, Other> {
   readonly otherwise: Durable<Input, Other>
 }
 
-/** An id that has begun one way stays there, also when the rule has changed since. */
+/** Routes each request by its risk, for example to a two-phase commit or a saga. An id stays on the route where it started. */
 export function byValue<Input, Risky, Other>(
   options: ByValueOptions<Input, Risky, Other>,
 ): Pick<Durable<Input, Risky | Other>, 'run' | 'begin' | 'find'> {

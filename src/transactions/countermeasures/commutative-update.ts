@@ -15,13 +15,17 @@ import {
 export interface CommutativeUpdate {
   readonly id: RowId
   readonly column: string
-  /** A whole number; below 0 it subtracts. */
+  /** The integer to add. A negative one subtracts. */
   readonly by: number
-  /** The sum may not be less. Leave it out in a compensation, which must not be refused. */
+  /** The lowest allowed sum. Omit it in a compensation, which must not fail. */
   readonly min?: number
 }
 
-/** @returns `false`: the sum would be below `min`, or the row is gone. Nothing has changed. */
+/**
+ * Adds to a numeric column in your transaction, so that concurrent sagas cannot lose updates. It is not idempotent: call
+ * it inside `participant.apply` or `undo`.
+ * @returns `false` if the sum would be below `min` or the row is gone. Then nothing has changed.
+ */
 export function commutativeUpdate<Tx extends Transaction>(
   tx: Tx,
   table: string,

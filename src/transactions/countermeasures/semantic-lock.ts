@@ -21,8 +21,9 @@ export interface SemanticLock {
 }
 
 /**
- * Safe to repeat. Call it inside `participant.apply`, so that a late repeat cannot mark the row again.
- * @returns `false`: another holder has the row, or it is gone.
+ * Marks a row as pending by writing `holder` to its column `locked_by`. The mark does not expire. Call it inside
+ * `participant.apply`, so that a late retry cannot mark the row again.
+ * @returns `false` if another holder has the row, or the row is gone.
  */
 export function acquireSemanticLock<Tx extends Transaction>(
   tx: Tx,
@@ -41,7 +42,10 @@ export function acquireSemanticLock<Tx extends Transaction>(
   })
 }
 
-/** For the compensation, and for a step after the pivot. @returns `false`: this holder did not have it. */
+/**
+ * Clears the mark of `acquireSemanticLock`. Call it in the compensation, and in a step after the pivot.
+ * @returns `false` if this holder did not have the row.
+ */
 export function releaseSemanticLock<Tx extends Transaction>(
   tx: Tx,
   table: string,

@@ -8,8 +8,11 @@ import { storedSagas } from '../saga/sagas.ts'
 import { storedKinds } from './stored-transactions.ts'
 
 /**
- * All global transactions of this id, with their steps: two sagas may have the same one. It finds those that this
- * process does not define, too, at the cost of two reads for each name that is stored.
+ * Returns every saga, TCC, commit and choreography that has this id, with its steps. It needs no definitions, and costs
+ * two reads for each stored name.
+ *
+ * @example
+ * for (const { name, status, reason } of await findTransactions(node, order.id)) console.log(name, status, reason)
  */
 export async function findTransactions(
   node: HoldfastNode,

@@ -87,6 +87,8 @@ export async function operate(node: HoldfastNode, request: OperatorRequest): Pro
   if (action === 'force' && (await forceChoreography(node, name, id, reason))) return true
   const answer = await (await sagasOf(node).engine())[action](name, id, detail)
   if (answer === 'full')
-    throw new LimitExceededError(`too many requests wait for "${name}" with id "${id}"`)
+    throw new LimitExceededError(
+      `too many operator requests are pending for "${name}" with id "${id}"`,
+    )
   return answer === 'asked' || answer === 'done'
 }

@@ -33,36 +33,49 @@ import type { KeyAttempt } from './key-attempt.ts'
 
 export interface IdempotencyOptions {
   /**
-   * How long after the death of a process may another begin the work again? 100 to 3_600_000. No default: a process
-   * that was only paused may still be at work.
+   * How long after an attempt's last heartbeat a retry may run the work again. Choose it above the longest pause that you
+   * expect, because a paused process may still be working. 100 to 3_600_000.
    */
   readonly ttlMs: number
-  /** How long an answer is remembered: longer than any client repeats. 1_000 to 100 years. Default: one day. */
+  /**
+   * How long a response is kept. Choose it above the time for which clients retry. 1_000 to 100 years.
+   * @defaultValue 86_400_000
+   */
   readonly retainMs?: number
-  /** `lossless` from `holdfast/codecs` keeps a `Date`, `Map` or `bigint` in responses and progress. Default: JSON. */
+  /**
+   * `lossless` from `holdfast/codecs` preserves `Date`, `Map` and `bigint` in responses and progress.
+   * @defaultValue JSON
+   */
   readonly codec?: Codec
-  /** The database of the transactions that you give to `keep`, where later attempts look for the answer. Default: the node's. */
+  /**
+   * The database of the transactions that you pass to `keep`. Later attempts read the response there.
+   * @defaultValue the node's `database`
+   */
   readonly database?: Driver<'database'>
   /**
-   * A refusal also proves that no earlier attempt took effect, as when every effect commits with `keep`. Default `false`: a
-   * refusal after a failed attempt or a crash has the outcome `unknown`.
+   * Declares that a refusal also proves that no earlier attempt took effect, as when every effect commits with `keep`.
+   * Otherwise a refusal after a failed attempt or a crash has the outcome `unknown`.
+   * @defaultValue false
    */
   readonly refusalIsFinal?: boolean
 }
 
 export interface IdempotentAttempt<Chosen = undefined> extends Required<Waiting> {
-  /** Stands for the name and the id together: send it to others as *their* idempotency key. */
+  /** Combines the name and the id. Pass it to other services as their idempotency key. */
   readonly id: string
-  /** 1 at first. */
+  /** The number of this attempt, from 1. */
   readonly attempt: number
   /** What an earlier attempt saved, as JSON. `undefined`: this is the first, or it saved nothing. */
   readonly saved: unknown
-  /** Saves how far the work is, for the next attempt. @throws `lease-lost`: another attempt has begun, so stop. */
+  /**
+   * Stores a checkpoint for the next attempt, at most 262_144 characters of JSON.
+   * @throws `lease-lost` if another attempt has taken over. Stop the work.
+   */
   save(progress: unknown): Promise<void>
   /**
-   * Keeps the answer in the transaction of its effect: then the effect takes place once, whatever dies when. If an
-   * earlier attempt has committed one, this throws, your transaction is rolled back, and `run` gives the earlier answer
-   * as `replayed`. Keep it last, and return what `keep` returns.
+   * Stores the response in the transaction of the effect, so the effect commits at most once, even across crashes. If an
+   * earlier attempt has committed, this throws so that your transaction rolls back, and `run` returns the earlier response
+   * as `replayed`. Call it last, and return its result.
    */
   keep<Tx extends Transaction, Response>(
     tx: Tx & IfConcrete<Response>,
@@ -73,19 +86,18 @@ export interface IdempotentAttempt<Chosen = undefined> extends Required<Waiting>
 }
 
 /**
- * Promised: at most one answer is stored for an id, and everybody gets it. Not promised: that the work runs once. If
- * its process dies or is paused longer than `ttlMs`, it begins again: do its effect under `attempt.id`, or keep the
- * answer in the transaction of the effect.
+ * At most one response is stored for an id, and every caller gets it. The work can run again after an error, a crash or a
+ * pause longer than `ttlMs`, so pass `attempt.id` on or use `attempt.keep`.
  */
 export interface Idempotency<Chosen = undefined> {
   /**
-   * Does the work, or gives the answer of the call that did. Without a codec the answer goes through JSON, also the first
-   * time. A refusal and an error about the request are answers, too: repeats get the same one. After any other error the id
-   * is free for the next attempt. An error of the work keeps its code, and has the outcome `unknown`.
+   * Runs the work, or returns the stored response of an earlier call. Without a codec the response goes through JSON, the
+   * first time too. Refusals and errors about the request are stored and thrown again. After any other error the id is
+   * free for a retry. An error from the work keeps its code, and has the outcome `unknown`.
    *
-   * @param id of the request, as its sender chose it. 1 to 255 characters.
-   * @param request what was asked: the same id with another request is `id-reused`. JSON, or a `Map`, `Set`, `FormData`,
-   * `URLSearchParams`, `Blob` or bytes.
+   * @param id the idempotency key that the client chose. 1 to 255 characters.
+   * @param request is compared on a retry: the same id with a different request throws `id-reused`. JSON, or a `Map`,
+   * `Set`, `FormData`, `URLSearchParams`, `Blob` or bytes.
    */
   run<Response>(
     id: string & IfConcrete<Response>,
@@ -103,7 +115,10 @@ export interface Idempotency<Chosen = undefined> {
 }
 
 export interface IdempotentRunOptions extends Waiting {
-  /** How long do I wait for the answer of another who is at it? 0 to 600_000. Default 0: `in-progress` at once. */
+  /**
+   * How long to wait for the response of a concurrent call before returning `in-progress`. 0 to 600_000.
+   * @defaultValue 0
+   */
   readonly waitMs?: number
 }
 
@@ -121,12 +136,21 @@ const runNames = optionNames<IdempotentRunOptions>(
   { timeoutMs: 'waitMs' },
 )
 
-/** Defines what must not happen twice: `charge`. Ids of different names never meet. Opens nothing. */
+/**
+ * Defines a scope of idempotency keys: a request that is retried with the same id gets the stored response of the first.
+ * The work can run again after a crash, so pass `attempt.id` on or use `attempt.keep`.
+ *
+ * @example
+ * const charges = idempotency(node, 'charge', { ttlMs: 10_000 })
+ * const answer = await charges.run(order.id, order, (attempt) => charge(order, attempt.id))
+ * if (answer.status !== 'in-progress') console.log(answer.response.receipt)
+ */
 export function idempotency(
   node: HoldfastNode,
   name: string,
   options: IdempotencyOptions & { readonly codec: Codec },
 ): Idempotency<Codec>
+/** Defines a scope of idempotency keys, whose responses are stored as JSON. */
 export function idempotency(
   node: HoldfastNode,
   name: string,
@@ -184,7 +208,7 @@ function idempotencyPart(
     const { due, dueStepMs } = records.capabilities
     if (!due) {
       throw new CapabilityMissingError(
-        `the idempotency "${name}" needs records with due times, to find work whose process has died; name another engine under \`records\``,
+        `the idempotency "${name}" needs records with due times, to find work whose process has crashed; name another engine under \`records\``,
       )
     }
     requireInteger(`ttlMs of the idempotency "${name}"`, ttlMs, dueStepMs, 3_600_000)

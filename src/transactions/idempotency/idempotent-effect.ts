@@ -44,7 +44,10 @@ export interface EffectKey {
   readonly scope: string
   /** The message, request or step. 1 to 400 characters. */
   readonly id: string
-  /** Wall time to note, for whoever forgets old ones. Default 0. */
+  /**
+   * The wall time that is stored with the row, for purging by age.
+   * @defaultValue 0
+   */
   readonly atMs?: number
 }
 

@@ -84,7 +84,7 @@ export interface KeyRequest {
 
 export type IdempotentAnswer<Response> =
   | Done<Response>
-  /** Another is at it. 409 in HTTP. */
+  /** Another call with this id is running. 409 in HTTP. */
   | { readonly status: 'in-progress'; readonly retryAfterMs: number }
 
 interface Done<Response> {

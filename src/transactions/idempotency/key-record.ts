@@ -69,7 +69,7 @@ export function requireSameRequest(
   { request, exact = asked.exact }: KeyRecord,
 ): void {
   if (request === asked.request && exact === (asked.exact ?? exact)) return
-  throw new KeyReusedError(`the key "${key}" came before with another request`)
+  throw new KeyReusedError(`the key "${key}" was already used for a different request`)
 }
 
 const requestCodes: readonly string[] = ['invalid-argument', 'schema-mismatch', 'id-reused']
@@ -104,9 +104,9 @@ function encoded(value: unknown, values: StoredValues, lengthMax: number): unkno
   try {
     text = values.stringify(value)
   } catch (cause) {
-    throw new Error(`is no JSON (${errorMessage(cause)})`, { cause })
+    throw new Error(`is not JSON (${errorMessage(cause)})`, { cause })
   }
-  if (text === undefined) throw new Error('is no JSON')
+  if (text === undefined) throw new Error('is not JSON')
   if (text.length > lengthMax) throw new Error(`is ${text.length} characters long`)
   return JSON.parse(text)
 }

@@ -33,7 +33,7 @@ export async function retryConflicts<Result>(
       if (!isConflict(cause)) throw cause
       node.observer.count('transactionConflicts', { name })
       if (attempt === attemptsMax) {
-        const message = `transaction "${name}" met a conflict in each of ${attemptsMax} attempts`
+        const message = `transaction "${name}" had a conflict in each of ${attemptsMax} attempts`
         throw new StoreBusyError(message, { cause, details: { name, attemptsMax } })
       }
     }

@@ -34,15 +34,22 @@ import { retryConflicts } from './conflict-retry.ts'
 export interface TransactionRunnerOptions<Tx> {
   /** `postgres(pool)` of pg, `mariadb(pool)` or `sqlite(connection)`. */
   readonly database: Database<Tx>
+  /** The SQL isolation level. */
   readonly isolation: Isolation
-  /** 1 to 1_000. Default 20. */
+  /**
+   * Attempts before `run` throws `busy`, the first included. 1 to 1_000.
+   * @defaultValue 20
+   */
   readonly attemptsMax?: number
-  /** For all attempts together; then the connection is closed. 1 to 86_400_000. Default 30_000. */
+  /**
+   * Time limit of all attempts together. After it the connection is closed. 1 to 86_400_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
 }
 
 export interface TransactionAttempt {
-  /** 1 at first. */
+  /** The number of this attempt, from 1. */
   readonly attempt: number
   /** Starts the hook once, if this attempt commits. A crash can lose it: what must happen goes into an outbox. */
   afterCommit(hook: () => unknown): void
@@ -66,6 +73,16 @@ const names = optionNames<TransactionRunnerOptions<unknown>>(
   { isolationLevel: 'isolation', attempts: 'attemptsMax', retries: 'attemptsMax' },
 )
 
+/**
+ * Defines a database transaction that is retried as a whole after a serialization failure, a deadlock or a lock timeout.
+ * At most one attempt commits. The work can run several times, so it must change nothing outside `tx`.
+ *
+ * @example
+ * import { postgres } from 'holdfast/drivers/postgres'
+ *
+ * const withdraw = transaction(node, 'withdraw', { database: postgres(pool), isolation: 'serializable' })
+ * await withdraw.run((tx) => tx.query('UPDATE account SET cents = cents - $1 WHERE id = $2', [499, 1]))
+ */
 export function transaction<Tx>(
   node: HoldfastNode,
   name: string,

@@ -57,7 +57,7 @@ export function databaseParticipant(
       if (refusedAt === undefined) return
       if (refusedAt > 0) {
         throw new InvalidArgumentError(
-          `confirming "${id}": statement ${refusedAt - 1} did not meet the rows it expects; nothing was changed`,
+          `confirming "${id}": statement ${refusedAt - 1} did not affect the expected number of rows; nothing was changed`,
         )
       }
       const state = (await notes.read())?.state ?? 'new'
@@ -69,7 +69,7 @@ export function databaseParticipant(
       if (undone.status === 'undone') return
       const { refusedAt } = undone
       throw new InvalidArgumentError(
-        `undoing "${id}": statement ${refusedAt} did not meet the rows it expects; nothing was undone`,
+        `undoing "${id}": statement ${refusedAt} did not affect the expected number of rows; nothing was undone`,
         { details: { id, refusedAt } },
       )
     },

@@ -84,7 +84,7 @@ export interface SyncParticipant {
   /**
    * Does the work once for this id. A repeat gets the first result, as JSON. If the work returns a refusal, its writes
    * are rolled back to a savepoint, and the refusal is remembered. What the work throws passes through: roll back, and nothing is noted.
-   * @throws {Refusal} it was undone before it came.
+   * @throws {Refusal} the id has been undone.
    */
   apply<Result>(
     tx: SyncTransaction,
@@ -103,16 +103,21 @@ export interface SyncParticipant {
 
 export interface ParticipantOptions {
   /**
-   * How long an id is remembered after it was confirmed, undone or refused. Longer than a request can be late. 1_000 to
-   * 100 years. Default: 30 days.
+   * How long an id is kept after it was confirmed, undone or refused. Choose it above the longest delay of a request.
+   * 1_000 to 100 years.
+   * @defaultValue 30 days
    */
   readonly retainMs?: number
   /**
-   * How long an id is remembered while it is only applied. After that its `undo` does nothing and its `confirm` fails, so it
-   * must exceed the time for which a transaction can stay parked. 1_000 to 100 years. Default: for ever.
+   * How long an id is kept while it is only applied. After that its `undo` does nothing and its `confirm` fails, so choose
+   * it above the time for which a transaction can stay parked. 1_000 to 100 years.
+   * @defaultValue forever
    */
   readonly appliedRetainMs?: number
-  /** Where `node.start()` makes the table of notes. Without it, Postgres and MariaDB need `npx holdfast tables`. */
+  /**
+   * The database in which `node.start()` creates the table `holdfast_effects`. Without it, run `npx holdfast migrate` for
+   * Postgres and MariaDB.
+   */
   readonly database?: Driver<'database'>
 }
 
@@ -125,7 +130,16 @@ const names = optionNames<ParticipantOptions>(
   { ttlMs: 'retainMs' },
 )
 
-/** Defines who remembers: `holds`. Ids of different names never meet. */
+/**
+ * Makes the steps of a saga or TCC idempotent in your own database transaction. `apply`, `confirm` and `undo` each take
+ * effect once for an id, and an `apply` that arrives after its `undo` is refused.
+ *
+ * @example
+ * const stock = participant(node, 'stock')
+ * await stock.apply(tx, order.id, async () => {
+ *   await tx.query('UPDATE stock SET units = units - 1 WHERE sku = $1', [order.sku])
+ * })
+ */
 export function participant(
   node: HoldfastNode,
   name: string,

@@ -11,7 +11,7 @@ import { type EffectKey, effectNotes, effectOnce } from '../idempotency/idempote
 export interface Participant {
   /**
    * Applies the statements once. A refusal (an `expect` that was not met) is remembered: the same id is
-   * refused for ever, since whoever asked may have acted on the refusal.
+   * refused for ever, since the caller may have acted on the refusal.
    */
   apply(id: string, statements: readonly SqlStatement[], result?: unknown): Promise<Applied>
   /**

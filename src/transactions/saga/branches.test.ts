@@ -149,7 +149,7 @@ it(
     expect(() => order.step('a', { saga: timed })).toThrow('has a timeoutMs')
     expect(() => order.step('a', { saga: {} as never })).toThrow('expected what saga() returns')
     order.step('a', { saga: deciding })
-    expect(() => order.step('a', { run })).toThrow('there twice')
+    expect(() => order.step('a', { run })).toThrow('defined twice')
     expect(() => order.step('b', { run, compensate: run })).toThrow('after the pivot "a:pay"')
     expect(() => deciding.step('more', { run })).toThrow('another saga has nested it')
   }),

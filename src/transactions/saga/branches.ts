@@ -6,12 +6,12 @@
  */
 import { ClosedError } from '../../errors.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
-import type { Execution, SagaOwnership } from './executor.ts'
-import type { SagaState } from './state.ts'
+import type { SagaOwnership, SagaState } from './state.ts'
 import { type AttemptEnding, withinRecord } from './step-attempt.ts'
 import {
   after,
   type CallOwner,
+  type Execution,
   isLost,
   pause,
   pauseAfter,

@@ -56,7 +56,7 @@ export type Branch<Input, Results, Result = unknown> =
   | SagaStep<Input, Results, Result>
   | NestedOptions
 
-/** The steps of another saga become steps of this one, named `outer:inner`. (docs/decisions/0034) */
+/** The steps of another saga become steps of this one, named `outer:inner`. See docs/internals/design/transactions.md. */
 export interface NestedOptions {
   readonly saga: SagaPlan
   readonly input?: (input: unknown, context: { readonly results: unknown }) => unknown
@@ -176,13 +176,13 @@ function stepsOf(plan: Draft, name: string, options: object): readonly PlannedSt
   requireName(`name of a step of saga "${plan.name}"`, name)
   const subject = `step "${name}" of saga "${plan.name}"`
   if (plan.steps.some((step) => step.name.split(':')[0] === name))
-    refuseOrder(`${subject} is there twice`)
+    refuseOrder(`${subject} is defined twice`)
   const isNested = (options as Partial<NestedOptions> | undefined)?.saga !== undefined
   const added = isNested
     ? nested(plan, name, options as NestedOptions)
     : [planned(plan, name, options as Step)]
   if (plan.steps.length + added.length > stepsMax)
-    refuseOrder(`${subject} is one too many; at most ${stepsMax}`)
+    refuseOrder(`${subject} exceeds the limit; expected at most ${stepsMax} steps`)
   return added
 }
 
@@ -288,7 +288,9 @@ function kindOf(
 ): StepKind {
   const decider = before.find(({ kind }) => kind === 'pivot')
   if (decider !== undefined && pivot) {
-    refuseOrder(`${subject} is a second pivot; "${decider.name}" has decided already`)
+    refuseOrder(
+      `${subject} is a second pivot; expected only one, and "${decider.name}" is the first`,
+    )
   }
   if (decider === undefined && !pivot) return 'compensatable'
   if (undoable) {

@@ -29,10 +29,11 @@ import type {
 } from './contract.ts'
 import type { SagaDefinition } from './definition.ts'
 import { definitions, isClaimable } from './definitions.ts'
-import { block, type Execution, execute, type SagaOwnership } from './executor.ts'
+import { block, execute } from './executor.ts'
 import { inputLengthMax, joined, sagaInputs, validated } from './inputs.ts'
 import { operator } from './operator.ts'
-import type { SagaEnd, SagaState } from './state.ts'
+import type { SagaEnd, SagaOwnership, SagaState } from './state.ts'
+import type { Execution } from './step-call.ts'
 import { begin, begun } from './transitions.ts'
 import { idOf, keyOf, outcomeOfEnd, prefixOf, sagaPrefix, sagaSnapshots, viewOf } from './view.ts'
 

@@ -5,15 +5,19 @@
  */
 
 import type { Observer } from '../../observability/observer.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
-import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { CheckedInput } from '../steps/checked-input.ts'
 import { runBranches } from './branches.ts'
 import type { SagaPlan } from './definition.ts'
-import type { SagaInputs } from './inputs.ts'
-import type { Parked, SagaEnd, SagaState } from './state.ts'
-import { after, isLost, pause, pauseAfter, performStep, tellEnding, timedOut } from './step-call.ts'
+import type { Parked, SagaEnd, SagaOwnership, SagaRequest, SagaState } from './state.ts'
+import {
+  after,
+  type Execution,
+  isLost,
+  pause,
+  pauseAfter,
+  performStep,
+  tellEnding,
+  timedOut,
+} from './step-call.ts'
 import {
   begun,
   cancelled,
@@ -25,37 +29,10 @@ import {
   unparked,
 } from './transitions.ts'
 
-export type SagaOwnership = Ownership<SagaState, SagaEnd>
-
-export interface Execution {
-  readonly runtime: Runtime
-  readonly observer: Observer
-  readonly deadlines: Deadlines
-  readonly inputs: SagaInputs
-  readonly plan: SagaPlan
-  /** The saga's own id, without its name. */
-  readonly id: string
-  /** The inputs of nested sagas that were validated in this execution. They are stored with the next write. */
-  readonly nested: Map<string, CheckedInput>
-  /** Longer pauses give the instance back until it is due. */
-  readonly pauseHereMs: number
-  /** Should the instance be handed over at the next step? */
-  isDraining(): boolean
-  /** It waits for an operator. */
-  readonly parked: (saga: string, id: string, step: string) => void
-}
-
 /** How the execution here came to an end; the saga itself may go on. */
 export type Stop =
   | { readonly kind: 'ended'; readonly end: SagaEnd }
   | { readonly kind: 'later' | 'parked' | 'handed-over' }
-
-/** What an outsider may ask; see `transitions.ts` for what each does. */
-export type SagaRequest =
-  | { readonly kind: 'cancel'; readonly reason: string }
-  | { readonly kind: 'roll-back'; readonly reason: string }
-  | { readonly kind: 'retry' }
-  | { readonly kind: 'skip'; readonly step: string }
 
 const none: readonly string[] = []
 

@@ -38,7 +38,9 @@ export function sagaInputs(runtime: Runtime, records: RecordStore, retainMs: num
       if (isNew === undefined) {
         const known = await records.get(space, key)
         if (known !== undefined && !isSameInput(JSON.parse(known.value), JSON.parse(text))) {
-          throw new KeyReusedError(`"${key}" came before with other input`, { details: { key } })
+          throw new KeyReusedError(`"${key}" was already used with different input`, {
+            details: { key },
+          })
         }
       }
       return { inputLength: text.length }
@@ -47,7 +49,9 @@ export function sagaInputs(runtime: Runtime, records: RecordStore, retainMs: num
       if (state.inputLength === undefined) return state.input
       const stored = await persist(runtime, () => records.get(space, key))
       if (stored !== undefined) return JSON.parse(stored.value)
-      throw new CorruptDataError(`the input of "${key}" is gone; the saga cannot go on`)
+      throw new CorruptDataError(
+        `the input of "${key}" is missing from the store; the saga cannot continue`,
+      )
     },
     async forget(key) {
       for (;;) {
@@ -86,7 +90,7 @@ export async function validated(
   }
 }
 
-/** @throws {KeyReusedError} it was begun with other input. */
+/** @throws {KeyReusedError} it was already started with different input. */
 export async function joined(
   inputs: SagaInputs,
   name: string,
@@ -102,7 +106,10 @@ export async function joined(
   // Large ones were compared when this one was to be kept.
   if (isApart && wasApart) return
   if (!isApart && !wasApart && isSameInput(state.input, given.input)) return
-  throw new KeyReusedError(`saga "${name}" with id "${id}" was begun with other input`, {
-    details: { saga: name, id },
-  })
+  throw new KeyReusedError(
+    `saga "${name}" with id "${id}" was already started with different input`,
+    {
+      details: { saga: name, id },
+    },
+  )
 }

@@ -6,8 +6,9 @@
 import { requireText } from '../../ports/arguments.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { OperatorAnswer, SagaEngine } from './contract.ts'
-import { type Execution, type SagaRequest, tellEnded } from './executor.ts'
-import { type Parked, parkedOf, type SagaEnd, type SagaState } from './state.ts'
+import { tellEnded } from './executor.ts'
+import { type Parked, parkedOf, type SagaEnd, type SagaRequest, type SagaState } from './state.ts'
+import type { Execution } from './step-call.ts'
 import { isParkedAtPivot } from './transitions.ts'
 import { keyOf } from './view.ts'
 

@@ -39,11 +39,11 @@ import { durableViewOf, endOf, keyOf } from './view.ts'
 /** `Input` is what `run` takes, `Seen` is what the steps get, and `Chosen` is the type of the option `codec`. */
 export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
   extends Durable<Input, End<Results>> {
-  /** For operators: lets a saga that is parked try again. `false`: it is not parked. */
+  /** For operators: retries the step at which the transaction is parked. Returns `false` if it is not parked. */
   retry(id: string): Promise<boolean>
   /**
-   * For operators: lets a saga that is parked go on as if its step were settled, since you have put that right. `false`:
-   * it is not parked, or at another `step` than the one you name.
+   * For operators: continues as if the parked step had succeeded, after you have done its work by hand. Returns `false` if
+   * it is not parked, or is parked at another `step` than the one you name.
    */
   skip(id: string, step?: string): Promise<boolean>
   /**
@@ -51,9 +51,12 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
    * `false`: it is not parked there.
    */
   rollBack(id: string, reason: string): Promise<boolean>
-  /** For operators: ends a saga that is parked as it is, as `mixed`. `false`: it is not parked. */
+  /** For operators: ends a parked transaction as `mixed`, without further calls. Returns `false` if it is not parked. */
   force(id: string, reason: string): Promise<boolean>
-  /** Adds a step at the end. @throws {InvalidArgumentError} the saga is complete, or it cannot come here. */
+  /**
+   * Appends a step; at most 50.
+   * @throws {InvalidArgumentError} the saga is already in use, or the step is not allowed at this position.
+   */
   step<Name extends string, Result>(
     name: Name,
     step: SagaStep<Seen, Results, Result, StoredResult<Result, Chosen>> & IfConcrete<Result>,
@@ -69,8 +72,8 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
     step: NestedSaga<Seen, Results, Inner, Result>,
   ): Saga<Input, With<Results, Name, Result>, Seen, Chosen>
   /**
-   * Adds branches that run at the same time, each a step or a nested saga, without a pivot. What follows waits for all
-   * of them. If one fails, calls in flight end first; then all are undone, one after the other.
+   * Appends 2 or more branches that run concurrently, each a step or a nested saga, without a pivot. The next step waits
+   * for all of them. If one fails, calls in flight finish first, and then the steps are compensated one at a time.
    */
   parallel<Branches extends Readonly<Record<string, Branch<Seen, Results>>>>(
     branches: Branches,
@@ -85,7 +88,10 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
 export interface NestedSaga<Input, Results, Inner, Result> {
   /** What `saga()` returns, without a `timeoutMs`. If its steps change, raise the `version` of the outer saga, too. */
   readonly saga: Durable<Inner, End<Result>>
-  /** Called for each of its calls, so it must be pure. Default: the input of the outer saga. */
+  /**
+   * Derives the nested saga's input. It runs before every call of a nested step, so it must be pure.
+   * @defaultValue the input of the outer saga
+   */
   readonly input?: (input: Input, context: { readonly results: Results }) => NoInfer<Inner>
 }
 
@@ -102,8 +108,17 @@ type ResultOf<Step, Chosen> = Step extends { readonly saga: Durable<never, End<i
 type None = Record<never, never>
 
 /**
- * Defines a saga. It is complete at `node.start()` or its first run: a later `step` is an error, and so is a second
- * definition of this name and version. Versions stand side by side, and new instances begin on the highest.
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ *
+ * Add all steps before `node.start()` or the first run. Several versions can be defined together, and new runs use the
+ * highest.
+ *
+ * @example
+ * const placeOrder = saga<typeof order>(node, 'place-order', { version: 1 })
+ *   .step('stock', { run: (order, { id }) => reserve(order, id), compensate: (order, { id }) => release(order, id) })
+ *   .step('payment', { run: (order, { id }) => charge(order, id), pivot: true })
+ * const end = await placeOrder.run(order, { id: order.id })
  */
 export function saga<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
   node: HoldfastNode,
@@ -113,17 +128,28 @@ export function saga<Given extends Schema<unknown>, Chosen extends Codec | undef
     readonly codec?: Chosen
   },
 ): Saga<SchemaInput<Given>, None, SchemaOutput<Given>, Chosen>
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string,
   options: RetainedOptions<Input> & { readonly codec: Codec },
 ): Saga<Input, None, Input, Codec>
-/** Without a schema or a codec, the steps get the input as JSON. */
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options: RetainedOptions<Input> & { readonly input?: never },
 ): Saga<Input, None, AsJson<Input>>
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string,
@@ -138,7 +164,7 @@ export function saga(node: HoldfastNode, name: string, options: RetainedOptions<
     if (defined.isComplete() || isNested) {
       const since = isNested ? 'another saga has nested it' : "the node's start or its first run"
       throw new InvalidArgumentError(
-        `saga "${name}" is complete since ${since}; define ${what} before`,
+        `cannot add ${what} to saga "${name}" after ${since}; add all steps first`,
       )
     }
     current = next()
@@ -181,7 +207,7 @@ function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definiti
       const { id } = await made.begin(input, runOptions)
       return made.wait(id, runOptions).catch((cause: unknown) => {
         if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
-        const message = `saga "${name}" with id "${id}" has begun and goes on; wait(id) tells its end`
+        const message = `saga "${name}" with id "${id}" has started and continues in the background; call wait(id) for its result`
         throw new OutcomeUnknownError(message, { cause, details: { name, id } })
       })
     },
@@ -237,7 +263,9 @@ function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definiti
 /** @throws {LimitExceededError} */
 function accepted(name: string, id: string, answer: OperatorAnswer): boolean {
   if (answer !== 'full') return answer === 'asked' || answer === 'done'
-  throw new LimitExceededError(`too many requests wait for saga "${name}" with id "${id}"`)
+  throw new LimitExceededError(
+    `too many operator requests are pending for saga "${name}" with id "${id}"`,
+  )
 }
 
 /** @throws {InvalidArgumentError} */

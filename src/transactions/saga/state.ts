@@ -2,7 +2,9 @@
  * What is known about one saga, as it is stored: which way it goes, how far each step is, and what is in
  * doubt. It is also the history that people see, so each step keeps its times and its last error.
  */
+
 import { describeError, errorFields, errorMessage } from '../../errors/describe-error.ts'
+import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 
 export interface SagaState {
@@ -113,6 +115,15 @@ export type StoredOutcome =
   | { readonly status: 'cancelled'; readonly reason: string }
   /** Ended by an operator; what is undone or missing is his to know. */
   | { readonly status: 'forced'; readonly reason: string }
+
+export type SagaOwnership = Ownership<SagaState, SagaEnd>
+
+/** What an outsider may ask; see `transitions.ts` for what each does. */
+export type SagaRequest =
+  | { readonly kind: 'cancel'; readonly reason: string }
+  | { readonly kind: 'roll-back'; readonly reason: string }
+  | { readonly kind: 'retry' }
+  | { readonly kind: 'skip'; readonly step: string }
 
 const messageMax = 500
 const stackMax = 2_000

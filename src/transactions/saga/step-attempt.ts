@@ -15,8 +15,7 @@ import {
 import type { StoredValues } from '../../ports/values/stored-values.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { SagaOwnership } from './executor.ts'
-import { type SagaState, stepError } from './state.ts'
+import { type SagaOwnership, type SagaState, stepError } from './state.ts'
 import type { Ending } from './transitions.ts'
 
 const resultLengthMax = 16_384

@@ -4,15 +4,22 @@
  */
 
 import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
-import type { Span } from '../../observability/observer.ts'
+import type { Observer, Span } from '../../observability/observer.ts'
 import { parseWith } from '../../ports/schema.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
-import { checkedOutput, checkInput } from '../steps/checked-input.ts'
+import { type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { type CheckedInput, checkedOutput, checkInput } from '../steps/checked-input.ts'
 import { CallContext } from '../steps/step-context.ts'
-import type { PlannedStep } from './definition.ts'
-import type { Execution, SagaOwnership, SagaRequest } from './executor.ts'
-import { results, type SagaState, stepErrorFields } from './state.ts'
+import type { PlannedStep, SagaPlan } from './definition.ts'
+import type { SagaInputs } from './inputs.ts'
+import {
+  results,
+  type SagaOwnership,
+  type SagaRequest,
+  type SagaState,
+  stepErrorFields,
+} from './state.ts'
 import { type AttemptEnding, type AttemptLimit, attempt, withinRecord } from './step-attempt.ts'
 import {
   cancelled,
@@ -24,6 +31,24 @@ import {
   runEnded,
   undoEnded,
 } from './transitions.ts'
+
+export interface Execution {
+  readonly runtime: Runtime
+  readonly observer: Observer
+  readonly deadlines: Deadlines
+  readonly inputs: SagaInputs
+  readonly plan: SagaPlan
+  /** The saga's own id, without its name. */
+  readonly id: string
+  /** The inputs of nested sagas that were validated in this execution. They are stored with the next write. */
+  readonly nested: Map<string, CheckedInput>
+  /** Longer pauses give the instance back until it is due. */
+  readonly pauseHereMs: number
+  /** Should the instance be handed over at the next step? */
+  isDraining(): boolean
+  /** It waits for an operator. */
+  readonly parked: (saga: string, id: string, step: string) => void
+}
 
 /** What a call needs of the ownership. Each parallel branch has its own. */
 export type CallOwner = Pick<SagaOwnership, 'epoch' | 'requests' | 'stopped' | 'heed'>

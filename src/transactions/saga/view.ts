@@ -8,12 +8,12 @@ import type { DecisionRunner } from '../../primitives/decision/decision-runner.t
 import { parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import type { SagaOutcome, SagaView } from './contract.ts'
 import { type Definitions, resultReader } from './definitions.ts'
-import type { SagaOwnership } from './executor.ts'
 import {
   parkedOf,
   type ResultReader,
   results,
   type SagaEnd,
+  type SagaOwnership,
   type SagaState,
   type TurnCause,
 } from './state.ts'

@@ -29,28 +29,34 @@ export interface SagaStep<Input, Results, Result, Stored = Result> {
    */
   readonly run: (input: Input, context: StepContext<Results>) => Answer<Result>
   /**
-   * Undoes the step. Absent: there is nothing to undo. It may be called for a step that ran only in part, never ran, or
-   * runs later: then the late original must be refused, as `participant` does. It is retried until it succeeds. A refusal
-   * is a failure, and parks the saga.
+   * Undoes the step. Omit it if there is nothing to undo. It can be called for a step that ran in part, never ran or is
+   * still running, so the late `run` must be rejected, as `participant` does. Errors are retried up to `retry.parkAfter`
+   * times. A refusal parks the saga.
    */
   readonly compensate?: (input: Input, context: CompensateContext<Results, Stored>) => unknown
   /**
-   * The point of no return: once this step is done, or may be, the saga only goes forward. Only a refusal rolls it back.
-   * At most one step, without `compensate`.
+   * Marks the point of no return: once this step has or may have taken effect, the saga only goes forward. Only a refusal
+   * rolls it back. A saga has at most one pivot, without `compensate`.
+   * @defaultValue false
    */
   readonly pivot?: boolean
   /**
-   * For a pivot: a refusal also proves that no earlier attempt took effect or ever will, as with `participant` or a payment
-   * API with idempotency keys. Default `false`: a refusal after a failed attempt or a crash parks the saga.
+   * For a pivot: declares that a refusal also proves that no earlier attempt took effect or ever will, as with
+   * `participant`. Otherwise a refusal after a failed attempt or a crash parks the saga.
+   * @defaultValue false
    */
   readonly refusalIsFinal?: boolean
-  /** Time limit of one attempt; then its outcome is unknown. 1 to 86_400_000. Default 30_000. */
+  /**
+   * Time limit of one attempt of `run` or `compensate`. After it the outcome is unknown. 1 to 86_400_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
   /**
-   * Failed attempts before the saga rolls back or, from the pivot on, is parked. 1 to 1_000. Default 5, and 30 from the
-   * pivot on.
+   * Failed attempts before the saga rolls back or, from the pivot on, is parked. 1 to 1_000.
+   * @defaultValue 5, and 30 from the pivot on
    */
   readonly attemptsMax?: number
+  /** The backoff between attempts. */
   readonly retry?: StepRetry
 }
 
@@ -58,20 +64,29 @@ export interface SagaStep<Input, Results, Result, Stored = Result> {
 export interface StepRetry {
   /** The same as `attemptsMax` of the step, which wins. */
   readonly attemptsMax?: number
-  /** Failures of a compensation, or of a step from the pivot on, before the saga is parked. 1 to 100_000. Default 30. */
+  /**
+   * Failures of a compensation, or of a step from the pivot on, before the saga is parked. 1 to 100_000.
+   * @defaultValue 30
+   */
   readonly parkAfter?: number
-  /** First pause. 1 to 3_600_000. Default 100. */
+  /**
+   * Upper bound of the first delay. It doubles after each failure. 1 to 3_600_000.
+   * @defaultValue 100
+   */
   readonly baseMs?: number
-  /** Longest pause. Default 30_000. */
+  /**
+   * Upper bound of every delay. `baseMs` to 86_400_000.
+   * @defaultValue 30_000
+   */
   readonly capMs?: number
 }
 
 export interface StepContext<Results> extends Required<Waiting> {
   /** The same for every attempt of this step, and for its compensation: use it as the idempotency key. */
   readonly id: string
-  /** 1 at first. */
+  /** The number of this attempt, from 1. */
   readonly attempt: number
-  /** Of the steps before. Each call gets a copy. */
+  /** The results of earlier steps, by name. Each call gets a copy. */
   readonly results: Results
 }
 

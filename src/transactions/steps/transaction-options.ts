@@ -11,31 +11,42 @@ import type { Codec } from '../../ports/values/codec.ts'
 
 export interface TransactionOptions<Input> {
   /**
-   * 1 to 1_000_000. Raise it when steps are added, removed or reordered: an instance ends on the version that it
-   * began with, so keep the old definition until none is left.
+   * The version of the definition, 1 to 1_000_000. Raise it when you add, remove or reorder steps. A transaction finishes
+   * on the version that it began with, so keep the old definition until none is left.
    */
   readonly version: number
   /** Validates the input once, at the beginning, in the form in which it is stored. Steps get its output. */
   readonly input?: Schema<Input>
   /**
-   * Rolls back if the pivot has not begun this long after the start, by the wall clocks of the machines
-   * involved; a step that runs then is cut short. 1 to one year. Default: never.
+   * Time limit from the start to the pivot of a saga, or to the commit decision. After it the running step is aborted and
+   * the transaction rolls back. Measured by wall clocks. 1 to one year.
+   * @defaultValue no limit
    */
   readonly timeoutMs?: number
-  /** How many run at a time in this process. 1 to 1_000. Default 16. */
+  /**
+   * How many transactions of this name run at a time in this process. 1 to 1_000.
+   * @defaultValue 16
+   */
   readonly concurrency?: number
   /**
-   * How long after a crash another process takes over. 100 to 3_600_000. Default 10_000. Shorter: faster
-   * takeover, more renewals, and more takeovers of processes that were only slow.
+   * How long after the last heartbeat another process takes over. A lower value recovers sooner, but costs more heartbeats
+   * and also takes over from processes that were only slow. 100 to 3_600_000.
+   * @defaultValue 10_000
    */
   readonly ttlMs?: number
 }
 
-/** Of sagas and TCC. The recovery of a two-phase commit needs its decisions for the whole default. */
+/** The options of sagas and TCC. Two-phase commit has no `retainMs`, because its recovery reads old decisions. */
 export interface RetainedOptions<Input> extends TransactionOptions<Input> {
-  /** How long an ended one is remembered. After that its id begins a new one. 1_000 to 7 days, the default. */
+  /**
+   * How long an ended transaction is kept. After that, its id starts a new one. 1_000 to 7 days.
+   * @defaultValue 604_800_000
+   */
   readonly retainMs?: number
-  /** `lossless` from `holdfast/codecs` keeps a `Date`, `Map` or `bigint` in input and results. Default: JSON. */
+  /**
+   * `lossless` from `holdfast/codecs` preserves `Date`, `Map` and `bigint` in the input and results.
+   * @defaultValue JSON
+   */
   readonly codec?: Codec
 }
 

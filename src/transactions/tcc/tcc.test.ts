@@ -159,14 +159,14 @@ it(
     expect(() => saga(node, 'order', { version: 2 })).toThrow(
       '"order" is defined already, with another way',
     )
-    expect(() => made.step('a', {} as never)).toThrow('is there twice')
+    expect(() => made.step('a', {} as never)).toThrow('is defined twice')
     await expect(made.run(1n, { id: 'x' })).rejects.toThrow('input of TCC "order" is not JSON')
     await expect(tcc(node, 'empty', { version: 1 }).run(1, { id: 'x' })).rejects.toThrow(
       'has no steps',
     )
     expect(await findTransactions(node, 'x')).toEqual([])
     await made.run(1)
-    expect(() => made.step('c', {} as never)).toThrow('is complete')
+    expect(() => made.step('c', {} as never)).toThrow('add all steps first')
   }),
 )
 

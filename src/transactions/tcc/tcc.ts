@@ -15,8 +15,8 @@ import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
 import { requireRetention } from '../../primitives/decision/decision.ts'
 import { coordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
-import { type CommitProtocol, callMsDefault, type Participants } from '../coordinator/protocol.ts'
-import type { Round } from '../coordinator/round.ts'
+import type { CommitProtocol, Participants } from '../coordinator/protocol.ts'
+import { callMsDefault, type Round } from '../coordinator/round.ts'
 import type { Answer, StepContext, StoredResult, With } from '../steps/step.ts'
 import { type RetainedOptions, retainedOptionNames } from '../steps/transaction-options.ts'
 
@@ -38,18 +38,27 @@ export interface Tcc<Input, Results, Seen = Input, Chosen = undefined>
 
 /** All three calls get the same `id`: give it to `participant` on the other side. */
 export interface TccStep<Input, Results, Result, Parallel extends boolean = boolean> {
-  /** Reserves. It is called at most once: a refusal, an error or silence rolls the transaction back. */
+  /** Makes the reservation. It is called at most once: a refusal, an error or a timeout rolls the transaction back. */
   readonly try: (
     input: Input,
     context: StepContext<Parallel extends true ? unknown : Results>,
   ) => Answer<Result>
-  /** Uses the reservation, and may not refuse. It is repeated until it succeeds, and parked after 30 failures. */
+  /** Makes the reservation final. Errors and refusals are retried, and 30 failures park the transaction. */
   readonly confirm: (input: Input, context: StepContext<Results>) => unknown
-  /** Frees the reservation; repeated like `confirm`. It may come without its try or before it, and without `results`. */
+  /**
+   * Releases the reservation, and is retried like `confirm`. It can arrive before its `try` or without one, and `results`
+   * can be incomplete.
+   */
   readonly cancel: (input: Input, context: StepContext<Partial<Results>>) => unknown
-  /** `true`: the try begins at once, without the results of the steps before. Default `false`. */
+  /**
+   * Starts the `try` at once, without the results of earlier steps.
+   * @defaultValue false
+   */
   readonly parallel?: Parallel
-  /** How long one call may take. 1 to 86_400_000. Default 30_000. */
+  /**
+   * Time limit of one call. 1 to 86_400_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
 }
 
@@ -63,7 +72,21 @@ const names = {
   ),
 }
 
-/** Defines a TCC transaction. It is complete at `node.start()` or its first run; versions stand side by side. */
+/**
+ * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
+ * are cancelled. If the process crashes, another one finishes. `confirm` and `cancel` must be idempotent.
+ *
+ * Add all steps before `node.start()` or the first run. Several versions can be defined together, and new runs use the
+ * highest.
+ *
+ * @example
+ * const book = tcc<typeof order>(node, 'book', { version: 1 }).step('stock', {
+ *   try: (order, { id }) => reserve(order, id),
+ *   confirm: (order) => ship(order),
+ *   cancel: (order, { id }) => release(order, id),
+ * })
+ * const end = await book.run(order, { id: order.id })
+ */
 export function tcc<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
   node: HoldfastNode,
   name: string,
@@ -72,17 +95,28 @@ export function tcc<Given extends Schema<unknown>, Chosen extends Codec | undefi
     readonly codec?: Chosen
   },
 ): Tcc<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>, Chosen>
+/**
+ * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
+ * are cancelled. If the process crashes, another one finishes. `confirm` and `cancel` must be idempotent.
+ */
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string,
   options: RetainedOptions<Input> & { readonly codec: Codec },
 ): Tcc<Input, Record<never, never>, Input, Codec>
-/** Without a schema or a codec, the steps get the input as JSON. */
+/**
+ * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
+ * are cancelled. If the process crashes, another one finishes. `confirm` and `cancel` must be idempotent.
+ */
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options: RetainedOptions<Input> & { readonly input?: never },
 ): Tcc<Input, Record<never, never>, AsJson<Input>>
+/**
+ * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
+ * are cancelled. If the process crashes, another one finishes. `confirm` and `cancel` must be idempotent.
+ */
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string,

@@ -22,7 +22,7 @@ import { Resources, type Step, stepNames } from '../two-phase-commit/resources.t
 import type { Atomic } from '../two-phase-commit/two-phase-commit.ts'
 
 export interface ThreePhaseOptions<Input> extends TransactionOptions<Input> {
-  /** Your word that a database which is silent for five seconds is dead for all. Without it the protocol is wrong. */
+  /** Acknowledges the protocol's assumption: a database that does not respond for five seconds is down for every process. */
   readonly network: 'never-splits'
 }
 
@@ -34,7 +34,28 @@ const names = {
   step: stepNames,
 }
 
-/** Defines a three-phase commit, with the steps of `twoPhaseCommit`. Every database must be able to prepare. */
+/**
+ * Defines a three-phase commit (experimental), with the steps of `twoPhaseCommit`. It releases locks without the
+ * coordinator, but during a network partition one database can commit while another rolls back.
+ *
+ * Add all steps before `node.start()` or the first run. Several versions can be defined together, and new runs use the
+ * highest.
+ *
+ * @example
+ * import { postgres } from 'holdfast/drivers/postgres'
+ *
+ * declare const otherPool: typeof pool
+ * const transfer = threePhaseCommit<number>(node, 'transfer', { version: 1, network: 'never-splits' })
+ *   .step('debit', {
+ *     database: postgres(pool),
+ *     run: async (cents, { tx }) => void (await tx.query('UPDATE till SET cents = cents - $1', [cents])),
+ *   })
+ *   .step('credit', {
+ *     database: postgres(otherPool),
+ *     run: async (cents, { tx }) => void (await tx.query('UPDATE safe SET cents = cents + $1', [cents])),
+ *   })
+ * const end = await transfer.run(30, { id: 'transfer-42' })
+ */
 export function threePhaseCommit<Given extends Schema<unknown>>(
   node: HoldfastNode,
   name: string,
@@ -42,12 +63,19 @@ export function threePhaseCommit<Given extends Schema<unknown>>(
     readonly input: Given & IfConcrete<SchemaOutput<Given>>
   },
 ): Atomic<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>>
-/** Without a schema, the steps get the input as JSON. */
+/**
+ * Defines a three-phase commit (experimental), with the steps of `twoPhaseCommit`. It releases locks without the
+ * coordinator, but during a network partition one database can commit while another rolls back.
+ */
 export function threePhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options: ThreePhaseOptions<Input> & { readonly input?: never },
 ): Atomic<Input, Record<never, never>, AsJson<Input>>
+/**
+ * Defines a three-phase commit (experimental), with the steps of `twoPhaseCommit`. It releases locks without the
+ * coordinator, but during a network partition one database can commit while another rolls back.
+ */
 export function threePhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string,
@@ -96,7 +124,7 @@ async function agree(
     }
   }
   if (failures.length === resources.preparing.length) {
-    throw new OutcomeUnknownError(`no database answers: ${errorText(failures[0])}`, {
+    throw new OutcomeUnknownError(`no database responded: ${errorText(failures[0])}`, {
       cause: failures[0],
     })
   }

@@ -21,13 +21,16 @@ import {
 } from './scheduler.ts'
 
 export interface MvccOptions {
-  /** `snapshot` has fewer conflicts and allows write skew. Default `serializable`. */
+  /**
+   * `snapshot` has fewer conflicts, and allows write skew.
+   * @defaultValue 'serializable'
+   */
   readonly isolation?: 'serializable' | 'snapshot'
 }
 
 const names = optionNames<MvccOptions>({ isolation: true }, { isolationLevel: 'isolation' })
 
-/** Readers and writers never wait for each other. */
+/** Multi-version concurrency control for `transactionalStore`: readers and writers never wait for each other. */
 export function mvcc(options: MvccOptions = {}): ConcurrencyControl {
   requireOptions('options of mvcc()', options)
   const { isolation = 'serializable' } = options

@@ -13,7 +13,7 @@ import {
   type Table,
 } from './scheduler.ts'
 
-/** Serializable. Best where conflicts are rare. */
+/** Optimistic concurrency control for `transactionalStore`: serializable, and best where conflicts are rare. */
 export function optimistic(): ConcurrencyControl {
   return { control: 'optimistic', scheduler }
 }

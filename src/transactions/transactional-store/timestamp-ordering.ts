@@ -11,7 +11,10 @@ import {
   type Table,
 } from './scheduler.ts'
 
-/** Serializable. Nobody waits; long transactions lose against short ones. */
+/**
+ * Timestamp ordering for `transactionalStore`: serializable, without waits. Long transactions are restarted in favour of
+ * short ones.
+ */
 export function timestampOrdering(): ConcurrencyControl {
   return { control: 'timestamp ordering', scheduler }
 }

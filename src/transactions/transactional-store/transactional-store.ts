@@ -4,7 +4,7 @@
  * Promised: a transaction takes effect as a whole or not at all; all are strictly serializable, unless the control is
  * snapshot isolation; one that returned is as durable as the records beneath.
  * Not promised: that the work runs once, nor speed with several processes. Each has all data in memory, and reads it
- * anew after another one has written. (docs/decisions/0033)
+ * anew after another one has written. See docs/internals/design/transactions.md.
  */
 
 import {
@@ -37,9 +37,15 @@ import { type OpenStore, type StoreTransaction, storeAttempt } from './store-att
 export interface TransactionalStoreOptions {
   /** `twoPhaseLocking()`, `timestampOrdering()`, `optimistic()` or `mvcc()`. What is stored is the same for all. */
   readonly control: ConcurrencyControl
-  /** 1 to 1_000. Default 20. */
+  /**
+   * Attempts before `run` throws `busy`, the first included. 1 to 1_000.
+   * @defaultValue 20
+   */
   readonly attemptsMax?: number
-  /** For all attempts and their waits for locks. 1 to 86_400_000. Default 30_000. */
+  /**
+   * Time limit of all attempts together, including waits for locks. 1 to 86_400_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs?: number
 }
 
@@ -63,6 +69,16 @@ const runningMax = 1_000
 /** Against starvation: from this attempt on, no other attempt begins until the transaction has ended. */
 const aloneFrom = 4
 
+/**
+ * Defines a key-value store with atomic transactions over many keys (experimental). It holds all data in memory, and is
+ * meant for one process. The work is retried after a conflict, so it must change nothing outside `tx`.
+ *
+ * @example
+ * const seats = transactionalStore<string>(node, 'seats', { control: mvcc() })
+ * await seats.run(async (tx) => {
+ *   if ((await tx.get('12a')) === undefined) await tx.set('12a', 'ada')
+ * })
+ */
 export function transactionalStore<Value = unknown>(
   node: HoldfastNode,
   name: string,

@@ -5,7 +5,10 @@
 import { type Locker, lockTable } from './lock-table.ts'
 import { type ConcurrencyControl, install, type Scheduler, type Table } from './scheduler.ts'
 
-/** Serializable. Transactions wait for each other, and begin again only after a deadlock. */
+/**
+ * Strict two-phase locking for `transactionalStore`: serializable. Transactions wait for each other, and restart after a
+ * deadlock.
+ */
 export function twoPhaseLocking(): ConcurrencyControl {
   return { control: 'two-phase locking', scheduler }
 }

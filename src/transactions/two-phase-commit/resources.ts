@@ -15,7 +15,7 @@ import type {
 } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { callMsDefault } from '../coordinator/protocol.ts'
+import { callMsDefault } from '../coordinator/round.ts'
 import type { Answer, StepContext } from '../steps/step.ts'
 import type { TransactionOptions } from '../steps/transaction-options.ts'
 

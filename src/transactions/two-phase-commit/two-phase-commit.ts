@@ -36,7 +36,28 @@ export interface Atomic<Input, Results, Seen = Input>
 
 const names = { options: transactionOptionNames, step: stepNames }
 
-/** Defines a two-phase commit. It is complete at `node.start()` or its first run; versions stand side by side. */
+/**
+ * Defines a two-phase commit: one atomic transaction over several databases. If the process crashes, another one finishes,
+ * and prepared transactions keep their row locks until then.
+ *
+ * Add all steps before `node.start()` or the first run. Several versions can be defined together, and new runs use the
+ * highest.
+ *
+ * @example
+ * import { postgres } from 'holdfast/drivers/postgres'
+ *
+ * declare const otherPool: typeof pool
+ * const transfer = twoPhaseCommit<number>(node, 'transfer', { version: 1 })
+ *   .step('debit', {
+ *     database: postgres(pool),
+ *     run: async (cents, { tx }) => void (await tx.query('UPDATE till SET cents = cents - $1', [cents])),
+ *   })
+ *   .step('credit', {
+ *     database: postgres(otherPool),
+ *     run: async (cents, { tx }) => void (await tx.query('UPDATE safe SET cents = cents + $1', [cents])),
+ *   })
+ * const end = await transfer.run(30, { id: 'transfer-42' })
+ */
 export function twoPhaseCommit<Given extends Schema<unknown>>(
   node: HoldfastNode,
   name: string,
@@ -44,12 +65,19 @@ export function twoPhaseCommit<Given extends Schema<unknown>>(
     readonly input: Given & IfConcrete<SchemaOutput<Given>>
   },
 ): Atomic<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>>
-/** Without a schema, the steps get the input as JSON. */
+/**
+ * Defines a two-phase commit: one atomic transaction over several databases. If the process crashes, another one finishes,
+ * and prepared transactions keep their row locks until then.
+ */
 export function twoPhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options: TransactionOptions<Input> & { readonly input?: never },
 ): Atomic<Input, Record<never, never>, AsJson<Input>>
+/**
+ * Defines a two-phase commit: one atomic transaction over several databases. If the process crashes, another one finishes,
+ * and prepared transactions keep their row locks until then.
+ */
 export function twoPhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string,
