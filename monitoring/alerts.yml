@@ -21,7 +21,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The queue {{ $labels.queue }} has dead letters. Mend the cause, then redrive them.
+          summary: The queue {{ $labels.queue }} has dead letters. Fix the cause, then redrive them.
 
       - alert: HoldfastErrorBudgetBurning
         expr: |

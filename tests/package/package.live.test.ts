@@ -89,9 +89,11 @@ it('every export resolves and loads', () => {
   expect(status).toBe(0)
 })
 
-it('types resolve for every export (attw) and the manifest is sound (publint)', () => {
+// All exports have the same form. `types.long.test.ts` checks every one, which takes minutes.
+it('types resolve (attw) and the manifest is sound (publint)', () => {
   const bin = join(root, 'node_modules/.bin')
-  const attw = spawnSync(join(bin, 'attw'), [installed.tarball, '--format', 'ascii'], {
+  const entries = ['--entrypoints', '.', './messaging', './drivers/postgres']
+  const attw = spawnSync(join(bin, 'attw'), [installed.tarball, '--format', 'ascii', ...entries], {
     encoding: 'utf8',
   })
   expect(attw.status, `${attw.stdout}${attw.stderr}`).toBe(0)
