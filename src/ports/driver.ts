@@ -44,17 +44,6 @@ export interface DriverContext {
   records?(): Promise<RecordStore>
 }
 
-/** Where a store reports the failures of the background work that it does for one consumer. */
-export interface OutageReports {
-  failed(error: unknown, fields?: Readonly<Record<string, unknown>>): void
-  /** Cheap enough for every success. */
-  recovered(): void
-  /** Reports a call that gets no answer. */
-  watch<Result>(call: Promise<Result>): Promise<Result>
-  /** As `watch`, and reports how the call ends. */
-  track<Result>(call: Promise<Result>): Promise<Result>
-}
-
 /**
  * Implements ports on an engine. The ports that it offers are part of its type, so naming it for another port does not
  * compile.

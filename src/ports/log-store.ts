@@ -14,7 +14,7 @@
  *
  * Durations are whole milliseconds; text and errors are as in `QueueStore`.
  */
-import type { OutageReports } from './driver.ts'
+import type { OutageReports } from './data/outage-reports.ts'
 
 export interface LogStore {
   readonly capabilities: LogCapabilities

@@ -15,7 +15,7 @@
  * `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (out of range),
  * `CapabilityMissingError` (asked for what the engine refuses) or `ClosedError`, and nothing else.
  */
-import type { OutageReports } from './driver.ts'
+import type { OutageReports } from './data/outage-reports.ts'
 
 export interface QueueStore {
   readonly capabilities: QueueCapabilities

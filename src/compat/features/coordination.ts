@@ -33,6 +33,9 @@ interface LockOf01 {
   ): Promise<old.Lock | undefined>
 }
 
+/**
+ * Defines a distributed lock (mutex): each key has at most one holder across all processes.
+ */
 export const lock: typeof currentLock & LockOf01 = /* @__PURE__ */ byFirstArgument(
   currentLock,
   'timers',

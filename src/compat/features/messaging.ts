@@ -26,6 +26,9 @@ const formerQueue: QueueOf01 = (environment, name, options) => {
   return { name, ...deferred(opened, queueMethods) }
 }
 
+/**
+ * Defines a durable job queue with at-least-once delivery. It connects when it is first used.
+ */
 export const queue: typeof currentQueue & QueueOf01 = /* @__PURE__ */ byFirstArgument(
   currentQueue,
   'work',

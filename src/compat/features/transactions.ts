@@ -58,16 +58,27 @@ const formerIdempotency: IdempotencyOf01 = (runtime, records, options = {}) => {
   return deferred(opened, ['run'])
 }
 
-// In 0.1 the name came first.
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
 export const saga: typeof currentSaga & SagaOf01 = /* @__PURE__ */ byFirstArgument(
   currentSaga,
-  'substring',
+  'substring', // in 0.1 the name came first
   formerSaga,
 )
 
+/**
+ * Defines a scope of idempotency keys: a request that is retried with the same id gets the stored response of the first.
+ * The work can run again after a crash, so pass `attempt.id` on or use `attempt.keep`.
+ */
 export const idempotency: typeof currentIdempotency & IdempotencyOf01 =
   /* @__PURE__ */ byFirstArgument(currentIdempotency, 'timers', formerIdempotency)
 
+/**
+ * Makes the steps of a saga or TCC idempotent in your own database transaction. `apply`, `confirm` and `undo` each take
+ * effect once for an id, and an `apply` that arrives after its `undo` is refused.
+ */
 export const participant: typeof currentParticipant & ParticipantOf01 =
   /* @__PURE__ */ byFirstArgument(currentParticipant, 'dialect', formerParticipant)
 

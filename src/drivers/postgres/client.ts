@@ -11,41 +11,17 @@ import { ClosedError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
+import type { PostgresClient, PostgresListener } from './server/client-types.ts'
 import { postgresError } from './server/errors.ts'
 import { type PgNotifications, pgNotifications } from './server/notifications.ts'
 
-/** The part of pg's `Pool` used here. */
-export interface PgPool {
-  query(statement: PgStatement): Promise<{ rows: unknown[] }>
-  connect(): Promise<PgPoolClient>
-}
-interface PgStatement {
-  readonly text: string
-  readonly name?: string
-  readonly values?: unknown[]
-  readonly query_timeout?: number
-}
-export interface PgPoolClient {
-  query(statement: PgStatement): Promise<{ rows: unknown[] }>
-  on(event: string, listener: (...values: unknown[]) => void): unknown
-  release(destroy?: boolean): void
-}
-
-/** The part of postgres.js used here. */
-export interface PostgresJs {
-  unsafe(
-    text: string,
-    values?: never[],
-    options?: { readonly prepare?: boolean },
-  ): PromiseLike<readonly unknown[]>
-  listen(
-    channel: string,
-    hear: (text: string) => void,
-    onListen?: () => void,
-  ): PromiseLike<{ unlisten(): Promise<void> }>
-}
-
-export type PostgresClient = PgPool | PostgresJs
+export type {
+  PgPool,
+  PgPoolClient,
+  PostgresClient,
+  PostgresJs,
+  PostgresListener,
+} from './server/client-types.ts'
 
 export type PostgresValue = string | number | bigint | boolean | null | Uint8Array
 export type PostgresArgument = PostgresValue | readonly (string | number | bigint | null)[]
@@ -58,12 +34,6 @@ export interface PostgresConnectionOptions {
   readonly isPrepared?: boolean
   /** Default: background failures are not reported. */
   readonly outages?: Outages
-}
-
-export interface PostgresListener {
-  message(text: string): void
-  /** Notifications may have been missed: the connection was lost and is back. */
-  missed?(): void
 }
 
 export interface PostgresConnection {

@@ -9,63 +9,22 @@
 
 import { createHash } from 'node:crypto'
 import { ClosedError } from '../../errors.ts'
-import type { Timer, Timers } from '../../runtime/clock.ts'
+import type { Timer } from '../../runtime/clock.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
+import type { RedisClient, RedisConnectionOptions, RedisListener } from './server/client-types.ts'
 import { isMissingScript, redisError } from './server/errors.ts'
 import { type Link, openLink } from './server/link.ts'
 import { type Messages, openMessages } from './server/messages.ts'
 
-/** The part of ioredis used here. */
-export interface IoredisClient {
-  duplicate(options?: object): IoredisClient
-  connect(): Promise<void>
-  call(command: string, ...values: string[]): Promise<unknown>
-  subscribe(...channels: string[]): Promise<unknown>
-  unsubscribe(...channels: string[]): Promise<unknown>
-  on(event: string, listener: (...values: unknown[]) => void): unknown
-  disconnect(): void
-}
-
-/** The part of node-redis used here. */
-export interface NodeRedisClient {
-  readonly options?: { readonly socket?: object | undefined } | undefined
-  duplicate(options?: object): NodeRedisClient
-  connect(): Promise<unknown>
-  sendCommand(words: readonly string[]): Promise<unknown>
-  subscribe(channel: string, listener: (message: string) => void): Promise<unknown>
-  unsubscribe(channel: string): Promise<unknown>
-  on(event: string, listener: (...values: unknown[]) => void): unknown
-  destroy(): void
-}
-
-/** The part of node-redis's Sentinel client used here. */
-export interface NodeRedisSentinel extends Omit<NodeRedisClient, 'duplicate' | 'sendCommand'> {
-  duplicate(options?: object): NodeRedisSentinel
-  sendCommand(isReadonly: boolean, words: string[]): Promise<unknown>
-  getSentinelNode(): unknown
-}
-
-export type RedisClient = IoredisClient | NodeRedisClient | NodeRedisSentinel
-
-export interface RedisConnectionOptions {
-  readonly timers: Timers
-  /** A command waits this long for a connection before it is refused. Default: 2_000. */
-  readonly connectWithinMs?: number
-  /**
-   * A connection on which a command has had no answer for so long is given up. Default: 5_000. Longer
-   * than any command blocks: give blocking commands a connection of their own.
-   */
-  readonly silentMsMax?: number
-  /** Default: background failures are not reported. */
-  readonly outages?: Outages
-}
-
-export interface RedisListener {
-  message(text: string): void
-  /** Messages may have been missed: the connection was lost and is back. */
-  missed?(): void
-}
+export type {
+  IoredisClient,
+  NodeRedisClient,
+  NodeRedisSentinel,
+  RedisClient,
+  RedisConnectionOptions,
+  RedisListener,
+} from './server/client-types.ts'
 
 export interface RedisConnection {
   /** @throws {UnavailableError} it was not sent or was refused. @throws {OutcomeUnknownError} no answer came. */

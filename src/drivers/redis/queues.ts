@@ -9,6 +9,7 @@
  * Weaker than the port in one case: after a failover to a replica that missed writes, messages that were
  * stored can be missing, and settled ones can come again.
  */
+
 import type {
   Published,
   QueueCapabilities,
@@ -26,6 +27,7 @@ import {
 } from '../shared/queue-arguments.ts'
 import { turnBatch } from '../shared/turn-batch.ts'
 import { type RedisClient, redisConnection } from './client.ts'
+import type { AskQueue } from './queue/ask.ts'
 import { redisConsumer } from './queue/consumer.ts'
 import { redisQueueInspection } from './queue/inspection.ts'
 import { encodeMessage } from './queue/message.ts'
@@ -42,14 +44,6 @@ export interface RedisQueuesOptions {
   /** Begins the name of every key. */
   readonly namespace: string
 }
-
-/** Sends a script with the keys of one queue. `own` is the last key, of one consumer. */
-export type AskQueue = (
-  queue: string,
-  script: string,
-  values: readonly (string | number)[],
-  own?: string,
-) => Promise<unknown>
 
 const capabilities: QueueCapabilities = {
   delay: 'native',

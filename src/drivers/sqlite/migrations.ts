@@ -55,7 +55,7 @@ export async function openFile(runtime: Runtime, path: string): Promise<SqlFile>
     if (!(isBusy ? await isBeingUpgraded(runtime, path) : isOld(error))) throw error
   }
   try {
-    await (await upgradeCode()).upgradeFile(runtime, path)
+    await (await upgradeCode()).upgradeFile(runtime, path, migrations)
   } catch (failure) {
     // Another process may have upgraded it meanwhile.
     return open().catch((error: unknown) => Promise.reject(isOld(error) ? failure : error))

@@ -1,9 +1,18 @@
 /**
  * The file behind a record or queue store. The API of 0.1 reads from it what the ports no longer show.
  */
+
+import type { DriverContext } from '../../ports/driver.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
-import type { SqliteStoresOptions } from './stores.ts'
+import type { Outages } from '../shared/connection/outages.ts'
+
+export interface SqliteStoresOptions
+  extends Pick<DriverContext, 'runtime' | 'namespace' | 'ports'> {
+  readonly path: string
+  readonly outages?: Outages
+  readonly durability: 'full' | 'relaxed'
+}
 
 export const storeFiles: WeakMap<object, SqliteStoresOptions & { readonly file: SqlFile }> =
   processWide('sqlite-store-files', () => new WeakMap())

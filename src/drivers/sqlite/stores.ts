@@ -3,9 +3,8 @@
  * never share the file.
  */
 
-import type { DriverContext, DriverStores } from '../../ports/driver.ts'
+import type { DriverStores } from '../../ports/driver.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import type { Outages } from '../shared/connection/outages.ts'
 import { sqliteCache } from './cache/cache.ts'
 import { databaseOfFile } from './database.ts'
 import { sqliteLeases } from './leases/leases.ts'
@@ -17,14 +16,7 @@ import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
 import { sqliteStoreSchema } from './schema.ts'
 import { sqliteSearch } from './search/search.ts'
-import { storeFiles } from './store-files.ts'
-
-export interface SqliteStoresOptions
-  extends Pick<DriverContext, 'runtime' | 'namespace' | 'ports'> {
-  readonly path: string
-  readonly outages?: Outages
-  readonly durability: 'full' | 'relaxed'
-}
+import { type SqliteStoresOptions, storeFiles } from './store-files.ts'
 
 export type SqlitePort =
   | 'leases'

@@ -2,6 +2,7 @@
  * LeaseStore in ZooKeeper: each attempt is an ephemeral sequential node of the session of its process, and the first ones
  * hold the name. The token is the transaction that created the node, on the base of the namespace.
  */
+
 import { LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type {
   Lease,
@@ -19,11 +20,10 @@ import {
   requireTtl,
 } from '../shared/lease-arguments.ts'
 import { leaseAttempts } from './attempts.ts'
-import type { ZookeeperClient } from './client.ts'
 import { leaseInspection } from './lease-inspection.ts'
-import { lineOf } from './line.ts'
+import { lineOf, remove } from './line.ts'
 import { encoded, rootOf } from './names.ts'
-import { SessionOverError, unless, unlessOver } from './protocol/refusals.ts'
+import { SessionOverError, unlessOver } from './protocol/refusals.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 import { isWaiting } from './waiting.ts'
 
@@ -187,6 +187,3 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     },
   }
 }
-
-export const remove = (client: ZookeeperClient, path: string): Promise<boolean> =>
-  client.change({ delete: path, version: -1 }).then(() => true, unless('no-node', false))

@@ -1,7 +1,10 @@
 /**
  * The line of a name in ZooKeeper: its children in the order in which they were created.
  */
+
 import type { Share } from '../shared/agreement/lease-order.ts'
+import type { ZookeeperClient } from './client.ts'
+import { unless } from './protocol/refusals.ts'
 
 export interface Entry {
   /** Of the node. */
@@ -20,3 +23,6 @@ export function lineOf(names: readonly string[]): readonly Entry[] {
   // The number has 32 bits and goes on below 0 after 2^31 entries: so it is the distance that counts.
   return entries.toSorted((one, other) => (one.number - other.number) | 0)
 }
+
+export const remove = (client: ZookeeperClient, path: string): Promise<boolean> =>
+  client.change({ delete: path, version: -1 }).then(() => true, unless('no-node', false))

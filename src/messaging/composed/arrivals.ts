@@ -3,7 +3,7 @@
  * there already, is the rest of a long delay still to come?
  */
 
-import type { OutageReports } from '../../ports/driver.ts'
+import type { OutageReports } from '../../ports/data/outage-reports.ts'
 import type { Delivery, QueueMessage, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'

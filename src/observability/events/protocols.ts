@@ -16,7 +16,9 @@ const raft: Section = {
   raftSnapshotInstalled: info('snapshot installed[ at {index}]'),
   raftSnapshotNotSaved: warn('snapshot not saved[: {error}]; the log grows until one is'),
   raftSnapshotNotSent: warn('snapshot not sent[ to {to}][: {error}]; sent again'),
-  raftSnapshotNotReceived: warn('snapshot not received[ from {from}][: {error}]; it comes again'),
+  raftSnapshotNotReceived: warn(
+    'snapshot not received[ from {from}][: {error}]; it will be sent again',
+  ),
 }
 
 const peers: Section = {

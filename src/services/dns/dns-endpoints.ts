@@ -25,7 +25,7 @@ const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 /**
  * Takes endpoints from DNS, for the `from` option of `discovery`. If a lookup fails, the last list stays in use.
  *
- * @param name A name with a port (`stock.internal:7000`) looks up addresses; a name without one looks up SRV records.
+ * @param name A name with a port (`stock.internal:7000`) looks up addresses; a name without a port looks up SRV records.
  * Search domains are not tried.
  * @example
  * const warehouse = discovery(node, 'warehouse', { from: dns('stock.internal:7000') })

@@ -6,7 +6,6 @@
  */
 import { scopeOf } from '../../../drivers/shared/names.ts'
 import { dueClock } from '../../../drivers/sqlite/due-clock.ts'
-import { migrations } from '../../../drivers/sqlite/migrations.ts'
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -32,7 +31,11 @@ const busyMs = 600_000
 const isOld: SqlStatement = { sql: 'SELECT 1 FROM holdfast_work_queue LIMIT 1' }
 
 /** @throws {ConfigurationError} the file is not of 0.1, or a process of 0.1 still writes to it. */
-export async function upgradeFile(runtime: Runtime, path: string): Promise<void> {
+export async function upgradeFile(
+  runtime: Runtime,
+  path: string,
+  migrations: readonly string[],
+): Promise<void> {
   const [mark = '', tables = ''] = migrations
   try {
     const old = await runtime.sql.open({ path, migrations: [mark], busyMs })

@@ -11,13 +11,7 @@ import { clientSessions } from '../../../protocols/sessions/sessions.ts'
 import type { Keyspace } from './keyspace.ts'
 import { orderedMap } from './ordered-map.ts'
 import { loadTexts } from './snapshot.ts'
-import type { MachineState } from './state-machine.ts'
-
-/** Part of the state, too: a member may be restarted half-way. */
-export interface Restoring {
-  readonly id: string
-  readonly texts: readonly string[]
-}
+import type { MachineState, Restoring } from './state.ts'
 
 /** More than a cluster gives out between a backup and its loss. */
 export const counterJump: bigint = 2n ** 40n

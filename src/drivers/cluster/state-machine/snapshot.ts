@@ -13,7 +13,7 @@ import type { Keyspace } from './keyspace.ts'
 import type { LeaseRow } from './lease-table.ts'
 import type { AdditionRow, RecordRow } from './record-table.ts'
 import type { SessionRow } from './registry-table.ts'
-import type { MachineState } from './state-machine.ts'
+import type { MachineState } from './state.ts'
 
 /** Version 0.1 wrote 1. */
 export const snapshotFormat: number = 2

@@ -8,10 +8,11 @@
  * leaders, but it never runs ahead of the one before: a lease only gets longer by a change of leader,
  * never shorter. A command with a stamp of a former leader is refused, not carried out at a wrong time.
  */
+
 import { InvalidArgumentError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
 import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
-import { type ClientSessions, clientSessions } from '../../../protocols/sessions/sessions.ts'
+import { clientSessions } from '../../../protocols/sessions/sessions.ts'
 import {
   subscribers as newSubscribers,
   type TopicSubscribers,
@@ -21,30 +22,10 @@ import { wireError } from '../connection/error-codec.ts'
 import { type Command, type CommandAnswer, decodeCommand, encodeAnswer } from './command.ts'
 import { timeIndex } from './expiry-index.ts'
 import { type Keyspace, keyspace, writeCalls } from './keyspace.ts'
-import { type OrderedMap, orderedMap } from './ordered-map.ts'
-import { type Restoring, restoreCalls } from './restore.ts'
+import { orderedMap } from './ordered-map.ts'
+import { restoreCalls } from './restore.ts'
 import { loadSnapshot, snapshotPieces, snapshotTexts } from './snapshot.ts'
-
-/** All that is replicated. */
-export interface MachineState {
-  clusterId: string
-  timeMs: number
-  /** How far the wall clocks of leaders were ahead of `timeMs`, at most. */
-  wallOffsetMs: number
-  /**
-   * The last token, incarnation or version of any namespace. It starts at the wall clock × 1,024, so it also grows from
-   * one store to the next.
-   */
-  lastNumber: bigint
-  /** The term whose leader's stamps count. */
-  clockTerm: number
-  /** Where clients reach each member that ever led. */
-  readonly doors: Map<string, string>
-  readonly sessions: ClientSessions<string>
-  readonly keyspaces: OrderedMap<Keyspace>
-  /** A backup on its way in. */
-  restoring: Restoring | undefined
-}
+import type { MachineState } from './state.ts'
 
 export interface ClusterMachine extends ReplicatedMachine {
   readonly state: Readonly<MachineState>

@@ -7,7 +7,7 @@ import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { answerWithin } from '../../shared/answer-within.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import { processHold, unref } from '../../shared/connection/process-hold.ts'
-import type { PgPool, PgPoolClient, PostgresListener } from '../client.ts'
+import type { PgPool, PgPoolClient, PostgresListener } from './client-types.ts'
 import { postgresError } from './errors.ts'
 
 export interface PgNotifications {

@@ -4,11 +4,12 @@
  * A receipt is `consumer:number`. When the queue has taken the consumer for dead, it goes on under a new
  * identity, so that nothing said under the old one can count.
  */
+
 import type { Delivery } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { InflowSource, SettledDelivery } from '../../shared/inflow/inflow.ts'
 import { type RedisClient, redisConnection } from '../client.ts'
-import type { AskQueue } from '../queues.ts'
+import type { AskQueue } from './ask.ts'
 import { decodeMessage } from './message.ts'
 import { exchangeScript, returnScript } from './scripts.ts'
 

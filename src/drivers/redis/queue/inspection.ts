@@ -1,9 +1,10 @@
 /**
  * Dead letters of queues in Redis, for operators: a look at them, and the way back.
  */
+
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import { requirePage, requireQueue, requireRedrive } from '../../shared/queue-arguments.ts'
-import type { AskQueue } from '../queues.ts'
+import type { AskQueue } from './ask.ts'
 import { decodeMessage } from './message.ts'
 import { deadLettersScript, redriveScript } from './scripts.ts'
 

@@ -13,7 +13,7 @@ import type {
   NodeRedisSentinel,
   RedisClient,
   RedisConnectionOptions,
-} from '../client.ts'
+} from './client-types.ts'
 import { redisError } from './errors.ts'
 
 export interface Link {

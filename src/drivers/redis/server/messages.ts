@@ -5,7 +5,7 @@ import type { Timer } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
-import type { RedisClient, RedisConnectionOptions, RedisListener } from '../client.ts'
+import type { RedisClient, RedisConnectionOptions, RedisListener } from './client-types.ts'
 import { redisError } from './errors.ts'
 import { type Link, openLink } from './link.ts'
 

@@ -1,0 +1,32 @@
+/**
+ * The state that the members of a cluster replicate.
+ */
+import type { ClientSessions } from '../../../protocols/sessions/sessions.ts'
+import type { Keyspace } from './keyspace.ts'
+import type { OrderedMap } from './ordered-map.ts'
+
+export interface MachineState {
+  clusterId: string
+  timeMs: number
+  /** How far the wall clocks of leaders were ahead of `timeMs`, at most. */
+  wallOffsetMs: number
+  /**
+   * The last token, incarnation or version of any namespace. It starts at the wall clock × 1,024, so it also grows from
+   * one store to the next.
+   */
+  lastNumber: bigint
+  /** The term whose leader's stamps count. */
+  clockTerm: number
+  /** Where clients reach each member that ever led. */
+  readonly doors: Map<string, string>
+  readonly sessions: ClientSessions<string>
+  readonly keyspaces: OrderedMap<Keyspace>
+  /** A backup on its way in. */
+  restoring: Restoring | undefined
+}
+
+/** Part of the state, too: a member may be restarted half-way. */
+export interface Restoring {
+  readonly id: string
+  readonly texts: readonly string[]
+}

@@ -1,0 +1,14 @@
+/**
+ * Outage reports: how the background work of a store reaches the node's events.
+ */
+
+/** Where a store reports the failures of the background work that it does for one consumer. */
+export interface OutageReports {
+  failed(error: unknown, fields?: Readonly<Record<string, unknown>>): void
+  /** Cheap enough for every success. */
+  recovered(): void
+  /** Reports a call that gets no answer. */
+  watch<Result>(call: Promise<Result>): Promise<Result>
+  /** As `watch`, and reports how the call ends. */
+  track<Result>(call: Promise<Result>): Promise<Result>
+}
