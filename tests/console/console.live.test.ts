@@ -206,7 +206,7 @@ describe('what it does', () => {
     await open.page.getByText(/not checked since \d\d:/).waitFor()
     expect(await open.page.locator('[data-invariant="money-conserved"]').count()).toBe(1)
     await signalAll(['gateway-1'], 'SIGKILL')
-    await open.page.getByText('checked all the time').waitFor()
+    await open.page.getByText('checked continuously').waitFor()
     healthy(open)
   })
 })

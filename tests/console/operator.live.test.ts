@@ -77,7 +77,7 @@ it('SG-4: the console has the same actions, and shows what came of them', async 
       if (action !== 'retry') await dialog.getByRole('button', { name: action }).click()
       await page
         .locator('dd')
-        .getByText(action === 'force' ? /by force|half done/ : 'committed')
+        .getByText(action === 'force' ? /by force|partly applied/ : 'committed')
         .waitFor()
     }
   }

@@ -115,7 +115,7 @@ function Needs(props: {
 function Must({ view }: { readonly view: ConsoleView }): JSX.Element | null {
   const found = checksOf(view)
   if (found === undefined) return null
-  const aside = found.old ? `not checked since ${clock(found.atMs)}` : 'checked all the time'
+  const aside = found.old ? `not checked since ${clock(found.atMs)}` : 'checked continuously'
   return (
     <Panel id="must" title="Must always hold" aside={aside}>
       <ul class={`must ${found.old ? 'old' : ''}`}>

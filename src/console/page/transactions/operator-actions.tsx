@@ -26,7 +26,7 @@ export function OperatorActions(props: {
   }
   const force = {
     title: `End ${id} by force?`,
-    say: 'It ends as it is, as mixed. What is half done must be fixed by hand. This cannot be taken back.',
+    say: 'It ends with the status mixed. You must repair its partial effects by hand. This cannot be undone.',
     verb: 'Force',
     word: name,
   }

@@ -72,7 +72,7 @@ const ends: Readonly<Record<string, readonly [IconName, Tone, string]>> = {
   completed: ['ok', '', 'committed'],
   compensated: ['back', '', 'rolled back'],
   cancelled: ['back', '', 'cancelled'],
-  mixed: ['bad', 'bad', 'half done'],
+  mixed: ['bad', 'bad', 'partly applied'],
   forced: ['bad', 'bad', 'ended by force'],
 }
 
