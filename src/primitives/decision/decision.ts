@@ -12,7 +12,7 @@ import { decisionSpace, persist, type WriteTerms, writeDocument } from './condit
 import type { Decided, Decision, Decisions } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 
-const centuryMs = 3_155_760_000_000
+export const centuryMs = 3_155_760_000_000
 export const retainMsDefault = 604_800_000
 const requestsMax = 32
 /** Rivals for one write each make progress, so losing this often in a row means a broken store. */

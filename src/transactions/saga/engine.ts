@@ -158,7 +158,7 @@ export function sagaEngine(
       },
     )
     if (opened.status === 'found') {
-      await joined(inputs, name, id, kept, opened.decision)
+      await joined(inputs, plan, id, kept, opened.decision)
       return id
     }
     observer.event('sagaBegun', { saga: name, id, version: plan.version })

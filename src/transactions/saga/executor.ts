@@ -128,7 +128,7 @@ async function conclude(
       const { outcome: end, won } = await own.resolve(mine, state)
       if (!won) return { kind: 'ended', end }
     }
-    await inputs.forget(own.key)
+    await inputs.forget(own.key, plan.retainMs)
   }
   const { outcome: end, won } = await own.settle(mine, state)
   if (!won) return { kind: 'ended', end }

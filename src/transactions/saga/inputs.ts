@@ -7,6 +7,7 @@ import { CorruptDataError, KeyReusedError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { persist } from '../../primitives/decision/conditional-write.ts'
+import { centuryMs } from '../../primitives/decision/decision.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CheckedInput, checkInput } from '../steps/checked-input.ts'
 import type { SagaPlan } from './definition.ts'
@@ -25,23 +26,30 @@ export interface SagaInputs {
    */
   keep(key: string, text: string): Promise<Pick<SagaState, 'input' | 'inputLength'>>
   of(key: string, state: SagaState): Promise<unknown>
-  /** Lets it go as long after now as the tombstone. Safe to repeat. */
-  forget(key: string): Promise<void>
+  /** Lets it expire after the saga's `retainMs`, as the tombstone does. Safe to repeat. */
+  forget(key: string, retainMs: number | undefined): Promise<void>
 }
 
-export function sagaInputs(runtime: Runtime, records: RecordStore, retainMs: number): SagaInputs {
+export function sagaInputs(
+  runtime: Runtime,
+  records: RecordStore,
+  retainMsDefault: number,
+): SagaInputs {
   return {
     async keep(key, text) {
       if (text.length <= inlineLengthMax) return { input: JSON.parse(text) }
       const write = { space, key, expected: 'absent', value: text } as const
-      const isNew = await persist(runtime, () => records.put(write))
-      if (isNew === undefined) {
+      while ((await persist(runtime, () => records.put(write))) === undefined) {
         const known = await records.get(space, key)
-        if (known !== undefined && !isSameInput(JSON.parse(known.value), JSON.parse(text))) {
+        if (known === undefined) continue
+        if (!isSameInput(JSON.parse(known.value), JSON.parse(text))) {
           throw new KeyReusedError(`"${key}" was already used with different input`, {
             details: { key },
           })
         }
+        // It may be left from an expired saga, and about to expire too. `joined` sets the expiry again.
+        const kept = { space, key, expected: known.version, expiresInMs: centuryMs }
+        if (await persist(runtime, () => records.put(kept))) break
       }
       return { inputLength: text.length }
     },
@@ -53,7 +61,7 @@ export function sagaInputs(runtime: Runtime, records: RecordStore, retainMs: num
         `the input of "${key}" is missing from the store; the saga cannot continue`,
       )
     },
-    async forget(key) {
+    async forget(key, retainMs = retainMsDefault) {
       for (;;) {
         const stored = await records.get(space, key)
         if (stored === undefined) return
@@ -93,15 +101,15 @@ export async function validated(
 /** @throws {KeyReusedError} it was already started with different input. */
 export async function joined(
   inputs: SagaInputs,
-  name: string,
+  { name, retainMs }: SagaPlan,
   id: string,
   given: Pick<SagaState, 'input' | 'inputLength'>,
-  { key, state, status }: StoredSaga,
+  { key, state, outcome }: StoredSaga,
 ): Promise<void> {
   const isApart = given.inputLength !== undefined
   const wasApart = state?.inputLength !== undefined
   // Kept a moment ago, for a saga that does not need it.
-  if (isApart && (!wasApart || status === 'settled')) await inputs.forget(key)
+  if (isApart && (!wasApart || outcome !== undefined)) await inputs.forget(key, retainMs)
   if (state === null) return // cancelled before it was started, whatever the input
   // Large ones were compared when this one was to be kept.
   if (isApart && wasApart) return

@@ -42,6 +42,39 @@ describe('a large input', () => {
       )
     }),
   )
+
+  it(
+    'expires with its saga, so that the id can be used with another input',
+    withNode(async ({ node }) => {
+      const trip = saga<string>(node, 'trip', { version: 1, retainMs: 10_000 }).step('a', {
+        run: (input) => input[0],
+      })
+      await trip.run('x'.repeat(5_000), { id: 't1' })
+      await sleep(node.runtime.timers, 60_000)
+      expect((await trip.run('y'.repeat(5_000), { id: 't1' })).results).toEqual({ a: 'y' })
+    }),
+  )
+
+  it(
+    'stays for a new saga that takes the id just before it would expire',
+    withNode(async ({ node }) => {
+      const { timers } = node.runtime
+      let failures = 0
+      const trip = saga<string>(node, 'trip', { version: 1, retainMs: 10_000 }).step('a', {
+        run: (input) => (failures-- > 0 ? Promise.reject(new Error('not yet')) : input.length),
+        retry: { attemptsMax: 2, baseMs: 600_000, capMs: 600_000 },
+      })
+      const input = 'x'.repeat(5_000)
+      await trip.run(input, { id: 't1' })
+      await sleep(timers, 8_000)
+      await trip.run(input, { id: 't1' }) // a repeat keeps the input for longer than the saga
+      await sleep(timers, 4_000)
+      failures = 1
+      await trip.begin(input, { id: 't1' })
+      const end = await Promise.race([trip.wait('t1'), sleep(timers, 700_000)])
+      expect(end).toEqual({ status: 'committed', results: { a: 5_000 } })
+    }),
+  )
 })
 
 describe('a saga that outgrows its record', () => {
