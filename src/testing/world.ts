@@ -39,6 +39,8 @@ export interface World extends SimulatedWorld {
   node(runtime: Runtime, options?: WorldNodeOptions): HoldfastNode
   /** @deprecated Use `world.process(name, main)`. */
   node(name: string, main: (runtime: NodeRuntime) => Promise<void>, options?: NodeOptions): Process
+  /** Repeated, because `ReturnType` reads the last signature. */
+  node(runtime: Runtime, options?: WorldNodeOptions): HoldfastNode
   /**
    * The embedded store on a machine of its own, behind the network. All nodes share it unless they name other
    * drivers. The same machine gives the same store.

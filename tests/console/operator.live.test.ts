@@ -43,7 +43,7 @@ afterAll(house.close, 60_000)
 
 it('SG-4, TP-5: holdfast transactions lists, shows, retries, skips and forces', async () => {
   expect(transactions('show', 'cli-skip').stdout).toMatch(
-    /^card {2}cli-skip {2}parked\n[\s\S]*post {2}prepared {2}attempts: 30 .*Z {2}the post is closed\n$/,
+    /^card {2}cli-skip {2}parked: refused: the post is closed\n[\s\S]*post {2}prepared {2}attempts: 30 .*Z {2}the post is closed\n$/,
   )
   expect(transactions('show', 'nobody').status).toBe(1)
   expect(transactions('skip', 'parcel', 'cli-skip', '--step', 'another').status).toBe(1)

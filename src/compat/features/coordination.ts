@@ -33,10 +33,14 @@ interface LockOf01 {
   ): Promise<old.Lock | undefined>
 }
 
+type CurrentLock = typeof currentLock
+// The current signatures come first for calls, and last for `ReturnType` and `Parameters`.
+export interface LockFactory extends CurrentLock, LockOf01, CurrentLock {}
+
 /**
  * Defines a distributed lock (mutex): each key has at most one holder across all processes.
  */
-export const lock: typeof currentLock & LockOf01 = /* @__PURE__ */ byFirstArgument(
+export const lock: LockFactory = /* @__PURE__ */ byFirstArgument(
   currentLock,
   'timers',
   async (runtime: Runtime, leases: AnyLeaseStore, name: string, options: old.LockOptions) => {

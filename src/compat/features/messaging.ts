@@ -26,10 +26,14 @@ const formerQueue: QueueOf01 = (environment, name, options) => {
   return { name, ...deferred(opened, queueMethods) }
 }
 
+type CurrentQueue = typeof currentQueue
+// The current signatures come first for calls, and last for `ReturnType` and `Parameters`.
+export interface QueueFactory extends CurrentQueue, QueueOf01, CurrentQueue {}
+
 /**
  * Defines a durable job queue with at-least-once delivery. It connects when it is first used.
  */
-export const queue: typeof currentQueue & QueueOf01 = /* @__PURE__ */ byFirstArgument(
+export const queue: QueueFactory = /* @__PURE__ */ byFirstArgument(
   currentQueue,
   'work',
   formerQueue,

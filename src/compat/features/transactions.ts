@@ -58,29 +58,51 @@ const formerIdempotency: IdempotencyOf01 = (runtime, records, options = {}) => {
   return deferred(opened, ['run'])
 }
 
+type CurrentSaga = typeof currentSaga
+// The current signatures come first for calls, and last for `ReturnType` and `Parameters`.
+export interface SagaFactory extends CurrentSaga, SagaOf01, CurrentSaga {}
+
 /**
  * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
  * continues. A step can run more than once, so make it idempotent by its `id`.
  */
-export const saga: typeof currentSaga & SagaOf01 = /* @__PURE__ */ byFirstArgument(
+export const saga: SagaFactory = /* @__PURE__ */ byFirstArgument(
   currentSaga,
   'substring', // in 0.1 the name came first
   formerSaga,
 )
 
+type CurrentIdempotency = typeof currentIdempotency
+export interface IdempotencyFactory
+  extends CurrentIdempotency,
+    IdempotencyOf01,
+    CurrentIdempotency {}
+
 /**
  * Defines a scope of idempotency keys: a request that is retried with the same id gets the stored response of the first.
  * The work can run again after a crash, so pass `attempt.id` on or use `attempt.keep`.
  */
-export const idempotency: typeof currentIdempotency & IdempotencyOf01 =
-  /* @__PURE__ */ byFirstArgument(currentIdempotency, 'timers', formerIdempotency)
+export const idempotency: IdempotencyFactory = /* @__PURE__ */ byFirstArgument(
+  currentIdempotency,
+  'timers',
+  formerIdempotency,
+)
+
+type CurrentParticipant = typeof currentParticipant
+export interface ParticipantFactory
+  extends CurrentParticipant,
+    ParticipantOf01,
+    CurrentParticipant {}
 
 /**
  * Makes the steps of a saga or TCC idempotent in your own database transaction. `apply`, `confirm` and `undo` each take
  * effect once for an id, and an `apply` that arrives after its `undo` is refused.
  */
-export const participant: typeof currentParticipant & ParticipantOf01 =
-  /* @__PURE__ */ byFirstArgument(currentParticipant, 'dialect', formerParticipant)
+export const participant: ParticipantFactory = /* @__PURE__ */ byFirstArgument(
+  currentParticipant,
+  'dialect',
+  formerParticipant,
+)
 
 /** @deprecated Use `participant(node, name).apply(database, id, statements)`. */
 export const effectOnce: typeof effects.effectOnce = effects.effectOnce

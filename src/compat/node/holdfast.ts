@@ -37,6 +37,8 @@ function isOf01(options: OptionsOf01): boolean {
 export function holdfast(options: CurrentOptions): HoldfastNode
 /** @deprecated Use `holdfast({ otherwise: sqlite(path), observe: [observer] })`, without `await`. */
 export function holdfast(options: OptionsOf01): Promise<HoldfastNode>
+/** Creates a node. This signature is repeated because `ReturnType` and `Parameters` read the last one. */
+export function holdfast(options: CurrentOptions): HoldfastNode
 export function holdfast(options: OptionsOf01): HoldfastNode | Promise<HoldfastNode> {
   if (isOf01(options)) return code().then(({ openNode }) => openNode(options))
   return withFormerMethods(currentHoldfast(options as CurrentOptions))

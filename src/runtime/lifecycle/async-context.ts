@@ -19,7 +19,9 @@ export interface AsyncContext<Value> {
 
 /** Node 20 and 22 build their storage on hooks. Elsewhere it is cheaper than any hook, and hooks may not work at all. */
 export function asyncContext<Value>(): AsyncContext<Value> {
-  return '_propagate' in AsyncLocalStorage.prototype ? hookedContext() : new AsyncLocalStorage()
+  // Bun has the same method, but its hooks overflow the stack.
+  const hasHooks = '_propagate' in AsyncLocalStorage.prototype && !('Bun' in globalThis)
+  return hasHooks ? hookedContext() : new AsyncLocalStorage()
 }
 
 /**

@@ -7,6 +7,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { holdfast } from '../../node/index.ts'
 import type { AsyncTransaction } from '../../ports/transaction.ts'
+import { storedValues } from '../../ports/values/stored-values.ts'
 import {
   type EngineServer,
   engineSuiteWith,
@@ -15,7 +16,9 @@ import {
 } from '../../testing/engines/index.ts'
 import { answerTables, keepAnswer } from './transactional-answer.ts'
 
-const { encryption } = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
+const node = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
+const { encryption } = node
+const values = storedValues(node, 'a response', undefined)
 const engineSuite = engineSuiteWith(describe)
 
 interface Connection {
@@ -39,10 +42,10 @@ async function contend({ connect, effects }: Database, begin: string): Promise<v
         try {
           await connection.query(begin)
           await connection.query(`INSERT INTO effect (id) VALUES ('${id}')`)
-          const answeredBefore = (response: unknown): void => {
+          const answeredBefore = ({ response }): void => {
             first = response
           }
-          const place = { id, request: 'x', forgetAtMs: 1, answeredBefore }
+          const place = { id, request: 'x', forgetAtMs: 1, answeredBefore, values }
           const answer = await keepAnswer(connection, { ...place, encryption }, { number })
           await connection.query('COMMIT')
           answers.get(id)?.add(JSON.stringify(answer))

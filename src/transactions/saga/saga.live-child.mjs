@@ -39,6 +39,7 @@ const trip = saga(node, 'trip', { version: 1, ttlMs: 500 })
   .step('c', {
     run: async (input, context) => (input.refused ? refuse('no') : effect('c')(input, context)),
     pivot: true,
+    refusalIsFinal: true, // it depends on the input alone, so no killed attempt can have succeeded
   })
 await node.start()
 say('started')
