@@ -68,7 +68,7 @@ export type MigrationEngine = 'postgres' | 'mariadb' | 'mysql' | 'sqlite'
  * @throws {ConfigurationError} the server refused one, for example for lack of privileges.
  * @throws {StoreBusyError} one did not get its locks within `waitMs`. Those before it stay applied.
  * @example
- * await migrate(postgres(ownerPool), { tables: ['outbox', 'inbox'], grant: 'shop' })
+ * await migrate(postgres(pool), { tables: ['outbox', 'inbox'], grant: 'shop' })
  */
 export function migrate(
   driver: Driver<never>,
@@ -103,7 +103,7 @@ export function pendingMigrations(
  * Returns the SQL of all migrations, given the name of an engine; or of the pending ones, given a driver.
  *
  * @example
- * await writeFile('migrations/007-holdfast.sql', await migrationSql('postgres', { grant: 'shop' }))
+ * console.log(await migrationSql('postgres', { grant: 'shop' }))
  */
 export async function migrationSql(
   source: MigrationEngine | Driver<never>,

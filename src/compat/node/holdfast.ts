@@ -31,7 +31,7 @@ function isOf01(options: OptionsOf01): boolean {
  *
  * @example
  * const node = holdfast({ namespace: 'shop', otherwise: sqlite('shop.db') })
- * queue(node, 'orders').consume(ship, { concurrency: 16 })
+ * queue<Order>(node, 'orders').consume(ship, { concurrency: 16 })
  * await node.start()
  */
 export function holdfast(options: CurrentOptions): HoldfastNode
