@@ -23,6 +23,7 @@ const chaos = [
 const slow = [
   'src/cli/simulate/{simulate,ledger}',
   'tests/{determinism,examples}/*',
+  'tests/{delivery/logical-decoding,lab/lab,shop/page}',
   'tests/console/{backups,cluster,console,jobs,logs,releases,workloads}',
 ]
 
