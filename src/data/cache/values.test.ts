@@ -123,8 +123,8 @@ it(
     await sleep(node.runtime.timers, 120_000)
     expect([deaths, saved, await rows.get('a')]).toEqual([5, ['fine'], 'poison'])
     expect(events.filter(({ name }) => name === 'cacheSaveParked')).toMatchObject([{ key: 'a' }])
-    await rows.set('a', 'mended')
+    await rows.set('a', 'fixed')
     await sleep(node.runtime.timers, 10_000)
-    expect(saved).toEqual(['fine', 'mended'])
+    expect(saved).toEqual(['fine', 'fixed'])
   }),
 )

@@ -22,7 +22,7 @@ export async function reportLoads(
     const metadata = loadMetadata(served.active, concurrency)
     if (metadata.load !== reported) {
       reported = metadata.load ?? ''
-      // While the registry is away, the latest report waits for it, and the session reports the outage.
+      // While the registry is unavailable, the latest report waits for it, and the session reports the outage.
       await registration.update({ metadata }, signal).catch(() => {})
     }
     await sleep(timers, everyMs, { signal, background: true }).catch(() => {})

@@ -120,7 +120,7 @@ export function* readAnswer(
   { id, request, encryption }: AnswerPlace,
 ): TransactionPart<KeptAnswer | undefined> {
   // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
-  // A failed insert holds a shared lock already; upgrading it deadlocks with whoever waits for the row.
+  // A failed insert holds a shared lock already; upgrading it deadlocks with other waiters for the row.
   const lock = dialect === 'mysql' ? ' LOCK IN SHARE MODE' : ''
   const { rows } = yield {
     text: `SELECT answer FROM holdfast_answer WHERE id = ? AND request = ?${lock}`,
