@@ -25,7 +25,7 @@ import { type Keepalive, nameOf } from './connection.ts'
 import { type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
 import { callAuthorizer, endWithCertificate } from './server/authorization.ts'
-import { burstPause } from './server/burst-pause.ts'
+import { withBurstPause } from './server/burst-pause.ts'
 import { type Drain, drainSessions } from './server/drain.ts'
 import { execute } from './server/execution.ts'
 import type { CallHistory } from './server/response-cache.ts'
@@ -207,16 +207,12 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
       stream.destroy()
       return
     }
-    const afterArrival = burstPause(stream, context.slice, nowMs)
     const session = serverSession(
       runtime,
       stream,
       { ...limits, codec: codec.name, name: nameOf(runtime), handshakeMs: 5_000, keepalive },
       {
-        request(call) {
-          arrived(call)
-          afterArrival(call.served?.group.queue)
-        },
+        request: withBurstPause(stream, context, arrived),
         expired,
         abandoned,
         drained: () => currentDrain?.answered(session),
