@@ -27,4 +27,11 @@ export type {
   SqlValue,
 } from './sql.ts'
 export type { Tasks } from './tasks.ts'
-export type { MutualTls, NetworkTls, PreSharedKey, PreSharedKeys, Tls } from './tls/credentials.ts'
+export type {
+  ClientTls,
+  MutualTls,
+  NetworkTls,
+  PreSharedKey,
+  PreSharedKeys,
+  Tls,
+} from './tls/credentials.ts'

@@ -5,13 +5,13 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
-import { loadTls, type Reloadable, type Tls } from '../../runtime/tls/credentials.ts'
+import { type ClientTls, loadTls, type Reloadable } from '../../runtime/tls/credentials.ts'
 import { CallFailure, grpcCodes } from './spark-errors.ts'
 import { expectedToken, isToken, type SparkUrl } from './spark-url.ts'
 
 export interface ChannelOptions extends Pick<SparkUrl, 'address' | 'headers' | 'messageBytesMax'> {
   readonly isSecure: boolean
-  readonly tls: Reloadable<Tls> | undefined
+  readonly tls: ClientTls | undefined
   readonly token: Reloadable<string> | undefined
   /** The longest wait for a connection, or for the next bytes of a call. */
   readonly silenceMs: number

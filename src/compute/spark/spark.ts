@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { type Reloadable, requireTls, type Tls } from '../../runtime/tls/credentials.ts'
+import { type ClientTls, type Reloadable, requireTls } from '../../runtime/tls/credentials.ts'
 import type { SqlEngine } from '../sql/sql-engine.ts'
 import { requireStatement } from '../sql/statement.ts'
 import type { SparkClient } from './spark-execution.ts'
@@ -20,10 +20,10 @@ export interface SparkOptions {
    */
   readonly token?: Reloadable<string>
   /**
-   * Turns TLS on with a private certificate authority, and a client certificate if there is one.
+   * Turns TLS on: `true`, or a private certificate authority, a client certificate, or both.
    * @defaultValue Node's authorities, if the URL has `use_ssl=true` or there is a token
    */
-  readonly tls?: Reloadable<Tls>
+  readonly tls?: ClientTls
   /**
    * The time zone of statements, as an IANA name.
    * @defaultValue `'UTC'`

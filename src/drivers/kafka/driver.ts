@@ -2,7 +2,6 @@
  * Apache Kafka as a driver for `holdfast()`: `logs: kafka('kafka://kafka-1:9092')`.
  */
 
-import { rootCertificates } from 'node:tls'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
@@ -80,7 +79,7 @@ function clientsOfUrl(
   })
   const mechanism = url.query.get('mechanism')?.toUpperCase() as KafkaCredentials['mechanism']
   return platformaticClients(addresses, {
-    ...(url.scheme === 'kafka+ssl' && { tls: () => ({ ca: rootCertificates.join('\n') }) }),
+    ...(url.scheme === 'kafka+ssl' && { tls: true }),
     ...(mechanism && { mechanism }),
     // An `undefined` must not turn off what the URL asks for.
     ...Object.fromEntries(Object.entries(credentials).filter(([, value]) => value !== undefined)),

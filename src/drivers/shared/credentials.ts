@@ -10,14 +10,17 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
-import { type Reloadable, requireTls, type Tls } from '../../runtime/tls/credentials.ts'
+import { type ClientTls, requireTls, type Tls } from '../../runtime/tls/credentials.ts'
 import { noClientError } from './connection/url.ts'
 
-export type { Tls } from '../../runtime/tls/credentials.ts'
+export type { ClientTls, Tls } from '../../runtime/tls/credentials.ts'
 
 export interface Credentials {
-  /** TLS certificates in PEM. A function is called for each new connection, so certificates can be rotated. */
-  readonly tls?: Reloadable<Tls>
+  /**
+   * `true`, or certificates in PEM. Without `ca`, Node's default authorities are trusted. A function is called for each
+   * new connection, so certificates can be rotated.
+   */
+  readonly tls?: ClientTls
   /** The user name, 1 to 200 characters. Give it together with `password`. */
   readonly user?: string
   /** The password, 1 to 1,000 characters. */

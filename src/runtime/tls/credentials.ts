@@ -16,7 +16,13 @@ export interface Tls {
 /** A function is called for each new connection, so that certificates can change. */
 export type Reloadable<Value> = Value | (() => Value | Promise<Value>)
 
-/** Both sides show a certificate. */
+/**
+ * TLS to a server. `true`, or certificates without `ca`, trust Node's default authorities, which include those of
+ * `NODE_EXTRA_CA_CERTS` and `--use-openssl-ca`. With `ca`, no others are trusted.
+ */
+export type ClientTls = true | Reloadable<Partial<Tls>>
+
+/** Both sides show a certificate. `ca` is required: a public authority would admit any of its customers as a peer. */
 export type MutualTls = Reloadable<Required<Tls>>
 
 export interface PreSharedKeys {
@@ -39,41 +45,56 @@ export function isPreShared(tls: NetworkTls): tls is PreSharedKeys {
   return typeof tls === 'object' && tls !== null && 'keys' in tls && Array.isArray(tls.keys)
 }
 
-/** `server`: the own certificate may be absent. */
+/** `server`: a client verifies a server, and every field may be absent. `mutual`: peers, which need all three. */
 type Authentication = 'mutual' | 'server'
 
 const pemLengthMax = 1_000_000
 
 /** @param subject `tls of etcd()`. @throws {InvalidArgumentError} */
-export function requireTls(subject: string, tls: Reloadable<Tls>, kind: Authentication): void {
-  if (typeof tls !== 'function') requirePems(subject, tls, kind)
+export function requireTls(subject: string, tls: ClientTls, kind: Authentication): void {
+  if (typeof tls !== 'function') checkedPems(subject, tls, kind)
 }
 
-function requirePems(subject: string, tls: Tls, kind: Authentication): void {
-  if (typeof tls !== 'object' || tls === null || Array.isArray(tls)) {
-    throw new InvalidArgumentError(`${subject} is not an object; expected { ca, cert, key }`)
+/** A promise or the bytes of a file have no `ca` either, and must not pass for "the system's authorities". */
+const hasFields = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && !(Symbol.iterator in value || 'then' in value)
+
+/** Other fields are dropped, so that none can turn verification off. */
+function checkedPems(
+  subject: string,
+  tls: true | Partial<Tls>,
+  kind: Authentication,
+): Partial<Tls> {
+  const isMutual = kind === 'mutual'
+  if (tls === true && !isMutual) return {}
+  if (!hasFields(tls)) {
+    const expected = isMutual ? '{ ca, cert, key }' : 'true, or { ca, cert, key }'
+    throw new InvalidArgumentError(`${subject} is not an object; expected ${expected}`)
   }
-  const hasOwn = kind === 'mutual' || tls.cert !== undefined || tls.key !== undefined
-  for (const field of hasOwn ? (['ca', 'cert', 'key'] as const) : (['ca'] as const)) {
-    const pem = tls[field]
-    if (typeof pem === 'string' && pem.length > 0 && pem.length <= pemLengthMax) continue
-    const found = typeof pem === 'string' ? `has ${pem.length} characters` : 'is not a string'
+  const pem = (field: keyof Tls): string => {
+    const text = tls[field]
+    if (typeof text === 'string' && text.length > 0 && text.length <= pemLengthMax) return text
+    const found = typeof text === 'string' ? `has ${text.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
       `${field} in ${subject} ${found}; expected PEM of 1 to ${pemLengthMax} characters`,
     )
   }
+  const hasOwn = isMutual || tls.cert !== undefined || tls.key !== undefined
+  return {
+    ...((isMutual || tls.ca !== undefined) && { ca: pem('ca') }),
+    ...(hasOwn && { cert: pem('cert'), key: pem('key') }),
+  }
 }
 
 /**
- * The certificates for one connection. Other fields are dropped, so that none can turn verification off.
+ * The certificates for one connection, as options for `node:tls`. Only a client's may lack `ca`.
  * @throws {ConfigurationError} the function gave none.
  */
-export async function loadTls(tls: Reloadable<Tls>, kind: Authentication): Promise<Tls> {
+export function loadTls(tls: Reloadable<Tls>, kind: 'mutual'): Promise<Tls>
+export function loadTls(tls: ClientTls, kind: 'server'): Promise<Partial<Tls>>
+export async function loadTls(tls: ClientTls, kind: Authentication): Promise<Partial<Tls>> {
   try {
-    const given = typeof tls === 'function' ? await tls() : tls
-    requirePems('tls', given, kind)
-    const { ca, cert, key } = given
-    return cert === undefined || key === undefined ? { ca } : { ca, cert, key }
+    return checkedPems('tls', typeof tls === 'function' ? await tls() : tls, kind)
   } catch (cause) {
     throw new ConfigurationError(`tls gave no certificates: ${errorMessage(cause)}`, { cause })
   }

@@ -27,7 +27,7 @@ export interface ConnectionListener {
 }
 
 interface ConnectionSettings {
-  readonly tls: Tls | undefined
+  readonly tls: Partial<Tls> | undefined
   readonly timeoutMs: number
   /** The socket does not keep the process alive. */
   readonly isBackground: boolean

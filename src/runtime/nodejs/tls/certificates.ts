@@ -31,8 +31,8 @@ export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
  * Checks the own side before it connects: the other side would only hang up.
  * @returns until when the answer holds, by the wall clock. @throws {ConfigurationError}
  */
-export function requireValid({ ca, cert }: Tls): number {
-  read('ca', ca)
+export function requireValid({ ca, cert }: Partial<Tls>): number {
+  if (ca !== undefined) read('ca', ca)
   if (cert === undefined) return Number.POSITIVE_INFINITY
   const facts = read('cert', cert)
   const problem = validityProblem(facts, Date.now())
@@ -41,11 +41,11 @@ export function requireValid({ ca, cert }: Tls): number {
 }
 
 /** `requireValid` for each request: it reads certificates again only when they have changed or expired. */
-export function validityCheck(): (tls: Tls) => void {
-  let last: Tls | undefined
+export function validityCheck(): (tls: Partial<Tls>) => void {
+  let last: Partial<Tls> | undefined
   let untilMs = 0
   return (tls) => {
-    if (tls.ca === last?.ca && tls.cert === last.cert && Date.now() < untilMs) return
+    if (last && tls.ca === last.ca && tls.cert === last.cert && Date.now() < untilMs) return
     untilMs = requireValid(tls)
     last = tls
   }
@@ -73,6 +73,8 @@ export function serverProblem(socket: TLSSocket): () => string | undefined {
     if (facts === undefined || !socket.authorizationError) return undefined
     const reason = String(socket.authorizationError)
     if (reason === 'ERR_TLS_CERT_ALTNAME_INVALID') return undefined // the error itself says more
-    return validityProblem(facts, Date.now()) ?? authorityProblem(facts, reason)
+    const defaults =
+      ', or without tls.ca by an authority that Node trusts (NODE_EXTRA_CA_CERTS adds one)'
+    return validityProblem(facts, Date.now()) ?? authorityProblem(facts, reason) + defaults
   }
 }
