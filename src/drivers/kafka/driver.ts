@@ -2,22 +2,16 @@
  * Apache Kafka as a driver for `holdfast()`: `logs: kafka('kafka://kafka-1:9092')`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
+import { CapabilityMissingError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
-import { serversOf } from '../shared/connection/servers.ts'
-import { checkCredentialNames } from '../shared/credentials.ts'
 import { offsetLogStore } from '../shared/logs/offset-log.ts'
-import type { KafkaClient } from './client.ts'
 import { type KafkaJs, kafkaJsClient } from './kafkajs-client.ts'
 import { kafkaLogs } from './logs.ts'
-import { type KafkaCredentials, platformaticClients } from './platformatic-client.ts'
-
-const names = optionNames<KafkaCredentials>(
-  { tls: true, user: true, password: true, mechanism: true },
-  { ssl: 'tls', sasl: 'user', username: 'user' },
-)
+import { kafkaNames } from './names.ts'
+import { checkKafkaOptionNames, type KafkaOptions, requireKafkaOptions } from './options.ts'
+import { platformaticClient } from './platformatic-client.ts'
+import { kafkaSource } from './source.ts'
 
 /**
  * Creates a driver for topics on Apache Kafka. Consumer groups are kept in the node's `records`. The driver opens its
@@ -29,17 +23,25 @@ const names = optionNames<KafkaCredentials>(
  */
 export function kafka(
   brokers: string | readonly string[] | KafkaJs,
-  credentials?: KafkaCredentials,
+  options?: KafkaOptions,
 ): Driver<'logs'> {
-  const load = clientsOf(brokers, credentials)
+  requireKafkaOptions(options)
+  const load = kafkaSource(brokers, options)
   return {
     name: 'kafka',
     offers: { logs: true },
     async open(context) {
-      checkCredentialNames(context, 'kafka()', credentials, names)
-      const newClient = await load()
+      checkKafkaOptionNames(context, options)
+      if (options?.groups === 'kafka')
+        throw new CapabilityMissingError(
+          "this build has no Kafka groups; expected groups: 'records'",
+        )
+      const source = await load()
+      const names = kafkaNames(context.namespace, options?.existing)
+      const newClient = () =>
+        source.kind === 'kafkajs' ? kafkaJsClient(source.kafka) : platformaticClient(source)
       const { outages, close: endReports } = driverOutages(context)
-      const broker = kafkaLogs(newClient, context, outages)
+      const broker = kafkaLogs(newClient, names, context, outages)
       const logs = offsetLogStore(broker, context)
       async function close(): Promise<void> {
         endReports()
@@ -49,39 +51,4 @@ export function kafka(
       return { logs, close }
     },
   }
-}
-
-const isKafkaJs = (given: unknown): given is KafkaJs =>
-  typeof (given as KafkaJs | undefined)?.consumer === 'function'
-
-function clientsOf(
-  brokers: string | readonly string[] | KafkaJs,
-  credentials: KafkaCredentials | undefined,
-): () => Promise<() => KafkaClient> {
-  if (typeof brokers === 'string') return clientsOfUrl(brokers, credentials)
-  if (!isKafkaJs(brokers)) return platformaticClients(brokers, credentials)
-  if (credentials === undefined) return async () => () => kafkaJsClient(brokers)
-  throw new InvalidArgumentError(
-    'kafka() got a client and credentials; expected them in new Kafka({ ssl, sasl })',
-  )
-}
-
-function clientsOfUrl(
-  given: string,
-  extra: KafkaCredentials = {},
-): () => Promise<() => KafkaClient> {
-  const { url, addresses, credentials } = serversOf(given, extra, {
-    driver: 'kafka()',
-    schemes: ['kafka', 'kafka+ssl'],
-    example: 'kafka://host-1:9092,host-2:9092, or kafka+ssl:// for TLS',
-    parameters: ['mechanism'],
-    portDefault: 9092,
-  })
-  const mechanism = url.query.get('mechanism')?.toUpperCase() as KafkaCredentials['mechanism']
-  return platformaticClients(addresses, {
-    ...(url.scheme === 'kafka+ssl' && { tls: true }),
-    ...(mechanism && { mechanism }),
-    // An `undefined` must not turn off what the URL asks for.
-    ...Object.fromEntries(Object.entries(credentials).filter(([, value]) => value !== undefined)),
-  })
 }

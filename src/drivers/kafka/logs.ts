@@ -18,7 +18,6 @@ import type { Outages } from '../shared/connection/outages.ts'
 import { logDefaults } from '../shared/logs/log-arguments.ts'
 import type { PlacedEntry } from '../shared/logs/log-engine.ts'
 import { allAppended, type OffsetLog } from '../shared/logs/offset-log.ts'
-import { escapedName } from '../shared/names.ts'
 import {
   isKafkaError,
   type KafkaClient,
@@ -27,10 +26,10 @@ import {
   type TopicConfigs,
 } from './client.ts'
 import { type KafkaCluster, kafkaCluster } from './cluster.ts'
+import type { KafkaNames } from './names.ts'
 import { boundsOf, offsetsAt, readPages, watchEnds } from './reading.ts'
 import { recordOf, sizeBytes } from './record-codec.ts'
 
-const topicLengthMax = 249
 /** A topic can take less in one batch. */
 const requestBytesMax = 1_000_000
 const batchHeadBytes = 61
@@ -40,15 +39,6 @@ const unknownTopic = /UNKNOWN_TOPIC/
 /** The brokers learn of a change one after the other. */
 const spreading = /UNKNOWN_TOPIC|LEADER|OFFSET_NOT_AVAILABLE/
 const spreadWithinMs = 10_000
-
-/** The name is a format. */
-function topicOf(namespace: string, log: string): string {
-  const topic = [namespace, ...log.split('.')].map(escapedName).join('.')
-  if (topic.length <= topicLengthMax) return topic
-  throw new InvalidArgumentError(
-    `"${log}" needs a topic name of ${topic.length} characters in Kafka; expected at most ${topicLengthMax}`,
-  )
-}
 
 /** Kafka removes whole segments, so a segment must not stay open for longer than its records are kept. */
 const retention = (retainMs: number): TopicConfigs => ({
@@ -110,7 +100,8 @@ async function produce(
 
 export function kafkaLogs(
   newClient: () => KafkaClient,
-  { runtime, namespace }: DriverContext,
+  names: KafkaNames,
+  { runtime }: DriverContext,
   outages: Outages,
 ): OffsetLog & { close(): void } {
   const { clock, timers } = runtime
@@ -118,7 +109,7 @@ export function kafkaLogs(
   /** Apart from appends, which hold their connection while they wait for replicas. */
   const reading = kafkaCluster(newClient, timers)
   const batchBytes = new Map<string, number>()
-  const named = (log: string): string => topicOf(namespace, log)
+  const named = names.topic
 
   /** Looks first: a user may have the right to a topic, and not the right to create it. */
   async function createIfMissing(topic: string, wanted: Partial<LogShape>): Promise<void> {

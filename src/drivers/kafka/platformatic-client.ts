@@ -2,11 +2,8 @@
  * Kafka client over `@platformatic/kafka`, which does the wire format, compression, TLS and SASL.
  */
 
-import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import { requireOneOf } from '../../ports/arguments.ts'
-import { loadTls } from '../../runtime/tls/credentials.ts'
+import { UnavailableError } from '../../errors.ts'
 import { unref } from '../shared/connection/process-hold.ts'
-import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
 import {
   allReplicas,
   brokerTimeoutMs,
@@ -18,62 +15,21 @@ import {
   readCommitted,
   topicResource,
 } from './client.ts'
-import {
-  type FetchedPartition,
-  loadPlatformatic,
-  type MetadataAnswer,
-  type Platformatic,
-  type PlatformaticConnection,
-  type RecordBatch,
+import type {
+  FetchedPartition,
+  MetadataAnswer,
+  Platformatic,
+  PlatformaticConnection,
+  RecordBatch,
 } from './platformatic-api.ts'
-
-export interface KafkaCredentials extends Credentials {
-  /**
-   * The SASL mechanism. `PLAIN` sends the password itself, so use it with `tls`.
-   * @defaultValue 'SCRAM-SHA-512'
-   */
-  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
-}
-
-interface Address {
-  readonly host: string
-  readonly port: number
-}
+import { type Address, isIpAddress, type PlatformaticSource } from './source.ts'
 
 /** Bits of a batch's attributes. */
 const hasAppendTime = 8
 const isTransactional = 16
 const isControl = 32
 
-/** Checks the arguments at once. @returns loads the library. */
-export function platformaticClients(
-  brokers: readonly string[],
-  credentials: KafkaCredentials = {},
-): () => Promise<() => KafkaClient> {
-  requireServers('kafka', brokers)
-  requireCredentials('kafka', credentials)
-  const { mechanism = 'SCRAM-SHA-512' } = credentials
-  requireOneOf('mechanism of kafka()', mechanism, ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'])
-  const seeds = brokers.map(addressOf)
-  return async () => {
-    const library = await loadPlatformatic()
-    return () => platformaticClient(library, seeds, { ...credentials, mechanism })
-  }
-}
-
-function addressOf(broker: string): Address {
-  const [, host, port] = /^\[?([\w.:-]+?)\]?:(\d{1,5})$/.exec(broker) ?? []
-  if (host !== undefined && Number(port) < 65_536) return { host, port: Number(port) }
-  throw new InvalidArgumentError(
-    `a broker of kafka() is "${broker.replace(/.*@/, '…@')}"; expected host:port`,
-  )
-}
-
-function platformaticClient(
-  library: Platformatic,
-  seeds: readonly Address[],
-  credentials: KafkaCredentials,
-): KafkaClient {
+export function platformaticClient({ library, seeds, options }: PlatformaticSource): KafkaClient {
   const connections = new Map<
     string,
     { connection?: PlatformaticConnection; ready: Promise<PlatformaticConnection> }
@@ -83,14 +39,13 @@ function platformaticClient(
   let isClosed = false
 
   async function connect({ host, port }: Address, name: string): Promise<PlatformaticConnection> {
-    const { user: username, password, mechanism } = credentials
-    // Also without TLS this waits, so that the caller has entered the name.
-    const tls = await (credentials.tls && loadTls(credentials.tls, 'server'))
+    // This also waits until the caller has entered the name.
+    const { clientId, tls, sasl } = await options()
     const kept = connections.get(name)
     if (isClosed || kept === undefined) throw new UnavailableError('the client of Kafka was closed')
-    kept.connection = new library.Connection('holdfast', {
-      ...(tls && { tls, tlsServerName: !/^[\d.]+$|:/.test(host) }),
-      ...(username && { sasl: { mechanism, username, password } }),
+    kept.connection = new library.Connection(clientId, {
+      ...(tls && { tls, tlsServerName: !isIpAddress(host) }),
+      ...(sasl && { sasl }),
     })
     kept.connection.on('error', () => {}) // its requests fail, too
     await kept.connection.connect(host, port)

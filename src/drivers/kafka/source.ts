@@ -1,0 +1,114 @@
+/**
+ * The client library that `kafka()` was given: the user's KafkaJS object, or `@platformatic/kafka` with the options for a URL.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireFunction, requireOneOf } from '../../ports/arguments.ts'
+import { loadTls } from '../../runtime/tls/credentials.ts'
+import { serversOf } from '../shared/connection/servers.ts'
+import { requireCredentials, requireServers } from '../shared/credentials.ts'
+import type { KafkaJs } from './kafkajs-client.ts'
+import type { KafkaCredentials } from './options.ts'
+import { loadPlatformatic, type Platformatic } from './platformatic-api.ts'
+
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+
+/** What the library's `Producer`, `Consumer`, `Admin` and `Connection` have in common. */
+export interface PlatformaticOptions {
+  readonly clientId: string
+  readonly bootstrapBrokers: readonly Address[]
+  readonly tls?: object
+  readonly tlsServerName?: boolean
+  readonly sasl?: object
+}
+
+export interface PlatformaticSource {
+  readonly kind: 'platformatic'
+  readonly library: Platformatic
+  readonly seeds: readonly Address[]
+  /** Call it for each new client: it loads the current certificates. */
+  options(): Promise<PlatformaticOptions>
+}
+
+export type KafkaSource = PlatformaticSource | { readonly kind: 'kafkajs'; readonly kafka: KafkaJs }
+
+const mechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN', 'OAUTHBEARER']
+
+const isKafkaJs = (given: unknown): given is KafkaJs =>
+  typeof (given as KafkaJs | undefined)?.consumer === 'function'
+
+export const isIpAddress = (host: string): boolean => /^[\d.]+$|:/.test(host)
+
+/** Checks the arguments at once. @returns loads the library. */
+export function kafkaSource(
+  brokers: string | readonly string[] | KafkaJs,
+  credentials: KafkaCredentials = {},
+): () => Promise<KafkaSource> {
+  if (typeof brokers === 'string') return sourceOfUrl(brokers, credentials)
+  if (!isKafkaJs(brokers)) return platformaticSource(brokers, credentials)
+  const { tls, user, password, mechanism, token } = credentials
+  if ([tls, user, password, mechanism, token].every((one) => one === undefined))
+    return async () => ({ kind: 'kafkajs', kafka: brokers })
+  throw new InvalidArgumentError(
+    'kafka() got a client and credentials; expected them in new Kafka({ ssl, sasl })',
+  )
+}
+
+function sourceOfUrl(given: string, extra: KafkaCredentials): () => Promise<KafkaSource> {
+  const { url, addresses, credentials } = serversOf(given, extra, {
+    driver: 'kafka()',
+    schemes: ['kafka', 'kafka+ssl'],
+    example: 'kafka://host-1:9092,host-2:9092, or kafka+ssl:// for TLS',
+    parameters: ['mechanism'],
+    portDefault: 9092,
+  })
+  const mechanism = url.query.get('mechanism')?.toUpperCase() as KafkaCredentials['mechanism']
+  return platformaticSource(addresses, {
+    ...(url.scheme === 'kafka+ssl' && { tls: true }),
+    ...(mechanism && { mechanism }),
+    // An `undefined` must not turn off what the URL asks for.
+    ...Object.fromEntries(Object.entries(credentials).filter(([, value]) => value !== undefined)),
+  })
+}
+
+function platformaticSource(
+  brokers: readonly string[],
+  credentials: KafkaCredentials,
+): () => Promise<KafkaSource> {
+  requireServers('kafka', brokers)
+  requireCredentials('kafka', credentials)
+  const sasl = saslOf(credentials)
+  const seeds = brokers.map(addressOf)
+  async function options(): Promise<PlatformaticOptions> {
+    const tls = await (credentials.tls && loadTls(credentials.tls, 'server'))
+    return {
+      clientId: 'holdfast',
+      bootstrapBrokers: seeds,
+      ...(tls && { tls, tlsServerName: !seeds.some(({ host }) => isIpAddress(host)) }),
+      ...(sasl && { sasl }),
+    }
+  }
+  return async () => ({ kind: 'platformatic', library: await loadPlatformatic(), seeds, options })
+}
+
+function saslOf({ user, password, token, ...rest }: KafkaCredentials): object | undefined {
+  const { mechanism = token === undefined ? 'SCRAM-SHA-512' : 'OAUTHBEARER' } = rest
+  requireOneOf('mechanism of kafka()', mechanism, mechanisms)
+  if (mechanism !== 'OAUTHBEARER' && token === undefined)
+    return user === undefined ? undefined : { mechanism, username: user, password }
+  requireFunction('token of kafka()', token)
+  if (mechanism === 'OAUTHBEARER' && user === undefined) return { mechanism, token }
+  throw new InvalidArgumentError(
+    'kafka() has a token, and also a user or a mechanism for passwords; expected one kind of login',
+  )
+}
+
+function addressOf(broker: string): Address {
+  const [, host, port] = /^\[?([\w.:-]+?)\]?:(\d{1,5})$/.exec(broker) ?? []
+  if (host !== undefined && Number(port) < 65_536) return { host, port: Number(port) }
+  throw new InvalidArgumentError(
+    `a broker of kafka() is "${broker.replace(/.*@/, '…@')}"; expected host:port`,
+  )
+}
