@@ -76,6 +76,9 @@ export interface LogStore extends HoldsValues {
    */
   advancePositions?(): Promise<void>
 
+  /** Whether the driver maps this log to one that other programs own. Its entries are not encrypted. */
+  isExisting?(log: string): boolean
+
   /** How far a group is behind. On every engine: alerts and scaling stand on it. */
   stats(log: string, group: string): Promise<GroupStats>
 }

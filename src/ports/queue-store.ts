@@ -64,6 +64,9 @@ export interface QueueStore extends HoldsValues {
    */
   cancelledAgoMs?(queue: string, id: string): Promise<number | undefined>
 
+  /** Whether the driver maps this queue to one that other programs own. Its messages are not encrypted. */
+  isExisting?(queue: string): boolean
+
   /** Looks at dead letters without receiving them. Absent where the engine cannot. */
   readonly inspection?: QueueInspection
 

@@ -129,6 +129,7 @@ export function composedQueues(
       })
       return inflowOf(inflow, arriving)
     },
+    isExisting: (queue) => inner.isExisting?.(queue) ?? false,
     stats: (queue) => (ages ?? inner).stats(queue),
     cancel: (queue, id) =>
       lacks.has('cancel') ? notes.cancel(noteKey(queue, id)) : inner.cancel(queue, id),

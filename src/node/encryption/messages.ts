@@ -2,7 +2,8 @@
  * Encryption of the messages of queues and logs: body and headers together, and the reasons of dead letters.
  *
  * A message of an unknown secret is passed on encrypted, and consumers leave it to other processes. A changed or forged
- * one gets a body that is no JSON, so it becomes a dead letter without reaching a handler.
+ * one gets a body that no codec reads, so it becomes a dead letter without reaching a handler. Queues and logs that other
+ * programs own are left alone, because those programs have no secret.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
@@ -10,22 +11,23 @@ import type { Observer } from '../../observability/observer.ts'
 import {
   type Encryption,
   encryptedBodyBytesMax,
+  forged,
   homeOf,
   isEncrypted,
   requireEncryptable,
 } from '../../ports/data/encryption.ts'
 import type { ListedMessage } from '../../ports/data/queue-admin.ts'
+import { isReservedHeader } from '../../ports/data/queue-message.ts'
 import type { LogEntry, LogPage, LogStore } from '../../ports/log-store.ts'
 import { deadLetterHeaders, type QueueStore } from '../../ports/queue-store.ts'
 
-const forged = 'not authentic: '
 /** Engines and the composed store route by these headers. */
-const routing = /^(x-|holdfast-(?!version$))/
+const isRouting = (name: string): boolean => name !== 'holdfast-version' && isReservedHeader(name)
 /** Encrypted, so many characters of three bytes are within the 4_096 of a reason. */
 const reasonLengthMax = 980
 
 function headersOf({ headers = {} }: LogEntry, areRouting: boolean): Record<string, string> {
-  const chosen = Object.entries(headers).filter(([name]) => routing.test(name) === areRouting)
+  const chosen = Object.entries(headers).filter(([name]) => isRouting(name) === areRouting)
   return Object.fromEntries(chosen)
 }
 
@@ -37,10 +39,16 @@ function changed<Message extends LogEntry>(
   return { ...message, body, ...(Object.keys(headers).length > 0 && { headers }) } as Message
 }
 
-function messageCipher(encryption: Encryption, observer: Observer, kind: 'queue' | 'log') {
+function messageCipher(
+  inner: QueueStore | LogStore,
+  encryption: Encryption,
+  observer: Observer,
+  kind: 'queue' | 'log',
+) {
   const placeOf = (name: string, { id, key = '' }: LogEntry) => [kind, name, id, key]
   return {
     encrypt<Message extends LogEntry>(name: string, message: Message): Message {
+      if (inner.isExisting?.(name)) return message
       const { body } = message
       // What could not be read goes back as it came, when a long delay or a redrive publishes it again.
       if (body.startsWith(forged)) return { ...message, body: body.slice(forged.length) }
@@ -51,6 +59,7 @@ function messageCipher(encryption: Encryption, observer: Observer, kind: 'queue'
       return changed(message, stored, headersOf(message, true))
     },
     decrypt<Message extends LogEntry>(name: string, message: Message): Message {
+      if (inner.isExisting?.(name)) return message
       try {
         const text = encryption.decrypt(message.body, placeOf(name, message))
         if (!isEncrypted(message.body)) return message
@@ -73,7 +82,7 @@ export function encryptedQueues(
   encryption: Encryption,
   observer: Observer,
 ): QueueStore {
-  const cipher = messageCipher(encryption, observer, 'queue')
+  const cipher = messageCipher(inner, encryption, observer, 'queue')
   const { capabilities, inspection, admin } = inner
   function reasonOf(queue: string, stored: string): string {
     try {
@@ -90,6 +99,7 @@ export function encryptedQueues(
   return {
     capabilities,
     declare: (queue, wanted) => inner.declare(queue, wanted),
+    isExisting: (queue) => inner.isExisting?.(queue) ?? false,
     stats: (queue) => inner.stats(queue),
     cancel: (queue, id) => inner.cancel(queue, id),
     cancelledAgoMs: async (queue, id) => inner.cancelledAgoMs?.(queue, id),
@@ -110,7 +120,8 @@ export function encryptedQueues(
       })
       return {
         settle(receipt, how) {
-          if (how.outcome !== 'dead' || !encryption.isOn) return inflow.settle(receipt, how)
+          const isPlain = !encryption.isOn || inner.isExisting?.(home)
+          if (how.outcome !== 'dead' || isPlain) return inflow.settle(receipt, how)
           const reason = encryption.encrypt(how.reason.slice(0, reasonLengthMax), ['reason', home])
           return inflow.settle(receipt, { ...how, reason })
         },
@@ -146,7 +157,7 @@ export function encryptedLogs(
   encryption: Encryption,
   observer: Observer,
 ): LogStore {
-  const cipher = messageCipher(encryption, observer, 'log')
+  const cipher = messageCipher(inner, encryption, observer, 'log')
   const decrypted = (log: string, page: LogPage): LogPage => ({
     ...page,
     entries: page.entries.map((entry) => cipher.decrypt(log, entry)),
@@ -154,6 +165,7 @@ export function encryptedLogs(
   return {
     capabilities: inner.capabilities,
     declare: (log, wanted) => inner.declare(log, wanted),
+    isExisting: (log) => inner.isExisting?.(log) ?? false,
     at: (log, partition, time) => inner.at(log, partition, time),
     stats: (log, group) => inner.stats(log, group),
     ...(inner.advancePositions && { advancePositions: inner.advancePositions }),

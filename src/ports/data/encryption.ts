@@ -28,6 +28,9 @@ export const encryptedPrefix = 'hf1.'
 
 export const isEncrypted = (stored: string): boolean => stored.startsWith(encryptedPrefix)
 
+/** Put before the body of a message that fails authentication, so that no handler gets it. */
+export const forged = 'not authentic: '
+
 /** Brokers move the dead letters of `orders` to `orders.dead`, so both are one place. */
 export const homeOf = (queue: string): string => queue.replace(/(\.dead)+$/, '')
 

@@ -4,9 +4,9 @@
 export interface QueueMessage {
   /** Names the message in logs, in dead letters and for idempotent effects. 1 to 200 characters. */
   readonly id: string
-  /** Usually JSON. At most 262_144 characters. */
+  /** Usually JSON; bytes as `textOfBytes` gives them. At most 262_144 characters. */
   readonly body: string
-  /** At most 32 pairs, 8_192 characters together. Names that begin with `x-` belong to the engines. */
+  /** At most 32 pairs, 8_192 characters together. See `isReservedHeader` for the names that engines set. */
   readonly headers?: Readonly<Record<string, string>>
   /**
    * `remembered`: store it only if no message of this id was published within `retainMs`. Costs a note per message.
@@ -24,3 +24,9 @@ export interface QueueMessage {
   /** Goes before all that are not. There are two classes because that is what engines have. Not together with `key`. */
   readonly urgent?: boolean
 }
+
+const reserved =
+  /^((x-)?holdfast(-|$)|x-(dead-|death$|(first|last)-death-|(delivery|acquired)-count$))/i
+
+/** Whether Holdfast or a broker sets this header itself, so that a sender must not. */
+export const isReservedHeader = (name: string): boolean => reserved.test(name)

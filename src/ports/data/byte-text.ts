@@ -1,0 +1,53 @@
+/**
+ * Bytes as text. Stores keep the body, key and headers of a message as text, and brokers keep bytes. Valid UTF-8 is stored
+ * as it is, and anything else in Base64 behind a prefix, so every engine can hold any message.
+ */
+
+const prefix = 'holdfast-base64:'
+
+/** The body of a message that has none, such as a tombstone in Kafka. Handlers get `null`. No bytes give this text. */
+export const nullBody = 'holdfast-base64:-'
+
+const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const encoder = new TextEncoder()
+/** Stays below the number of arguments that a call can take. */
+const chunkBytes = 8_192
+
+/** Whether the text stands for bytes that are not text. */
+export const isBinary = (text: string): boolean => text.startsWith(prefix)
+
+/** `bytesOfText` gives the same bytes back. The result has no NUL and no lone surrogate. */
+export function textOfBytes(bytes: Uint8Array): string {
+  const text = bytes.includes(0) ? undefined : utf8Of(bytes)
+  if (text !== undefined && !isBinary(text)) return text
+  let binary = ''
+  for (let start = 0; start < bytes.length; start += chunkBytes) {
+    binary += Reflect.apply(String.fromCharCode, null, bytes.subarray(start, start + chunkBytes))
+  }
+  return prefix + btoa(binary)
+}
+
+/** The bytes that `textOfBytes` was given. Any other text gives its UTF-8. */
+export function bytesOfText(text: string): Uint8Array {
+  const binary = isBinary(text) ? base64Of(text.slice(prefix.length)) : undefined
+  if (binary === undefined) return encoder.encode(text)
+  const bytes = new Uint8Array(binary.length)
+  for (let index = 0; index < bytes.length; index++) bytes[index] = binary.charCodeAt(index)
+  return bytes
+}
+
+function utf8Of(bytes: Uint8Array): string | undefined {
+  try {
+    return strict.decode(bytes)
+  } catch {
+    return undefined // not text
+  }
+}
+
+function base64Of(text: string): string | undefined {
+  try {
+    return atob(text)
+  } catch {
+    return undefined // text that only begins with the prefix
+  }
+}
