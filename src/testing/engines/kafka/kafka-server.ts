@@ -10,12 +10,16 @@ import { freePorts } from '../ports.ts'
 import { run } from '../template.ts'
 import { dataFolder } from '../workspace.ts'
 
-/** Both are about the second listener. The first one accepts all clients. */
+/** The first listener accepts all clients, with all rights. */
 export interface KafkaServerOptions {
-  /** The port that it advertises. A client connects to what is advertised, so only thus it stays behind a `cutter`. */
+  /** The port that the second listener advertises. A client connects to what is advertised, so only thus it stays behind a `cutter`. */
   readonly proxyPort?: number
-  /** It asks for this user, by SCRAM-SHA-512. */
+  /** The second listener asks for this user, by SCRAM-SHA-512. */
   readonly login?: { readonly user: string; readonly password: string }
+  /** Turns ACLs on. The user of `login` has no rights until a client of the first listener grants them. */
+  readonly authorizer?: boolean
+  /** Broker settings, which replace those of the test kit. */
+  readonly settings?: Readonly<Record<string, string | number | boolean>>
 }
 
 export interface KafkaServer extends EngineServer {
@@ -49,6 +53,11 @@ const smallAndQuick = {
   'broker.session.timeout.ms': 4_000, // how long a failover takes
 }
 
+const acls = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:ANONYMOUS',
+}
+
 /** Starts one Kafka broker in KRaft mode for tests. */
 export async function kafkaServer(options: KafkaServerOptions = {}): Promise<KafkaServer> {
   const running = runningServer('kafka')
@@ -57,15 +66,17 @@ export async function kafkaServer(options: KafkaServerOptions = {}): Promise<Kaf
 }
 
 /** Three brokers, whose ids are their indexes. A topic has three replicas, of which two must be in sync. */
-export async function kafkaCluster(): Promise<readonly KafkaServer[]> {
+export async function kafkaCluster(
+  options: Omit<KafkaServerOptions, 'proxyPort'> = {},
+): Promise<readonly KafkaServer[]> {
   const controllers = await freePorts(3)
-  return Promise.all(controllers.map((_, id) => startBroker(id, controllers, {})))
+  return Promise.all(controllers.map((_, id) => startBroker(id, controllers, options)))
 }
 
 async function startBroker(
   id: number,
   controllers: readonly number[],
-  { proxyPort, login }: KafkaServerOptions,
+  { proxyPort, login, authorizer, settings: given }: KafkaServerOptions,
 ): Promise<KafkaServer> {
   const [port = 0, secondPort = 0] = await freePorts(2)
   const folder = dataFolder('kafka')
@@ -87,6 +98,8 @@ async function startBroker(
     'offsets.topic.replication.factor': controllers.length,
     'transaction.state.log.replication.factor': controllers.length,
     'min.insync.replicas': Math.min(2, controllers.length),
+    ...(authorizer && acls),
+    ...given,
   }
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`)
   writeFileSync(file, lines.join(''))
