@@ -4,8 +4,8 @@
 
 import { errorText } from '../../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
-import type { LogPage, LogStore, StoredEntry } from '../../ports/log-store.ts'
+import { requireInteger, requireLength, shownValue } from '../../ports/arguments.ts'
+import type { LogEntry, LogPage, LogStore, StoredEntry } from '../../ports/log-store.ts'
 import { checkJson } from '../../ports/values/stored-values.ts'
 import { instantOf, looksLikeSeconds } from '../../runtime/text/instant.ts'
 import { sourcePartition } from './source-partition.ts'
@@ -89,6 +89,7 @@ async function countEntries(
       if (windows.add(key, atMs, input, time.watermarkMs)) totals.counted += 1
       else {
         const { position: _position, appendedAtMs: _appendedAtMs, ...message } = entry
+        requireEntrySize(message)
         outputs.push([logs.late.name, message])
         totals.late += 1
       }
@@ -103,6 +104,14 @@ async function countEntries(
       totals.rejected += 1
     }
   }
+}
+
+/** A message of another program can be larger than a topic accepts from us. It is then counted as rejected. */
+function requireEntrySize({ key = '', body, headers = {} }: LogEntry): void {
+  requireLength('body of the late message', body, 262_144)
+  requireLength('key of the late message', key, 200)
+  requireLength('headers of the late message', Object.entries(headers).flat().join(''), 8_192)
+  requireInteger('number of headers of the late message', Object.keys(headers).length, 0, 32)
 }
 
 /** @returns reads one round, and says how many entries it had. After an error, the state must not be stored. */

@@ -28,7 +28,7 @@ export interface DeadLetter {
   readonly attempts: number
   readonly diedAt: Date
   readonly headers: Readonly<Record<string, string>>
-  /** The stored payload, neither validated nor upgraded. A string if it is not JSON. */
+  /** The stored payload, neither validated nor upgraded. A string or a `Buffer` if it cannot be read. */
   readonly payload: unknown
   /** Pass it as `after` to list the dead letters that follow. */
   readonly position: string
@@ -92,20 +92,29 @@ export async function* deadLettersOf(
     const letters = await inspection.deadLetters(queue.name, from)
     for (const letter of letters) {
       signal?.throwIfAborted()
-      yield letterOf(letter, payloads)
+      yield await letterOf(letter, payloads)
     }
     last = letters.at(-1)?.position
     left = letters.length < size ? 0 : left - size
   }
 }
 
-function letterOf(
+async function letterOf(
   { message, reason, attempts, diedAtMs, position }: StoredLetter,
   payloads: Payloads<unknown>,
-): DeadLetter {
+): Promise<DeadLetter> {
   const { id, key, headers = {} } = message
   const diedAt = new Date(diedAtMs)
-  return { id, key, reason, attempts, diedAt, headers, payload: payloads.shown(message), position }
+  return {
+    id,
+    key,
+    reason,
+    attempts,
+    diedAt,
+    headers,
+    payload: await payloads.shown(message),
+    position,
+  }
 }
 
 /** @returns how many were put back. Ends early when `over` aborts. */

@@ -3,11 +3,14 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
+import type { Span } from '../../observability/observer.ts'
 import { requireBoolean, requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import { isReservedHeader } from '../../ports/data/queue-message.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { versionHeader } from './payloads.ts'
 
 export interface MessageOptions {
   /**
@@ -37,8 +40,8 @@ export interface MessageOptions {
    */
   readonly coalesce?: boolean
   /**
-   * Metadata for handlers and dead letters. At most 30 pairs and 8_000 characters in total. Names must not begin with
-   * `holdfast-` or `x-`.
+   * Metadata for handlers and dead letters. At most 30 pairs and 8_000 characters in total. Names that begin with
+   * `holdfast-`, and those that brokers set themselves, such as `x-death`, are refused.
    */
   readonly headers?: Readonly<Record<string, string>>
 }
@@ -88,7 +91,6 @@ export const listedMessageNames: OptionNames = optionNames<MessageOptions & { pa
 const centuryMs = 36_525 * 86_400_000
 const headersMax = 30
 const headersLengthMax = 8_000
-const ownHeaders = /^(holdfast-|x-)/i
 
 /** @throws {InvalidArgumentError} names the queue, the option, the value and the expectation. */
 export function checkMessage(queue: string, options: MessageOptions): void {
@@ -98,7 +100,7 @@ export function checkMessage(queue: string, options: MessageOptions): void {
   if (delayMs !== undefined) requireInteger('delayMs', delayMs, 0, centuryMs)
   if (urgent !== undefined) requireBoolean('urgent', urgent)
   if (coalesce !== undefined) requireBoolean('coalesce', coalesce)
-  if (headers !== undefined) checkHeaders(queue, headers)
+  if (headers !== undefined) checkHeaders(`queue "${queue}"`, headers)
   if (coalesce && id === undefined) {
     throw new InvalidArgumentError(
       `a message for queue "${queue}" has coalesce and no id; expected an id that identifies the messages to merge`,
@@ -110,8 +112,9 @@ export function checkMessage(queue: string, options: MessageOptions): void {
   )
 }
 
-function checkHeaders(queue: string, headers: Readonly<Record<string, string>>): void {
-  const subject = `headers of a message for queue "${queue}"`
+/** @param to for messages: `queue "orders"`. @throws {InvalidArgumentError} */
+export function checkHeaders(to: string, headers: Readonly<Record<string, string>>): void {
+  const subject = `headers of a message for ${to}`
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) {
     throw new InvalidArgumentError(`${subject} are ${shownValue(headers)}; expected an object`)
   }
@@ -120,9 +123,9 @@ function checkHeaders(queue: string, headers: Readonly<Record<string, string>>):
   let length = 0
   for (const [name, value] of pairs) {
     requireText(`name in ${subject}`, name, 200)
-    if (ownHeaders.test(name) || typeof value !== 'string') {
+    if (isReservedHeader(name) || typeof value !== 'string') {
       throw new InvalidArgumentError(
-        `${subject} have ${shownValue(name)}: ${shownValue(value)}; expected text, under a name that does not begin with holdfast- or x-`,
+        `${subject} have ${shownValue(name)}: ${shownValue(value)}; expected text, under a name that Holdfast and brokers do not reserve`,
       )
     }
     length += name.length + value.length
@@ -130,8 +133,27 @@ function checkHeaders(queue: string, headers: Readonly<Record<string, string>>):
   requireInteger(`characters in ${subject}`, length, 0, headersLengthMax)
 }
 
+/** The headers that are stored: the sender's, those of its span, and what a reader must know about the body. */
+export function headersOf(
+  given: MessageOptions['headers'],
+  { traceparent, tracestate }: Span,
+  form: string,
+  contentType: string | undefined,
+): QueueMessage['headers'] {
+  const isPlain = form === '1' && contentType === undefined
+  if (isPlain && given === undefined && traceparent === undefined) return undefined
+  const own = { ...(contentType !== undefined && { 'content-type': contentType }), ...given }
+  return {
+    ...own,
+    // The consumer's span hangs on this one, however much later it begins.
+    ...(traceparent === undefined ? {} : { traceparent }),
+    ...(tracestate !== undefined && fits({ ...own, tracestate }) ? { tracestate } : {}),
+    ...(form === '1' ? {} : { [versionHeader]: form }),
+  }
+}
+
 /** Are these headers within the limits of a sender? */
-export function fits(headers: Readonly<Record<string, string>>): boolean {
+function fits(headers: Readonly<Record<string, string>>): boolean {
   const pairs = Object.entries(headers)
   return pairs.length <= headersMax && pairs.flat().join('').length <= headersLengthMax
 }

@@ -5,20 +5,31 @@
 
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
+import { isBinary } from '../../ports/data/byte-text.ts'
 import { isEncrypted } from '../../ports/data/encryption.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import { parseSoon } from '../../ports/schema.ts'
+import { type ByteCodec, isByteCodec } from '../../ports/values/byte-codec.ts'
 import { checkedEncoder, type Encoded } from '../../ports/values/checked-encoder.ts'
 import type { IfJsonChanges } from '../../ports/values/codec.ts'
 import { upgradesOf } from '../../ports/values/upgrades.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import {
+  bufferOf,
+  type PayloadOptions,
+  readBytes,
+  readJson,
+  writeBytes,
+} from '../dispatch/body-formats.ts'
 
 /** Holds the form of the payload: its version, and `+codec` if a codec has changed it. Absent: `1`. */
 export const versionHeader = 'holdfast-version'
 /** Processes without a codec, also of 0.2, take it for an unknown version. */
 const codecMark = '+codec'
+/** Only in the rows of an outbox: the payload is the body of a byte codec, as a JSON string. */
+const bytesMark = '+bytes'
 
 /** A payload as it is stored. `encode` passes one through, so a relay can forward what it could not have written. */
 export class Body {
@@ -41,25 +52,27 @@ type Readable = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 export interface Payloads<Payload> {
   /** The form of what this process sends as plain JSON. */
   readonly plainForm: string
+  /** Of a byte codec. */
+  readonly contentType: string | undefined
   /**
    * Accepts only what `decode` will accept. Returns a promise only if the schema does.
    * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
    */
   encode(payload: unknown): Body | Promise<Body>
-  /** Gives the body at once, and validates only what will arrive. `checking` is the verdict of an asynchronous schema. */
+  /** Gives the body at once and as JSON, and validates only what will arrive. `checking` is the verdict of an asynchronous schema. */
   encodeNow(payload: unknown): {
     readonly body: Body
     readonly checking: Promise<unknown> | undefined
   }
-  /** For `send`, which then stores the text as it is. */
+  /** Takes what `encodeNow` gave. `send` then stores the body as it is. */
   encoded(text: string, form: string): Body
   /** Whether this process has the version, codec and secret to read it. */
   knows(message: Readable): boolean
   lacksCodec(message: Readable): boolean
   /** @throws {SchemaMismatchError} it does not match now, and will not later: see `isUnreadable`. */
   decode(message: Readable): Payload | Promise<Payload>
-  /** For a dead letter: neither validated nor upgraded, and text if it is not JSON. Never throws. */
-  shown(message: Readable): unknown
+  /** For a dead letter: neither validated nor upgraded, and text or bytes if it cannot be read. Never rejects. */
+  shown(message: Readable): Promise<unknown>
 }
 
 const unreadables = new WeakSet<object>()
@@ -78,35 +91,42 @@ const versionOf = (message: Readable): string =>
 export function payloadsOf<Payload>(
   context: MisuseContext,
   of: string,
-  options: VersionedOptions<Payload>,
+  options: PayloadOptions<Payload>,
 ): Payloads<Payload> {
+  const { codec } = options
+  const subject = `payload of ${of}`
+  if (isByteCodec(codec)) {
+    const json = jsonEncoders(context, subject, { ...options, codec: undefined })
+    return {
+      ...byteEncoders(subject, json, codec, options),
+      ...decoders(context, of, { ...options, codec: undefined }, (body) =>
+        readBytes(subject, codec, body),
+      ),
+    }
+  }
+  const own = { ...options, codec }
+  const parse = codec === undefined ? readJson : (body: string) => codec.decode(readJson(body))
+  return { ...jsonEncoders(context, subject, own), ...decoders(context, of, own, parse) }
+}
+
+type Decoders<Payload> = Pick<Payloads<Payload>, 'knows' | 'lacksCodec' | 'decode' | 'shown'>
+type Encoders = Omit<Payloads<unknown>, keyof Decoders<unknown>>
+
+function jsonEncoders(
+  context: MisuseContext,
+  subject: string,
+  options: VersionedOptions<unknown>,
+): Encoders {
   const { schema, codec, version = 1 } = options
   const present = String(version)
-  const subject = `payload of ${of}`
-  const upgrades = upgradesOf(context, subject, options)
   const checked = checkedEncoder(context, subject, options)
   const unchecked = checkedEncoder(context, subject, { codec })
   const bodyOf = ({ text, needsCodec }: Encoded): Body =>
     new Body(text, needsCodec ? present + codecMark : present)
-  const lacksCodec = (message: Readable): boolean => codec === undefined && needsCodec(message)
-
-  function parse(text: string): unknown {
-    const json: unknown = JSON.parse(text)
-    return codec === undefined ? json : codec.decode(json)
-  }
-
-  function failure({ id }: Readable, cause: unknown): unknown {
-    const code = isHoldfastError(cause) ? cause.code : undefined
-    // An asynchronous schema may have called something that is unavailable for now.
-    if (isHoldfastError(cause) && cause.outcome !== 'invalid') return cause
-    const message = `message ${id} of ${of} cannot be read: ${errorMessage(cause)}`
-    const error = code === 'schema-mismatch' ? cause : new SchemaMismatchError(message, { cause })
-    unreadables.add(error as object)
-    return error
-  }
 
   return {
     plainForm: present,
+    contentType: undefined,
     encode(payload) {
       if (payload instanceof Body) return payload
       requireAwaited(subject, payload)
@@ -118,7 +138,8 @@ export function payloadsOf<Payload>(
       const body = bodyOf(unchecked(payload) as Encoded)
       if (schema === undefined) return { body, checking: undefined }
       try {
-        const parsed = parseSoon(schema, parse(body.text), subject)
+        const json: unknown = JSON.parse(body.text)
+        const parsed = parseSoon(schema, codec ? codec.decode(json) : json, subject)
         return { body, checking: parsed instanceof Promise ? parsed : undefined }
       } catch (error) {
         // If JSON is to blame, this throws the same with advice.
@@ -126,7 +147,79 @@ export function payloadsOf<Payload>(
         throw error
       }
     },
-    encoded: (text, form) => new Body(text, form),
+    encoded: (text, form) =>
+      form.endsWith(bytesMark)
+        ? new Body(JSON.parse(text) as string, form.slice(0, -bytesMark.length))
+        : new Body(text, form),
+  }
+}
+
+function byteEncoders(
+  subject: string,
+  json: Encoders,
+  codec: ByteCodec,
+  { schema }: PayloadOptions<unknown>,
+): Encoders {
+  const { plainForm } = json
+
+  /** The schema comes first, because it names the faulty field. */
+  function written(payload: unknown) {
+    requireAwaited(subject, payload)
+    const parsed = parseSoon(schema, payload, subject)
+    const checking = parsed instanceof Promise ? parsed : undefined
+    catchRejection(checking, () => {}) // the caller awaits it, unless the codec throws first
+    return { checking, text: writeBytes(subject, codec, payload) }
+  }
+
+  return {
+    ...json,
+    contentType: codec.contentType,
+    encode(payload) {
+      if (payload instanceof Body) return payload
+      const { checking, text } = written(payload)
+      if (checking === undefined && typeof text === 'string') return new Body(text, plainForm)
+      return Promise.all([text, checking]).then(([known]) => new Body(known, plainForm))
+    },
+    encodeNow(payload) {
+      const { checking, text } = written(payload)
+      if (typeof text === 'string')
+        return { body: new Body(JSON.stringify(text), plainForm + bytesMark), checking }
+      // A transaction must not depend on a schema registry: the row holds JSON, and the relay serializes it.
+      catchRejection(text, () => {}) // the relay reports what fails again
+      return json.encodeNow(payload)
+    },
+  }
+}
+
+/** @param parse returns a promise only for an asynchronous byte codec. */
+function decoders<Payload>(
+  context: MisuseContext,
+  of: string,
+  options: VersionedOptions<Payload>,
+  parse: (body: string) => unknown,
+): Decoders<Payload> {
+  const { schema, codec, version = 1 } = options
+  const present = String(version)
+  const subject = `payload of ${of}`
+  const upgrades = upgradesOf(context, subject, options)
+  const lacksCodec = (message: Readable): boolean => codec === undefined && needsCodec(message)
+
+  function failure({ id }: Readable, cause: unknown): unknown {
+    const code = isHoldfastError(cause) ? cause.code : undefined
+    // An asynchronous schema or codec may have called something that is unavailable for now.
+    if (isHoldfastError(cause) && cause.outcome !== 'invalid') return cause
+    const message = `message ${id} of ${of} cannot be read: ${errorMessage(cause)}`
+    const error = code === 'schema-mismatch' ? cause : new SchemaMismatchError(message, { cause })
+    unreadables.add(error as object)
+    return error
+  }
+
+  function validated(message: Readable, stored: unknown): Payload | Promise<Payload> {
+    const read = upgrades.size === 0 ? undefined : upgrades.get(Number(versionOf(message)))
+    return parseSoon(schema, read === undefined ? stored : read(stored), subject)
+  }
+
+  return {
     knows(message) {
       if (isEncrypted(message.body) || lacksCodec(message)) return false
       const stored = versionOf(message)
@@ -136,9 +229,10 @@ export function payloadsOf<Payload>(
     decode(message) {
       try {
         const stored = parse(message.body)
-        const read = upgrades.size === 0 ? undefined : upgrades.get(Number(versionOf(message)))
-        const current = read === undefined ? stored : read(stored)
-        const parsed = parseSoon(schema, current, subject)
+        const parsed =
+          stored instanceof Promise
+            ? stored.then((known) => validated(message, known))
+            : validated(message, stored)
         if (!(parsed instanceof Promise)) return parsed
         return parsed.catch((error: unknown) => {
           throw failure(message, error)
@@ -147,11 +241,11 @@ export function payloadsOf<Payload>(
         throw failure(message, error)
       }
     },
-    shown({ body }) {
+    async shown({ body }) {
       try {
-        return parse(body)
+        return await parse(body)
       } catch {
-        return body // the letter's reason says why it cannot be read
+        return isBinary(body) ? bufferOf(body) : body // the letter's reason says why it cannot be read
       }
     },
   }

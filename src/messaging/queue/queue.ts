@@ -20,9 +20,10 @@ import {
 import type { HoldfastNode, Page, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
+import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
-import { requireVersioned } from '../../ports/versioned.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
 import {
   type ConsumeAllOptions,
@@ -53,9 +54,10 @@ export interface QueueOptions<Payload, Input = unknown> extends Versioned<Payloa
   /**
    * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
    * the codec leaves such messages in the queue.
+   * For Avro, Protobuf or raw bytes, give a `ByteCodec`.
    * @defaultValue plain JSON
    */
-  readonly codec?: Codec
+  readonly codec?: Codec | ByteCodec<Payload>
   /**
    * Soft limit on waiting messages; a burst can exceed it. 1 to 10_000_000.
    * @defaultValue the queue's stored setting, or 1_000_000 for a new queue
@@ -185,7 +187,7 @@ export function queue(
   requireInteger(`lengthMax of the queue "${name}"`, lengthMax, 1, 10_000_000)
   requireInteger(`retainMs of the queue "${name}"`, retainMs, 0, 604_800_000)
   requireOneOf(`followers of the queue "${name}"`, followers, ['continue', 'park'])
-  requireVersioned(`the queue "${name}"`, options)
+  requirePayloadOptions(`the queue "${name}"`, options)
   return node.part('queue', name, options, () => queuePart(node, name, options))
 }
 

@@ -252,7 +252,7 @@ it.each([
 
 const cyclic: object[] = []
 cyclic.push(cyclic)
-const headers = { 'x-own': 'a' }
+const headers = { 'x-death': 'a' }
 it.each<[string, (node: HoldfastNode) => unknown]>([
   ['no name', (node) => queue(node, '')],
   ['half a letter', (node) => queue(node, '\ud800')],

@@ -22,7 +22,7 @@ import { sleep } from '../../runtime/index.ts'
 import {
   checkMessage,
   copyOf,
-  fits,
+  headersOf,
   listedMessageNames,
   type MessageOptions,
   messageId,
@@ -32,7 +32,7 @@ import {
   storedAs,
 } from './message-options.ts'
 import type { OpenedQueue } from './opened-queue.ts'
-import { Body, encodeAll, type Payloads, versionHeader } from './payloads.ts'
+import { Body, encodeAll, type Payloads } from './payloads.ts'
 import { requireMessageSupport } from './support.ts'
 
 export type MessageToSend<Payload> = MessageOptions & { readonly payload: Payload }
@@ -66,20 +66,11 @@ export function sender<Payload>(
     id: string,
     { text, form }: Body,
     options: MessageOptions,
-    { traceparent, tracestate }: Span,
+    span: Span,
   ): QueueMessage {
     const stored = storedAs(id, text, options)
-    const { headers } = options
-    const version = form === '1' ? undefined : form
-    if (headers !== undefined || version !== undefined || traceparent !== undefined) {
-      stored.headers = {
-        ...headers,
-        // The consumer's span hangs on this one, however much later it begins.
-        ...(traceparent === undefined ? {} : { traceparent }),
-        ...(tracestate !== undefined && fits({ ...headers, tracestate }) ? { tracestate } : {}),
-        ...(version === undefined ? {} : { [versionHeader]: version }),
-      }
-    }
+    const headers = headersOf(options.headers, span, form, payloads.contentType)
+    if (headers !== undefined) stored.headers = headers
     return stored
   }
 

@@ -19,7 +19,7 @@ import {
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import type { GroupDefinition, GroupOptions, GroupPlace } from './contract.ts'
-import { deadQueue } from './dead-queue.ts'
+import { deadQueue } from './dead-letters/dead-queue.ts'
 import { groupConsumer } from './group-consumer.ts'
 import { claimLabel, isAmbiguous } from './group-label.ts'
 

@@ -7,7 +7,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
-import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import { causedBy } from '../../observability/tracing/propagation.ts'
 import { requireList, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
 import {
@@ -15,8 +15,8 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
-import { messageId } from '../queue/message-options.ts'
-import { type Body, encodeAll, type Payloads, versionHeader } from '../queue/payloads.ts'
+import { checkHeaders, copyOf, headersOf, messageId } from '../queue/message-options.ts'
+import { type Body, encodeAll, type Payloads } from '../queue/payloads.ts'
 import type { OpenedLog } from './opened-log.ts'
 
 export interface EntryOptions {
@@ -31,6 +31,11 @@ export interface EntryOptions {
    * @defaultValue a new id for each call
    */
   readonly id?: string
+  /**
+   * Metadata for handlers, dead letters and other programs. At most 30 pairs and 8_000 characters in total. Names that
+   * begin with `holdfast-`, and those that brokers set themselves, are refused.
+   */
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 export type EntryToSend<Payload> = EntryOptions & { readonly payload: Payload }
@@ -42,11 +47,11 @@ export interface TopicSender<Payload> {
 
 const aliases = { messageId: 'id', jobId: 'id', partitionKey: 'key', orderingKey: 'key' } as const
 export const entryOptionNames: OptionNames = optionNames<EntryOptions>(
-  { key: true, id: true },
+  { key: true, id: true, headers: true },
   aliases,
 )
 const listedEntryNames = optionNames<EntryToSend<unknown>>(
-  { key: true, id: true, payload: true },
+  { key: true, id: true, headers: true, payload: true },
   { ...aliases, value: 'payload', data: 'payload' },
 )
 
@@ -64,12 +69,8 @@ export function topicSender<Payload>(
   let line: Promise<void> = Promise.resolve()
 
   /** Some wait for their schema or for the store, and are not overtaken. */
-  async function append(
-    body: Body | Promise<Body>,
-    id: string,
-    key: string | undefined,
-    span: Span,
-  ) {
+  async function append(body: Body | Promise<Body>, id: string, given: EntryOptions, span: Span) {
+    const options = copyOf(given)
     const before = line
     let pass = (): void => {}
     line = new Promise((resolve) => {
@@ -78,7 +79,7 @@ export function topicSender<Payload>(
     let stored: Promise<unknown>
     try {
       const [checked, store] = await Promise.all([body, log.open(), before])
-      stored = store.append(name, entryOf(checked, id, key, span))
+      stored = store.append(name, entryOf(checked, id, options, span))
     } finally {
       // Not before those in front, also if this one failed early.
       void before.then(pass)
@@ -87,28 +88,23 @@ export function topicSender<Payload>(
   }
 
   function check(options: EntryOptions): void {
-    const { id, key } = options
+    const { id, key, headers } = options
+    if (headers !== undefined) checkHeaders(`topic "${name}"`, headers)
     if (id !== undefined) requireText(`id of a message for topic "${name}"`, id, 200)
     if (key !== undefined) requireText(`key of a message for topic "${name}"`, key, 200)
   }
   function entryOf(
     { text, form }: Body,
     id: string,
-    key: string | undefined,
+    { key, headers: given }: EntryOptions,
     span: Span,
   ): LogEntry {
-    const trace = traceHeaders(span)
-    const version = form === '1' ? undefined : form
-    const headers = {
-      ...trace,
-      ...(version === undefined ? {} : { [versionHeader]: version }),
-    }
-    const hasHeaders = trace !== undefined || version !== undefined
+    const headers = headersOf(given, span, form, payloads.contentType)
     return {
       id,
       body: text,
       ...(key === undefined ? {} : { key }),
-      ...(hasHeaders ? { headers } : {}),
+      ...(headers === undefined ? {} : { headers }),
     }
   }
 
@@ -118,12 +114,12 @@ export function topicSender<Payload>(
       checkOptionNames(node, sendSubject, options, entryOptionNames)
       check(options ?? {})
       if (over.aborted) throw over.reason
-      const { key, id = messageId(runtime) } = options ?? {}
+      const { headers, id = messageId(runtime) } = options ?? {}
       const body = payloads.encode(payload)
       const attributes = messageAttributes('send', name, id)
       await observer
-        .span(`send ${name}`, { kind: 'producer', attributes }, (span) =>
-          append(body, id, key, span),
+        .span(`send ${name}`, causedBy(headers, 'producer', attributes), (span) =>
+          append(body, id, options ?? {}, span),
         )
         .catch((error: unknown) => {
           throw outcomeOf(error) === 'unknown' ? perhapsSent(name, [[0, id]], error) : error
@@ -149,8 +145,8 @@ export function topicSender<Payload>(
       const ids = messages.map(({ id }) => id ?? messageId(runtime))
       const attributes = messageAttributes('send', name, messages.length)
       await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
-        const stored = messages.map(({ key }, index) =>
-          append(bodyAt(index), ids[index] ?? '', key, span),
+        const stored = messages.map((one, index) =>
+          append(bodyAt(index), ids[index] ?? '', one, span),
         )
         const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
           result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],

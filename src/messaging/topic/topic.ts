@@ -20,10 +20,11 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
+import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
-import { requireVersioned } from '../../ports/versioned.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
 import { type NameIfChanged, type Payloads, payloadsOf } from '../queue/payloads.ts'
 import type { GroupOptions } from './contract.ts'
@@ -41,9 +42,10 @@ export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payloa
   /**
    * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
    * the codec leaves the partition of such a message to other processes.
+   * For Avro, Protobuf or raw bytes, give a `ByteCodec`.
    * @defaultValue plain JSON
    */
-  readonly codec?: Codec
+  readonly codec?: Codec | ByteCodec<Payload>
   /**
    * Retention: how long a message is kept at least, whether or not groups have read it. 1_000 to 315_576_000_000 (10
    * years).
@@ -152,7 +154,7 @@ export function topic(
   const { retainMs = 1_000, partitions = 1 } = options
   requireInteger(`retainMs of the topic "${name}"`, retainMs, 1_000, 315_576_000_000)
   requireInteger(`partitions of the topic "${name}"`, partitions, 1, 1_000)
-  requireVersioned(`the topic "${name}"`, options)
+  requirePayloadOptions(`the topic "${name}"`, options)
   return node.part('topic', name, options, () => topicPart(node, name, options))
 }
 

@@ -19,7 +19,11 @@ export const isBinary = (text: string): boolean => text.startsWith(prefix)
 /** `bytesOfText` gives the same bytes back. The result has no NUL and no lone surrogate. */
 export function textOfBytes(bytes: Uint8Array): string {
   const text = bytes.includes(0) ? undefined : utf8Of(bytes)
-  if (text !== undefined && !isBinary(text)) return text
+  return text !== undefined && !isBinary(text) ? text : base64TextOf(bytes)
+}
+
+/** The binary form, also of bytes that are text. */
+export function base64TextOf(bytes: Uint8Array): string {
   let binary = ''
   for (let start = 0; start < bytes.length; start += chunkBytes) {
     binary += Reflect.apply(String.fromCharCode, null, bytes.subarray(start, start + chunkBytes))

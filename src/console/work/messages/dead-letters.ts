@@ -3,7 +3,7 @@
  * letters of one key return in the order in which they were published.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { reasonHeader, releaseLetter } from '../../../messaging/topic/dead-queue.ts'
+import { reasonHeader, releaseLetter } from '../../../messaging/topic/dead-letters/dead-queue.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import type { WorkPage, WorkQuery } from '../contract.ts'

@@ -1,0 +1,100 @@
+/**
+ * How a payload is read from the body of a message, and how a byte codec writes one. Other programs may have written it.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { InvalidArgumentError, isHoldfastError, UnavailableError } from '../../errors.ts'
+import { requireText } from '../../ports/arguments.ts'
+import {
+  base64TextOf,
+  bytesOfText,
+  isBinary,
+  nullBody,
+  textOfBytes,
+} from '../../ports/data/byte-text.ts'
+import { forged, isEncrypted } from '../../ports/data/encryption.ts'
+import { type ByteCodec, isByteCodec } from '../../ports/values/byte-codec.ts'
+import type { Codec } from '../../ports/values/codec.ts'
+import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
+
+export interface PayloadOptions<Payload> extends Omit<VersionedOptions<Payload>, 'codec'> {
+  readonly codec?: Codec | ByteCodec<Payload> | undefined
+}
+
+const byteOrderMark = 0xfeff
+
+/** @param subject for messages: `the queue "orders"`. @throws {InvalidArgumentError} */
+export function requirePayloadOptions(subject: string, options: PayloadOptions<unknown>): void {
+  const { codec } = options
+  requireVersioned(subject, { ...options, codec: isByteCodec(codec) ? undefined : codec })
+  if (isByteCodec(codec) && codec.contentType !== undefined)
+    requireText(`contentType of the codec of ${subject}`, codec.contentType, 100)
+}
+
+export function bufferOf(body: string): Uint8Array {
+  const { buffer, byteOffset, byteLength } = bytesOfText(body)
+  return Buffer.from(buffer, byteOffset, byteLength)
+}
+
+export function readJson(body: string): unknown {
+  try {
+    return JSON.parse(body)
+  } catch (error) {
+    if (body === nullBody) return null
+    if (body.charCodeAt(0) === byteOrderMark) return JSON.parse(body.slice(1))
+    if (!isBinary(body)) throw error
+    throw new Error('its body is binary; set a codec with serialize and deserialize')
+  }
+}
+
+/** Returns a promise only if the codec does. Its rejection is `not-applied`, so the message is retried. */
+export function readBytes(subject: string, codec: ByteCodec, body: string): unknown {
+  if (body === nullBody) return null
+  if (body.startsWith(forged)) throw new Error('it is not authentic')
+  const value = codec.deserialize(bufferOf(body))
+  if (!(value instanceof Promise)) return value
+  return value.catch((cause: unknown) => {
+    throw codecUnavailable(`${subject} was not deserialized`, cause)
+  })
+}
+
+/** Returns a promise only if the codec does. @throws {InvalidArgumentError | UnavailableError} */
+export function writeBytes(
+  subject: string,
+  codec: ByteCodec,
+  value: unknown,
+): string | Promise<string> {
+  if (value === null) return nullBody
+  let bytes: Uint8Array | Promise<Uint8Array>
+  try {
+    bytes = codec.serialize(value)
+  } catch (cause) {
+    throw new InvalidArgumentError(`${subject} cannot be serialized: ${errorMessage(cause)}`, {
+      cause,
+    })
+  }
+  if (!(bytes instanceof Promise)) return bodyOf(subject, bytes)
+  return bytes.then(
+    (known) => bodyOf(subject, known),
+    (cause: unknown) => {
+      throw codecUnavailable(`${subject} was not serialized`, cause)
+    },
+  )
+}
+
+function bodyOf(subject: string, bytes: unknown): string {
+  if (!ArrayBuffer.isView(bytes)) {
+    throw new InvalidArgumentError(
+      `the codec gave ${bytes === null ? 'null' : typeof bytes} for the ${subject}; expected a Uint8Array or a Buffer`,
+    )
+  }
+  const view = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const text = textOfBytes(view)
+  // Encryption knows its own bodies by these beginnings.
+  return isEncrypted(text) || text.startsWith(forged) ? base64TextOf(view) : text
+}
+
+/** A codec can mark a failure as final by rejecting with an `invalid` error. */
+function codecUnavailable(what: string, cause: unknown): unknown {
+  if (isHoldfastError(cause) && cause.outcome === 'invalid') return cause
+  return new UnavailableError(`${what}: ${errorMessage(cause)}`, { cause })
+}

@@ -1,0 +1,166 @@
+/**
+ * The dead letters of a group, in the queue `TOPIC.GROUP.dead`. A message that comes there for the first time is refused
+ * with the reason for which the group gave it up, which makes it a dead letter of that queue. Only one that an operator
+ * has put back goes to the handler: a record says so.
+ */
+
+import { FormatTooNewError, isRefusal, refuse } from '../../../errors.ts'
+import { traceHeaders } from '../../../observability/tracing/propagation.ts'
+import { encryptedBodyBytesMax } from '../../../ports/data/encryption.ts'
+import type { LogEntry } from '../../../ports/log-store.ts'
+import type { HoldfastNode, Page } from '../../../ports/node.ts'
+import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
+import { Body, versionHeader } from '../../queue/payloads.ts'
+import { queue } from '../../queue/queue.ts'
+import type { DeadQueue, GroupDefinition } from '../contract.ts'
+import { type Original, originals } from './originals.ts'
+
+/** Only the messages of a group's queue have it. */
+export const reasonHeader = 'group-reason'
+const attemptsHeader = 'group-attempts'
+/** The key, on engines whose queues refuse one. */
+const keyCopy = 'group-key'
+const versionCopy = 'group-version'
+/** What else the message had: see `originals.ts`. */
+const originalHeader = 'group-original'
+/** As the version of a letter that has only the beginning of its body, so that release 0.2 leaves it alone. */
+const shortened = 'shortened'
+const bodyLengthMax = 262_144
+const traceLengthMax = 600
+/** Records of those that were put back. Kept for as long as a handler may still fail on them. */
+const space = 'topic-redriven'
+const releasedMs = 30 * 86_400_000
+
+type Letter = Pick<DeadLetter, 'id' | 'key' | 'headers' | 'payload'>
+type Restored = Omit<Letter, 'payload'> & { readonly body: string }
+
+/** Lets a dead letter of the group `label` reach the handler when it is redriven. */
+export async function releaseLetter(node: HoldfastNode, label: string, id: string): Promise<void> {
+  const records = await node.port('records')
+  const write = { space, key: `${label}/${id}`, value: '1', expiresInMs: releasedMs }
+  // On conflict it is released already.
+  await records.put({ ...write, expected: 'absent' })
+}
+
+export function deadQueue<Payload>({
+  log: { node },
+  payloads,
+  label,
+}: GroupDefinition<Payload>): DeadQueue<Payload> {
+  const name = `${label}.dead`
+  const made = queue<unknown>(node, name)
+  const stored = originals(node, label)
+  const keyOf = (id: string): string => `${label}/${id}`
+
+  async function isReleased(id: string): Promise<boolean> {
+    return (await (await node.port('records')).get(space, keyOf(id))) !== undefined
+  }
+
+  /** The message as it was in the topic. It also has the headers of the letter. */
+  async function restored({ id, key, headers: all, payload }: Letter): Promise<Restored> {
+    const { [originalHeader]: reference, ...headers } = all
+    const original = reference === undefined ? {} : await stored.load(id, reference)
+    const version = headers[versionCopy]
+    const isOwn = version !== undefined && version !== shortened
+    return {
+      id,
+      key: original.key ?? headers[keyCopy] ?? key,
+      body: original.body ?? (original.isText ? String(payload) : JSON.stringify(payload)),
+      headers: { ...headers, ...(isOwn && { [versionHeader]: version }), ...original.headers },
+    }
+  }
+
+  async function* letters(page?: Page): AsyncIterable<DeadLetter> {
+    for await (const letter of made.deadLetters(page)) {
+      const { key, ...message } = await restored(letter)
+      // The first delivery by the queue was no attempt.
+      const attempts = Number(letter.headers[attemptsHeader] ?? 1) + letter.attempts - 1
+      const payload = await payloads.shown(message)
+      yield { ...letter, key, headers: message.headers, payload, attempts }
+    }
+  }
+
+  return {
+    async bury(entry, reason, attempts) {
+      const { id, position } = entry
+      const { body, key, headers, original } = letterOf(entry, node.encryption.isOn)
+      const hasKeys = (await node.port('queues')).capabilities.orderByKey !== 'refused'
+      const isWhole = Object.keys(original).length === 0
+      const own = {
+        ...(key === undefined || hasKeys ? {} : { [keyCopy]: key }),
+        ...headers,
+        [reasonHeader]: reason,
+        [attemptsHeader]: String(attempts),
+        ...(isWhole ? {} : { [originalHeader]: await stored.store(id, position, original) }),
+      }
+      const ordered = key !== undefined && hasKeys ? { key } : {}
+      await made.send(new Body(body, '1'), { id, ...ordered, headers: own })
+    },
+    consume(handler, options) {
+      return made.consume(async (payload, delivery) => {
+        const { id, headers } = delivery
+        if (!(await isReleased(id))) return refuse(headers[reasonHeader] ?? 'given up')
+        const { key, ...message } = await restored({ ...delivery, payload })
+        if (!payloads.knows(message)) {
+          throw new FormatTooNewError(
+            `message ${id} needs a version or a codec that this process lacks: ${message.headers[versionHeader] ?? 1}`,
+          )
+        }
+        const original = { ...delivery, key, headers: message.headers }
+        const answer = await handler(await payloads.decode(message), original)
+        const reference = headers[originalHeader]
+        if (reference !== undefined && !isRefusal(answer)) await stored.expire(id, reference)
+        return answer
+      }, options)
+    },
+    letters,
+    async redrive(which, pace) {
+      checkRedrive(node, which, pace)
+      const ids: string[] = []
+      if (Array.isArray(which)) ids.push(...which)
+      else {
+        const chosen = typeof which === 'function' ? which : () => true
+        for await (const letter of letters()) if (await chosen(letter)) ids.push(letter.id)
+      }
+      for (const id of ids) await releaseLetter(node, label, id)
+      return ids.length === 0 ? 0 : made.redrive(ids, pace)
+    },
+    count: async () => (await made.stats()).dead,
+  }
+}
+
+/** Divides a message into what a queue accepts, with a body of JSON, and the rest. */
+function letterOf({ key, headers = {}, body }: LogEntry, isEncrypted: boolean) {
+  const { [versionHeader]: version, traceparent: _, tracestate: __, ...others } = headers
+  const trace = traceHeaders(headers) ?? {}
+  const parsed = reserialized(body)
+  const json = parsed === undefined ? JSON.stringify(body) : body
+  const fits = isEncrypted
+    ? new TextEncoder().encode(json).length <= encryptedBodyBytesMax
+    : json.length <= bodyLengthMax
+  const isKey = key !== undefined && key.length <= 200 && key.trim() !== ''
+  const isTrace = Object.values(trace).join('').length <= traceLengthMax
+  const hasMore = Object.keys(others).length > 0 || !isTrace || !fits
+  const isExact = fits && (parsed === undefined || parsed === body)
+  const original: Original = {
+    ...(hasMore && { headers }),
+    ...(key !== undefined && !isKey && { key }),
+    ...(isExact ? parsed === undefined && { isText: true } : { body }),
+  }
+  const form = fits ? version : shortened
+  return {
+    body: fits ? json : JSON.stringify(`${body.slice(0, 1_000)}…`),
+    key: isKey ? key : undefined,
+    headers: { ...(isTrace && trace), ...(form !== undefined && { [versionCopy]: form }) },
+    original,
+  }
+}
+
+/** The body as it will be after a queue has parsed it. `undefined`: it is not JSON. */
+function reserialized(body: string): string | undefined {
+  try {
+    return JSON.stringify(JSON.parse(body))
+  } catch {
+    return undefined
+  }
+}
