@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark, or all)" >&2
   exit 2
 }
 
@@ -21,6 +21,7 @@ packages_of() {
     pgbackrest) echo postgresql pgbackrest ;;
     litestream) echo litestream ;;
     rabbitmq) echo rabbitmq-server ;;
+    rabbitmq4) echo rabbitmq-server=4 ;;
     mariadb) echo mariadb-server-core mariadb-client-core ;;
     redis8) echo redis-server=8 ;;
     mysql) echo mysql-server=8.4 ;;
@@ -70,6 +71,13 @@ install_litestream() {
   echo 'engines: installed Litestream'
 }
 
+install_rabbitmq4() {
+  [ ! -x /usr/local/lib/rabbitmq-4/bin/rabbitmq-server ] || return 0
+  command -v micromamba >/dev/null || { echo 'RabbitMQ 4 needs micromamba' >&2; exit 1; }
+  micromamba create -y -q -p /usr/local/lib/rabbitmq-4 --override-channels -c conda-forge rabbitmq-server=4
+  echo 'engines: installed RabbitMQ 4'
+}
+
 install_redis8() {
   [ ! -x /usr/local/lib/redis-8/bin/redis-server ] || return 0
   command -v micromamba >/dev/null || { echo 'Redis 8 needs micromamba' >&2; exit 1; }
@@ -78,7 +86,7 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark
 
 missing=''
 needs_valkey=''
@@ -91,6 +99,7 @@ for name in "$@"; do
   for package in $packages; do
     case "$package" in
       redis-server=8) install_redis8; continue ;;
+      rabbitmq-server=4) install_rabbitmq4; continue ;;
       litestream) install_litestream; continue ;;
       postgresql=18) install_postgres18; continue ;;
       mysql-server=*) install_mysql "${package#*=}"; continue ;;

@@ -27,6 +27,7 @@ export type EngineName =
   | 'pgbackrest'
   | 'litestream'
   | 'rabbitmq'
+  | 'rabbitmq4'
   | 'mariadb'
   | 'mysql'
   | 'mysql9'
@@ -80,6 +81,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     file: 'rabbitmq-server',
     packages: ['rabbitmq-server'],
     folders: () => ['/usr/lib/rabbitmq/bin'],
+  },
+  rabbitmq4: {
+    file: 'rabbitmq-4/bin/rabbitmq-server',
+    packages: ['rabbitmq-server=4'],
+    folders: () => ['/usr/local/lib'],
+    install: 'sudo micromamba create -p /usr/local/lib/rabbitmq-4 -c conda-forge rabbitmq-server=4',
   },
   mariadb: {
     file: 'mariadbd',

@@ -52,7 +52,11 @@ export {
   type PrometheusServerOptions,
   prometheusServer,
 } from './prometheus/prometheus-server.ts'
-export { type RabbitmqServerOptions, rabbitmqServer } from './rabbitmq/rabbitmq-server.ts'
+export {
+  type RabbitmqServer,
+  type RabbitmqServerOptions,
+  rabbitmqServer,
+} from './rabbitmq/rabbitmq-server.ts'
 export {
   type RedisClusterGroup,
   type RedisClusterOptions,
