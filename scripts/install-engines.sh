@@ -164,7 +164,9 @@ fetch_jars() {
 }
 
 fetch_kafka() {
-  fetch_jars "$1" org.apache.kafka:kafka_2.13:4.4.0 org.slf4j:slf4j-simple:1.7.36
+  fetch_jars "$1" org.apache.kafka:kafka_2.13:4.4.0 org.slf4j:slf4j-simple:1.7.36 &&
+    # For the group tool, which needs none of this jar's further dependencies.
+    mvn -q -B dependency:copy -Dartifact=org.apache.kafka:kafka-tools:4.4.0 -Dmdep.stripVersion -DoutputDirectory="$1"
 }
 
 # The jars have no program that starts a node, so a small one is compiled. 2.19 is the last for Java 17.

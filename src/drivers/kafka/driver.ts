@@ -2,10 +2,10 @@
  * Apache Kafka as a driver for `holdfast()`: `logs: kafka('kafka://kafka-1:9092')`.
  */
 
-import { CapabilityMissingError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { offsetLogStore } from '../shared/logs/offset-log.ts'
+import { withKafkaGroups } from './groups/kafka-groups.ts'
 import { type KafkaJs, kafkaJsClient } from './kafkajs-client.ts'
 import { kafkaLogs } from './logs.ts'
 import { kafkaNames } from './names.ts'
@@ -14,8 +14,8 @@ import { platformaticClient } from './platformatic-client.ts'
 import { kafkaSource } from './source.ts'
 
 /**
- * Creates a driver for topics on Apache Kafka. Consumer groups are kept in the node's `records`. The driver opens its
- * own connections and closes them when the node stops.
+ * Creates a driver for topics on Apache Kafka. Consumer groups are Kafka's own with `groups: 'kafka'`, and otherwise kept in
+ * the node's `records`. The driver opens its own connections and closes them when the node stops.
  * @param brokers A `kafka://` or `kafka+ssl://` URL or a list of `host:port`, which need the package
  * `@platformatic/kafka`. Or your `new Kafka(…)` of KafkaJS, with its own credentials.
  * @example
@@ -32,17 +32,17 @@ export function kafka(
     offers: { logs: true },
     async open(context) {
       checkKafkaOptionNames(context, options)
-      if (options?.groups === 'kafka')
-        throw new CapabilityMissingError(
-          "this build has no Kafka groups; expected groups: 'records'",
-        )
       const source = await load()
       const names = kafkaNames(context.namespace, options?.existing)
       const newClient = () =>
         source.kind === 'kafkajs' ? kafkaJsClient(source.kafka) : platformaticClient(source)
       const { outages, close: endReports } = driverOutages(context)
       const broker = kafkaLogs(newClient, names, context, outages)
-      const logs = offsetLogStore(broker, context)
+      const store = offsetLogStore(broker, context)
+      const logs =
+        options?.groups === 'kafka'
+          ? withKafkaGroups(store, { source, names, broker, context })
+          : store
       async function close(): Promise<void> {
         endReports()
         broker.close() // first, so that no member waits for a silent broker

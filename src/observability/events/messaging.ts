@@ -38,6 +38,10 @@ export const messages: Section = {
   partitionsIgnored: warn(
     '{topic}: the topic keeps its {partitions} partitions, although this process names {wanted}; for another number, use a new topic',
   ),
+  groupDelayed: warn('{group}: its assigned partitions cannot start yet[: {error}][; {next}]'),
+  groupHandedOver: info(
+    '{group}: the checkpoints of {partitions} partitions moved from records to the Kafka group {groupId}',
+  ),
   groupStartInFuture: warn('{message}'),
   entriesMissed: error(
     '{group}: messages of partition {partition} were removed before the group had read them; raise retainMs or add consumers',

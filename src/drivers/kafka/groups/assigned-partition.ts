@@ -1,0 +1,57 @@
+/**
+ * One assigned partition as its work sees it: pages after the group's offset, and commits that only move forward.
+ */
+import type { Partition, Position } from '../../../ports/log-store.ts'
+import { requirePosition, requireReadPage } from '../../shared/logs/log-arguments.ts'
+import { offsetOf, offsetPattern, positionOf } from '../../shared/logs/offset-log.ts'
+import type { MemberPlan } from './start-offsets.ts'
+
+/** The group's offset in one partition, during one generation. */
+export interface Progress {
+  readonly number: number
+  /** All before it is handled. Its commit may have failed. */
+  handled: number
+  committed: number
+}
+
+/** @param commit stores `progress.handled`. */
+export function assignedPartition(
+  { store, log }: MemberPlan,
+  progress: Progress,
+  { revoked, lost }: Pick<Partition, 'revoked' | 'lost'>,
+  commit: (progress: Progress) => Promise<boolean>,
+): Partition {
+  const { number } = progress
+  let after: Position = positionOf(number, progress.handled)
+  /** The offset behind the last entry that was read. Up to `after` there are only markers and aborted records. */
+  let delivered = progress.handled
+
+  async function commitTo(offset: number): Promise<boolean> {
+    if (lost.aborted) return false
+    // Without the marker that ends a transaction, Kafka's tools would show a lag for ever.
+    const reached = offset === delivered ? offsetOf(after) : offset
+    progress.handled = Math.max(progress.handled, reached)
+    return progress.handled === progress.committed || commit(progress)
+  }
+
+  return {
+    ...{ number, revoked, lost },
+    async read(page) {
+      requireReadPage(page)
+      const signal = page.signal === undefined ? revoked : AbortSignal.any([revoked, page.signal])
+      const { entries, next, missed } = await store.read(log, number, after, { ...page, signal })
+      after = next
+      const last = entries.at(-1)
+      if (last !== undefined) delivered = offsetOf(last.position)
+      else if (progress.handled >= delivered && !revoked.aborted) {
+        // It covers no entry. The next empty page tries again, and the heartbeats report an outage.
+        commitTo(delivered).catch(() => {})
+      }
+      return { entries, next, missed }
+    },
+    async commit(position) {
+      requirePosition('position', position, offsetPattern)
+      return commitTo(offsetOf(position))
+    },
+  }
+}

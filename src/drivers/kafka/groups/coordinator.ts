@@ -1,0 +1,99 @@
+/**
+ * Requests to the broker that coordinates a group, each with a deadline. After a failure the next request gets a new
+ * client, which looks the coordinator up again.
+ */
+import { ClosedError } from '../../../errors.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { answerWithin } from '../../shared/answer-within.ts'
+import { processHold } from '../../shared/connection/process-hold.ts'
+import { subscribedTopics } from './assignor.ts'
+import {
+  type CoordinatorClient,
+  type Generation,
+  type GroupAddress,
+  type GroupClient,
+  type GroupOffsets,
+  groupError,
+  hasCoordinatorMoved,
+  isExpelled,
+  isRebalancing,
+} from './group-client.ts'
+
+export interface GroupCoordinator {
+  committed(partitions: readonly number[]): Promise<GroupOffsets>
+  /** @returns `false`: the generation is over, and nothing was changed. */
+  commit(generation: Generation, offsets: GroupOffsets): Promise<boolean>
+  /** Counts those that subscribe to the topic, and during a rebalance all. */
+  members(): Promise<number>
+  leave(memberId: string): Promise<void>
+  close(): void
+}
+
+export const answerWithinMs = 10_000
+const movedPauseMs = 200
+
+export function groupCoordinator(
+  client: GroupClient,
+  address: GroupAddress,
+  { clock, timers }: Runtime,
+): GroupCoordinator {
+  const hold = processHold(timers)
+  let current: CoordinatorClient | undefined
+  let committing: Promise<unknown> = Promise.resolve()
+  let isClosed = false
+
+  /** A broker that is not the coordinator has changed nothing. The first group of a cluster waits for one, too. */
+  async function askUntilFound<Answer>(
+    request: (own: CoordinatorClient) => Promise<Answer>,
+    isWrite: boolean,
+  ): Promise<Answer> {
+    const endMs = clock.monotonicMs() + answerWithinMs
+    for (;;) {
+      if (isClosed) throw new ClosedError('the logs were closed')
+      const isKept = current !== undefined
+      current ??= client.coordinator(address)
+      const own = current
+      try {
+        const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
+        return await answerWithin(timers, leftMs, request(own), () => {})
+      } catch (error) {
+        if (current === own) current = undefined
+        own.close()
+        // A client that was kept may know a broker that has stopped since.
+        const isStale = hasCoordinatorMoved(error) || (isKept && !isWrite)
+        if (!isStale || clock.monotonicMs() + movedPauseMs >= endMs)
+          throw groupError(error, address, isWrite)
+      }
+      await sleep(timers, movedPauseMs)
+    }
+  }
+  const ask = <Answer>(request: (own: CoordinatorClient) => Promise<Answer>, isWrite = false) =>
+    hold.during(askUntilFound(request, isWrite))
+
+  function rejected(error: unknown): false {
+    if (isExpelled(error) || isRebalancing(error)) return false
+    throw error
+  }
+
+  return {
+    committed: (partitions) => ask((own) => own.committed(partitions)),
+    commit(generation, offsets) {
+      const send = () =>
+        ask((own) => own.commit(generation, offsets).then(() => true, rejected), true)
+      // In turn, also across generations. The caller of the earlier one gets its failure.
+      const answer = committing.then(send, send)
+      committing = answer
+      return answer
+    },
+    async members() {
+      const topics = (await ask((own) => own.subscriptions())).map(subscribedTopics)
+      return topics.filter((own) => own.length === 0 || own.includes(address.topic)).length
+    },
+    leave: async (memberId) => void (await ask((own) => own.leave(memberId).catch(rejected))),
+    close() {
+      isClosed = true
+      current?.close()
+    },
+  }
+}

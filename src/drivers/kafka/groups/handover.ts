@@ -1,0 +1,129 @@
+/**
+ * The one-time handover of a group from records to Kafka. The owner of a partition in Kafka takes the partition's lease in
+ * the records, without an expiry, so no record-based member of any release can have it again. It then fences the checkpoint,
+ * commits it to Kafka, and marks the lease as copied. It handles no message before that, so each step is safe to repeat.
+ */
+import type { RecordStore } from '../../../ports/record-store.ts'
+import {
+  type Checkpoint,
+  type GroupRecords,
+  type GroupState,
+  groupRecords,
+} from '../../shared/logs/group-records.ts'
+import { offsetOf } from '../../shared/logs/offset-log.ts'
+import { type LogIdentity, partitionNumbers, positionIn } from '../../shared/logs/record-groups.ts'
+import type { GroupOffsets } from './group-client.ts'
+
+export interface RecordedProgress {
+  /** The checkpoints that Kafka does not have yet. */
+  readonly offsets: GroupOffsets
+  /** Record-based members that are running. */
+  readonly members: number
+}
+
+export interface Claim extends RecordedProgress {
+  /** Those that no record-based member has, or can get. */
+  readonly free: readonly number[]
+  /** Those of them that a record-based member has had, but without a checkpoint. They start where the group begins. */
+  readonly unstarted: readonly number[]
+  /** The group has begun in the records and is being handed over, so it is not new. */
+  readonly hasBegun: boolean
+  /** Call it when Kafka has `offsets`. */
+  copied(): Promise<void>
+}
+
+export interface Handover {
+  claim(partitions: readonly number[], identity: LogIdentity): Promise<Claim>
+  /** Only reads. */
+  progress(identity: LogIdentity): Promise<RecordedProgress>
+}
+
+const isCopied = (state: GroupState, number: number): boolean =>
+  state.leases.get(number)?.isCopied === true
+
+function offsetsIn(state: GroupState, identity: LogIdentity, numbers: readonly number[]) {
+  const offsets = new Map<number, number>()
+  for (const number of numbers) {
+    const position = isCopied(state, number) ? undefined : positionIn(state, identity, number)
+    if (position !== undefined) offsets.set(number, offsetOf(position))
+  }
+  return offsets
+}
+
+/** Ends the epoch of the last holder, whose late commit then fails. */
+async function fenceCheckpoint(store: GroupRecords, number: number): Promise<void> {
+  for (;;) {
+    const found = await store.read<Checkpoint>(`checkpoint/${number}`)
+    if (found === undefined) return
+    const { version: _, ...checkpoint } = found
+    const fenced = { ...checkpoint, epoch: found.epoch + 1 }
+    if (await store.write(`checkpoint/${number}`, found, fenced)) return
+  }
+}
+
+export function handover(
+  records: () => Promise<RecordStore | undefined>,
+  { log, group, groupId }: Readonly<Record<'log' | 'group' | 'groupId', string>>,
+): Handover {
+  const lease = { member: 'kafka', epoch: 0, movedTo: groupId }
+  /** Rebalances after the handover need no records. */
+  const done = new Set<number>()
+  const nothing = { offsets: new Map(), members: 0 }
+
+  async function open(): Promise<GroupRecords | undefined> {
+    const store = await records()
+    return store && groupRecords(store, log, group)
+  }
+
+  async function take(store: GroupRecords, state: GroupState, number: number): Promise<number[]> {
+    const found = state.leases.get(number)
+    if (found?.isCopied) return [number]
+    const isOurs =
+      found === undefined
+        ? await store.write(`lease/${number}`, undefined, lease)
+        : found.movedTo !== undefined
+    if (isOurs) await fenceCheckpoint(store, number)
+    return isOurs ? [number] : []
+  }
+
+  return {
+    async claim(partitions, identity) {
+      const isDone = done.size > 0 && partitions.every((number) => done.has(number))
+      const store = isDone ? undefined : await open()
+      if (store === undefined)
+        return { ...nothing, free: partitions, unstarted: [], hasBegun: false, async copied() {} }
+      const before = await store.state()
+      // While the old members run they keep all partitions, so a deploy can be rolled back until the last one stops.
+      const isUnderWay = [...before.leases.values()].some(({ movedTo }) => movedTo !== undefined)
+      const wanted = isUnderWay || before.members.size === 0 ? partitions : []
+      const free = (await Promise.all(wanted.map((number) => take(store, before, number)))).flat()
+      const state = free.every((number) => isCopied(before, number)) ? before : await store.state()
+      async function mark(number: number): Promise<void> {
+        const found = state.leases.get(number)
+        // A conflict is the same mark, by the partition's previous owner.
+        if (!found?.isCopied)
+          await store?.write(`lease/${number}`, found, { ...lease, isCopied: true })
+        done.add(number)
+      }
+      const all = partitionNumbers(identity.partitions)
+      const offsets = offsetsIn(state, identity, free)
+      return {
+        free,
+        offsets,
+        unstarted: free.filter(
+          (number) =>
+            state.checkpoints.has(number) && !isCopied(state, number) && !offsets.has(number),
+        ),
+        members: state.members.size,
+        hasBegun: state.begin !== undefined && !all.every((number) => isCopied(state, number)),
+        copied: async () => void (await Promise.all(free.map(mark))),
+      }
+    },
+    async progress(identity) {
+      const state = await (await open())?.state()
+      if (state === undefined) return nothing
+      const offsets = offsetsIn(state, identity, partitionNumbers(identity.partitions))
+      return { offsets, members: state.members.size }
+    },
+  }
+}

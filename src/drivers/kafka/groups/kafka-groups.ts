@@ -1,0 +1,93 @@
+/**
+ * `join` and `stats` of a log store on Kafka's own consumer groups. All else, reading included, stays with the given store.
+ */
+import { ClosedError } from '../../../errors.ts'
+import type { DriverContext } from '../../../ports/driver.ts'
+import { requireGroup, requireJoin, requireLog } from '../../shared/logs/log-arguments.ts'
+import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
+import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
+import { lagOf, type OffsetLog } from '../../shared/logs/offset-log.ts'
+import { partitionNumbers } from '../../shared/logs/record-groups.ts'
+import type { KafkaNames } from '../names.ts'
+import type { KafkaSource } from '../source.ts'
+import { type GroupCoordinator, groupCoordinator } from './coordinator.ts'
+import { handover } from './handover.ts'
+import { kafkaJsGroups } from './kafkajs-groups.ts'
+import { joinKafkaGroup } from './member.ts'
+import { platformaticGroups } from './platformatic-groups.ts'
+
+export interface KafkaGroupsOptions {
+  readonly source: KafkaSource
+  readonly names: KafkaNames
+  readonly broker: OffsetLog
+  readonly context: DriverContext
+}
+
+/** The default of the broker's `group.min.session.timeout.ms`. */
+const ttlMinMs = 6_000
+
+export function withKafkaGroups(
+  store: ClosableLogStore,
+  { source, names, broker, context }: KafkaGroupsOptions,
+): ClosableLogStore {
+  const { runtime } = context
+  const client =
+    source.kind === 'kafkajs' ? kafkaJsGroups(source.kafka) : platformaticGroups(source)
+  const capabilities = { ...store.capabilities, ttlMinMs }
+  const members = new Set<ClosableMembership>()
+  /** For `stats`, by topic and group id. */
+  const observers = new Map<string, GroupCoordinator>()
+  const declared = new Set<string>()
+  let isClosed = false
+
+  function placeOf(log: string, group: string) {
+    requireLog(log)
+    requireGroup(group)
+    if (isClosed) throw new ClosedError('the logs were closed')
+    const address = { groupId: names.groupId(log, group), topic: names.topic(log) }
+    const records = async () => context.records?.()
+    return { log, group, address, handover: handover(records, { log, group, ...address }) }
+  }
+
+  return {
+    ...store,
+    capabilities,
+    join(log, group, join, work) {
+      const place = placeOf(log, group)
+      requireJoin(join, capabilities, work)
+      const coordinator = groupCoordinator(client, place.address, runtime)
+      const shared = { context, client, broker, store }
+      const member = joinKafkaGroup({ ...place, ...shared, coordinator, join, work })
+      members.add(member)
+      return {
+        joined: member.joined,
+        async leave() {
+          await member.leave()
+          members.delete(member)
+        },
+      }
+    },
+    async stats(log, group) {
+      const { address, handover: recorded } = placeOf(log, group)
+      const key = `${address.topic} ${address.groupId}`
+      const coordinator = observers.get(key) ?? groupCoordinator(client, address, runtime)
+      observers.set(key, coordinator)
+      if (!declared.has(log)) await store.declare(log, {})
+      declared.add(log)
+      const identity = await broker.identity(log)
+      const numbers = partitionNumbers(identity.partitions)
+      // In this order, a checkpoint that is handed over meanwhile is found in one of the two.
+      const old = await recorded.progress(identity)
+      const committed = await coordinator.committed(numbers)
+      const offsets = numbers.map((one) => old.offsets.get(one) ?? committed.get(one) ?? 0)
+      const lag = await lagOf(broker, log, offsets, runtime.clock)
+      return { ...lag, members: old.members + (await coordinator.members()) }
+    },
+    async close() {
+      isClosed = true
+      for (const coordinator of observers.values()) coordinator.close()
+      await Promise.all([...members].map((member) => member.abandon()))
+      await store.close()
+    },
+  }
+}

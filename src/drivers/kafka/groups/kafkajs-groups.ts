@@ -1,0 +1,259 @@
+/**
+ * Consumer groups over the consumer of the user's KafkaJS 2.2, which runs with its topic paused. It hands its cluster to each
+ * partition assigner, and gets the group's coordinator from that cluster: there its requests are intercepted.
+ */
+import { CapabilityMissingError } from '../../../errors.ts'
+import { isKafkaError } from '../client.ts'
+import type { KafkaJs } from '../kafkajs-client.ts'
+import {
+  assignorNames,
+  assignRanges,
+  encodeAssignment,
+  encodeSubscription,
+  subscribedTopics,
+} from './assignor.ts'
+import type {
+  ConsumerHooks,
+  ConsumerSettings,
+  CoordinatorClient,
+  Generation,
+  GroupAddress,
+  GroupClient,
+  GroupConsumer,
+} from './group-client.ts'
+
+interface Consumer {
+  readonly events: { readonly GROUP_JOIN: string; readonly CRASH: string }
+  on<Payload>(event: string, listener: (event: { payload: Payload }) => void): unknown
+  connect(): Promise<void>
+  subscribe(options: { topics: string[] }): Promise<void>
+  run(options: object): Promise<void>
+  pause(topics: { topic: string }[]): void
+  stop(): Promise<void>
+}
+
+interface Cluster {
+  connect(): Promise<void>
+  disconnect(): Promise<void>
+  addMultipleTargetTopics(topics: string[]): Promise<void>
+  findTopicPartitionMetadata(topic: string): readonly unknown[]
+  findGroupCoordinator(which: { groupId: string }): Promise<Broker>
+}
+
+interface Broker {
+  isConnected(): boolean
+  joinGroup(request: { memberId: string }): Promise<Generation>
+  syncGroup(request: Generation): Promise<unknown>
+  heartbeat(request: object): Promise<unknown>
+  leaveGroup(request: object): Promise<unknown>
+  offsetCommit(request: object): Promise<unknown>
+  offsetFetch(
+    request: object,
+  ): Promise<{ responses: { partitions: { partition: number; offset: string }[] }[] }>
+  describeGroups(
+    request: object,
+  ): Promise<{ groups: [{ members: { memberMetadata: Uint8Array }[] }] }>
+}
+
+interface Joined {
+  readonly isLeader: boolean
+  readonly memberAssignment: Readonly<Record<string, number[]>>
+}
+
+/** A paused consumer sleeps this long between its checks for a due heartbeat. */
+const idleMs = 100
+/** The member watches for added partitions itself. KafkaJS would rejoin once for each broker. */
+const metadataMaxAge = 2 ** 31 - 1
+
+const assigner = (name: string, cluster: Cluster): object => ({
+  name,
+  version: 0,
+  protocol: ({ topics }: { topics: string[] }) => ({ name, metadata: encodeSubscription(topics) }),
+  async assign({ members }: { members: { memberId: string; memberMetadata: Uint8Array }[] }) {
+    const subscriptions = new Map(
+      members.map((one) => [one.memberId, subscribedTopics(one.memberMetadata)]),
+    )
+    await cluster.addMultipleTargetTopics([...subscriptions.values()].flat())
+    const count = (topic: string) => cluster.findTopicPartitionMetadata(topic).length
+    return [...assignRanges(subscriptions, count)].map(([memberId, own]) => ({
+      memberId,
+      memberAssignment: encodeAssignment(own),
+    }))
+  },
+})
+
+function consumerOf(kafka: KafkaJs, options: object): { consumer: Consumer; cluster: Cluster } {
+  let cluster: Cluster | undefined
+  const partitionAssigners = assignorNames.map((name) => (given: { cluster: Cluster }) => {
+    cluster = given.cluster
+    return assigner(name, given.cluster)
+  })
+  const all = { ...options, partitionAssigners, metadataMaxAge, allowAutoTopicCreation: false }
+  const consumer = kafka.consumer(all as never) as Consumer
+  if (cluster !== undefined) return { consumer, cluster }
+  throw new CapabilityMissingError(
+    "this client of Kafka cannot delay a rebalance; expected KafkaJS 2.2 itself, or kafka(['host:port'])",
+  )
+}
+
+/** A connection that fails to close is not used again either. */
+const disconnect = (cluster: Cluster): void => void cluster.disconnect().catch(() => {})
+
+export function kafkaJsGroups(kafka: KafkaJs): GroupClient {
+  return {
+    consumer: (address, settings, hooks) => groupConsumer(kafka, address, settings, hooks),
+    coordinator: (address) => coordinatorOn(consumerOf(kafka, address).cluster, address),
+  }
+}
+
+function groupConsumer(
+  kafka: KafkaJs,
+  { groupId, topic }: GroupAddress,
+  settings: ConsumerSettings,
+  hooks: ConsumerHooks,
+): GroupConsumer {
+  const { sessionMs, heartbeatMs } = settings
+  const { consumer, cluster } = consumerOf(kafka, {
+    ...{ groupId, heartbeatInterval: heartbeatMs, maxWaitTimeInMs: idleMs },
+    ...{ sessionTimeout: sessionMs, rebalanceTimeout: sessionMs },
+    retry: { retries: 5, restartOnFailure: async () => false },
+  })
+  let { memberId } = settings
+  let generation: Generation | undefined
+  let joining: Promise<unknown> = Promise.resolve()
+  let joins = 0
+  let isClosed = false
+
+  /** KafkaJS cannot abort a join, and logs a crash for an error. So a closed consumer gets no answer. */
+  async function whileOpen<Value>(step: Promise<Value>): Promise<Value> {
+    await Promise.allSettled([step])
+    if (!isClosed) return step
+    disconnect(cluster)
+    return new Promise(() => {})
+  }
+
+  async function join(broker: Broker, request: object): Promise<Generation> {
+    try {
+      const answer = await broker.joinGroup({ ...request, memberId: memberId ?? '' })
+      memberId = answer.memberId
+      return answer
+    } catch (error) {
+      if (isKafkaError(error, /UNKNOWN_MEMBER_ID/)) memberId = undefined
+      throw error
+    } finally {
+      joins -= 1
+    }
+  }
+
+  const intercepted = (broker: Broker): Partial<Broker> => ({
+    isConnected: () => broker.isConnected(),
+    offsetFetch: (request) => whileOpen(broker.offsetFetch(request)),
+    async joinGroup(request) {
+      joins += 1
+      await whileOpen(hooks.beforeJoin())
+      const answer = join(broker, request)
+      joining = answer
+      return whileOpen(answer)
+    },
+    syncGroup(request) {
+      generation = { memberId: request.memberId, generationId: request.generationId }
+      hooks.beforeSync()
+      return whileOpen(broker.syncGroup(request))
+    },
+    async heartbeat(request) {
+      if (isClosed) return
+      const answer = broker.heartbeat(request)
+      hooks.heartbeat(answer)
+      await whileOpen(answer)
+    },
+    // KafkaJS leaves when it crashes, while handlers may still run.
+    async leaveGroup() {},
+  })
+  const find = cluster.findGroupCoordinator.bind(cluster)
+  cluster.findGroupCoordinator = async (which) =>
+    intercepted(await whileOpen(find(which))) as Broker
+
+  consumer.on<{ error: unknown }>(consumer.events.CRASH, ({ payload }) =>
+    hooks.failed(payload.error),
+  )
+  consumer.on<Joined>(consumer.events.GROUP_JOIN, ({ payload }) => {
+    // Each of its fetchers can start a join, and the last one counts.
+    if (joins > 0 || generation === undefined) return
+    const count = cluster.findTopicPartitionMetadata(topic).length
+    hooks.assigned({
+      ...generation,
+      partitions: payload.memberAssignment[topic] ?? [],
+      partitionCount: payload.isLeader ? count : undefined,
+    })
+  })
+
+  async function start(): Promise<void> {
+    await whileOpen(consumer.connect())
+    await whileOpen(consumer.subscribe({ topics: [topic] }))
+    const running = consumer.run({ autoCommit: false })
+    consumer.pause([{ topic }])
+    await running
+  }
+  start().catch(hooks.failed)
+
+  return {
+    memberId: () => memberId,
+    async close() {
+      isClosed = true
+      const end = () => disconnect(cluster)
+      void consumer.stop().then(end, end)
+      // Only the answer to the first join tells the id.
+      if (memberId === undefined) await Promise.allSettled([joining])
+      end()
+    },
+  }
+}
+
+/** The consumer's `commitOffsets` would use whatever generation is current, and resolves without committing after a crash. */
+function coordinatorOn(cluster: Cluster, { groupId, topic }: GroupAddress): CoordinatorClient {
+  let found: Promise<Broker> | undefined
+  let isClosed = false
+
+  async function find(): Promise<Broker> {
+    try {
+      await cluster.connect()
+      await cluster.addMultipleTargetTopics([topic])
+      return await cluster.findGroupCoordinator({ groupId })
+    } finally {
+      if (isClosed) disconnect(cluster) // KafkaJS cannot abort an attempt to connect
+    }
+  }
+  async function coordinator(): Promise<Broker> {
+    found ??= find()
+    const broker = await found
+    if (isClosed) throw new Error('the client was closed')
+    return broker
+  }
+
+  return {
+    async committed(numbers) {
+      const topics = [{ topic, partitions: numbers.map((partition) => ({ partition })) }]
+      const { responses } = await (await coordinator()).offsetFetch({ groupId, topics })
+      const known = responses[0]?.partitions.filter(({ offset }) => Number(offset) >= 0)
+      return new Map(known?.map(({ partition, offset }) => [partition, Number(offset)]))
+    },
+    async commit({ memberId, generationId }, offsets) {
+      const partitions = [...offsets].map(([partition, at]) => ({ partition, offset: String(at) }))
+      await (await coordinator()).offsetCommit({
+        ...{ groupId, memberId, groupGenerationId: generationId },
+        topics: [{ topic, partitions }],
+      })
+    },
+    async subscriptions() {
+      const { groups } = await (await coordinator()).describeGroups({ groupIds: [groupId] })
+      return groups[0].members.map(({ memberMetadata }) => memberMetadata)
+    },
+    async leave(memberId) {
+      await (await coordinator()).leaveGroup({ groupId, memberId })
+    },
+    close() {
+      isClosed = true
+      disconnect(cluster)
+    },
+  }
+}

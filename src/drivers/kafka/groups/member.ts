@@ -1,0 +1,231 @@
+/**
+ * One member of a Kafka consumer group. It keeps a library's consumer running, replaces one that fails or falls silent, and
+ * lets none join or leave before the work on its partitions has returned.
+ */
+import { ClosedError, LeaseLostError, outcomeOf, UnavailableError } from '../../../errors.ts'
+import { backoffMs } from '../../../runtime/backoff.ts'
+import type { Timer } from '../../../runtime/clock.ts'
+import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
+import { settledWithin, sleep } from '../../../runtime/sleep.ts'
+import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
+import { answerWithinMs } from './coordinator.ts'
+import {
+  type Assignment,
+  type ConsumerHooks,
+  type GroupConsumer,
+  groupError,
+  hasCoordinatorMoved,
+  isExpelled,
+  isRebalancing,
+} from './group-client.ts'
+import { type Ownership, ownership } from './ownership.ts'
+import { type MemberPlan, startOffsets } from './start-offsets.ts'
+
+/** The default of the broker's `group.max.session.timeout.ms`. */
+const sessionMsMax = 1_800_000
+/** A member learns of a rebalance from a heartbeat, and the whole group waits for that. */
+const heartbeatMs = 500
+/** How often the topic is checked for added partitions. */
+const topicCheckMs = 5_000
+/** For each of the last two steps. Without them the group waits for the session timeout. */
+const leaveWithinMs = 2_000
+const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
+const quietAttempts = 4
+/** Ends a consumer that has not failed. */
+const rejoin = Symbol('rejoin')
+
+/** What outlives one consumer. */
+interface Member {
+  readonly plan: MemberPlan
+  readonly sessionMs: number
+  owned(): Ownership | undefined
+  own(assignment: Assignment, sentMs: number, expired: () => void): void
+  release(): Promise<void>
+  failed(error: unknown): void
+  recovered(): void
+}
+
+/** @param ending is aborted with an error or `rejoin` when the consumer must be replaced. */
+function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
+  const { plan, sessionMs } = member
+  const { clock, timers } = plan.context.runtime
+  const { groupId } = plan.address
+  const { signal } = ending
+  let silence: Timer | undefined
+  let syncMs = Number.NEGATIVE_INFINITY
+  signal.addEventListener('abort', () => silence?.cancel())
+
+  function expectAnswer(withinMs: number, request: string): void {
+    silence?.cancel()
+    if (signal.aborted) return
+    const message = `Kafka has not answered ${request} of the group "${groupId}" for ${withinMs} ms`
+    const giveUp = () => ending.abort(new UnavailableError(message))
+    silence = timers.schedule(withinMs, giveUp, { background: true })
+  }
+  // The other half of the session is left for the handlers, and for finding the next coordinator.
+  const expectHeartbeat = () => expectAnswer(Math.min(sessionMs / 2, answerWithinMs), 'a heartbeat')
+  const expelled = (cause?: unknown) =>
+    new LeaseLostError(
+      `this member lost its partitions in the Kafka group "${groupId}": it missed its heartbeats or a rebalance`,
+      { cause },
+    )
+
+  function heartbeatFailed(cause: unknown): void {
+    if (isRebalancing(cause)) return
+    if (isExpelled(cause)) {
+      ending.abort(expelled(cause))
+      member.owned()?.lose()
+      return
+    }
+    const error = groupError(cause, plan.address)
+    if (hasCoordinatorMoved(cause) || outcomeOf(error) === 'invalid') ending.abort(error)
+    else member.failed(error)
+  }
+
+  expectAnswer(answerWithinMs, 'the lookup')
+  return {
+    async beforeJoin() {
+      if (signal.aborted) return
+      silence?.cancel()
+      await member.release()
+      // The rebalance waits for members that have crashed.
+      expectAnswer(sessionMs + answerWithinMs, 'the join')
+    },
+    beforeSync() {
+      syncMs = clock.monotonicMs()
+    },
+    assigned(assignment) {
+      if (signal.aborted) return
+      expectHeartbeat()
+      member.recovered()
+      member.own(assignment, syncMs, () => ending.abort(expelled()))
+    },
+    heartbeat(answer) {
+      const sentMs = clock.monotonicMs()
+      const owned = member.owned()
+      const isCurrent = () => !signal.aborted && owned !== undefined && owned === member.owned()
+      const accepted = (): void => {
+        if (!isCurrent()) return
+        expectHeartbeat()
+        member.recovered()
+        owned?.renew(sentMs)
+      }
+      answer.then(accepted, (cause: unknown) => isCurrent() && heartbeatFailed(cause))
+    },
+    failed: (cause) => ending.abort(cause),
+  }
+}
+
+/** Resolves when the group needs a new assignment, or the signal aborts. Kafka leaves it to the leader to notice. */
+async function topicChanged(member: Member, signal: AbortSignal): Promise<void> {
+  const { broker, log, context } = member.plan
+  let firstId: string | undefined
+  while (!signal.aborted) {
+    try {
+      const { id, partitions } = await untilAborted(broker.identity(log), signal)
+      firstId ??= id
+      const assigned = member.owned()?.assignment.partitionCount ?? partitions
+      if (id !== firstId || partitions > assigned) return
+    } catch {
+      // The readers of the partitions report a topic that cannot be reached.
+    }
+    // It rejects only when the signal aborts.
+    await sleep(context.runtime.timers, topicCheckMs, { signal, background: true }).catch(() => {})
+  }
+}
+
+export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
+  const { client, coordinator, address, join } = plan
+  const { timers, random } = plan.context.runtime
+  const sessionMs = Math.min(join.ttlMs, sessionMsMax)
+  const starts = startOffsets(plan)
+  const over = new AbortController()
+  /** Also those of earlier generations whose work has not returned. */
+  const unfinished = new Set<Ownership>()
+  let owned: Ownership | undefined
+  let consumer: GroupConsumer | undefined
+  let closed: Promise<void> = Promise.resolve()
+  let failures = 0
+  let started = (): void => {}
+  const joined = new Promise<void>((resolve) => {
+    started = resolve
+  })
+
+  const member: Member = {
+    plan,
+    sessionMs,
+    owned: () => owned,
+    own(assignment, sentMs, expired) {
+      if (owned !== undefined) return // the same generation, announced twice
+      const one = ownership({ plan, starts, sessionMs, started, expired }, assignment)
+      owned = one
+      unfinished.add(one)
+      void one.ended.then(() => unfinished.delete(one))
+      one.renew(sentMs)
+    },
+    async release() {
+      owned = undefined
+      const why: Error = over.signal.reason ?? new ClosedError('the group is rebalancing')
+      await Promise.all([...unfinished].map((one) => one.release(why)))
+    },
+    failed: (error) => join.outage?.failed(error),
+    recovered() {
+      failures = 0
+      join.outage?.recovered()
+    },
+  }
+
+  /** Runs one consumer. @throws why it has ended. */
+  async function consume(): Promise<never> {
+    await untilAborted(starts.prepare(), over.signal)
+    over.signal.throwIfAborted()
+    const ending = new AbortController()
+    const end = () => ending.abort(rejoin)
+    over.signal.addEventListener('abort', end)
+    try {
+      const settings = { sessionMs, heartbeatMs, memberId: consumer?.memberId() }
+      consumer = client.consumer(address, settings, consumerHooks(member, ending))
+      await topicChanged(member, ending.signal)
+    } finally {
+      end()
+      over.signal.removeEventListener('abort', end)
+      closed = consumer?.close() ?? closed
+    }
+    throw ending.signal.reason
+  }
+
+  async function run(): Promise<void> {
+    const { signal } = over
+    while (!signal.aborted) {
+      const why = await consume().catch((error: unknown) => error)
+      // A coordinator that moves is no outage, unless that lasts.
+      const isRoutine = why === rejoin || (failures < quietAttempts && hasCoordinatorMoved(why))
+      if (!isRoutine && !signal.aborted) member.failed(groupError(why, address))
+      failures += 1
+      await member.release()
+      const pauseMs = backoffMs(backoff, random, 'kafka-member', failures)
+      // It rejects only when the member leaves.
+      await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
+    }
+    started()
+    await settledWithin(timers, leaveWithinMs, closed)
+    const memberId = consumer?.memberId()
+    if (memberId !== undefined)
+      await settledWithin(timers, leaveWithinMs, coordinator.leave(memberId))
+    coordinator.close()
+  }
+  const left = run()
+
+  return {
+    joined,
+    async leave() {
+      over.abort(new ClosedError('the member is leaving its group'))
+      await Promise.all([member.release(), left, ...[...unfinished].map(({ ended }) => ended)])
+    },
+    async abandon() {
+      over.abort(new ClosedError('the logs were closed'))
+      for (const one of unfinished) one.lose()
+      await left
+    },
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * A member's partitions during one generation of its group. They are a lease: Kafka keeps the member for a session timeout
+ * after a heartbeat that it accepted, also if a rebalance begins. All are revoked together (eager rebalancing).
+ */
+import { ClosedError, LeaseLostError, UnavailableError } from '../../../errors.ts'
+import { leaseDriftMargin } from '../../../ports/lease-store.ts'
+import type { Timer } from '../../../runtime/clock.ts'
+import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { turnBatch } from '../../shared/turn-batch.ts'
+import { assignedPartition, type Progress } from './assigned-partition.ts'
+import type { Assignment, GroupOffsets } from './group-client.ts'
+import type { MemberPlan, StartOffsets } from './start-offsets.ts'
+
+export interface Ownership {
+  readonly assignment: Assignment
+  /** Resolves when the partitions are revoked and all their work has returned. */
+  readonly ended: Promise<void>
+  /** Kafka has accepted a request that was sent at this time. Revoked partitions get no more time. */
+  renew(sentMs: number): void
+  /** Revokes all. Resolves when their work has returned or the lease is over: from then on others may have them. */
+  release(why: Error): Promise<void>
+  /** Others may have them already. */
+  lose(): void
+}
+
+export interface OwnershipOptions {
+  readonly plan: MemberPlan
+  readonly starts: StartOffsets
+  readonly sessionMs: number
+  /** The group's start is stored. */
+  started(): void
+  /** They were lost without a `release`, so the member must join again. */
+  expired(): void
+}
+
+/** After work that ended by itself. The partition stays here, since a rebalance would stop all others. */
+const pauseMs = 1_000
+const startBackoff = { baseMs: 100, capMs: 1_000, jitter: 'equal' } as const
+
+export function ownership(options: OwnershipOptions, assignment: Assignment): Ownership {
+  const { plan, starts, sessionMs } = options
+  const { context, coordinator, address } = plan
+  const { runtime } = context
+  const { clock, timers } = runtime
+  const revoked = new AbortController()
+  const lost = new AbortController()
+  const running = new Set<Record<'revoked' | 'lost', AbortController>>()
+  const whenLost = new Promise((resolve) => lost.signal.addEventListener('abort', resolve))
+  const working: Promise<void>[] = []
+  let deadline: Timer | undefined
+
+  function revoke(why: Error): void {
+    revoked.abort(why)
+    for (const one of running) one.revoked.abort(why)
+  }
+
+  function lose(): void {
+    const isUnexpected = !revoked.signal.aborted
+    const why = new LeaseLostError(
+      `the partitions of "${address.topic}" may now belong to other members of the group "${address.groupId}"`,
+    )
+    deadline?.cancel()
+    revoke(why)
+    lost.abort(why)
+    for (const one of running) one.lost.abort(why)
+    if (isUnexpected) options.expired()
+  }
+
+  async function store(offsets: GroupOffsets): Promise<boolean> {
+    const isStored = !lost.signal.aborted && (await coordinator.commit(assignment, offsets))
+    if (!isStored) lose()
+    return isStored
+  }
+  const commit = turnBatch<Progress, boolean>({
+    ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
+    async ask(all) {
+      const offsets = new Map(all.map(({ number, handled }) => [number, handled]))
+      const isStored = await store(offsets)
+      if (isStored) for (const one of all) one.committed = offsets.get(one.number) ?? one.committed
+      return all.map(() => isStored)
+    },
+  })
+
+  async function workOn(progress: Progress): Promise<void> {
+    while (!revoked.signal.aborted) {
+      const own = { revoked: new AbortController(), lost: new AbortController() }
+      const signals = { revoked: own.revoked.signal, lost: own.lost.signal }
+      running.add(own)
+      try {
+        await plan.work(assignedPartition(plan, progress, signals, commit))
+      } catch {
+        // The work reports its own errors. Here it only means that the partition starts again.
+      }
+      // It rejects only when the partition is revoked, and the loop checks that.
+      await sleep(timers, pauseMs, { signal: signals.revoked }).catch(() => {})
+      running.delete(own)
+      const why = new ClosedError('the work on the partition has ended')
+      own.revoked.abort(why)
+      own.lost.abort(why)
+    }
+  }
+
+  let waiting = assignment.partitions
+  async function startWaiting(): Promise<void> {
+    const offsets = await starts.find(waiting, async (fresh) => {
+      if (!(await store(fresh))) throw lost.signal.reason
+    })
+    for (const [number, offset] of offsets)
+      working.push(workOn({ number, handled: offset, committed: offset }))
+    options.started()
+    waiting = waiting.filter((number) => !offsets.has(number))
+    if (waiting.length === 0) return
+    throw new UnavailableError(
+      `consumers with groups: 'records' or of release 0.2 still run; ${waiting.length} partitions move to the Kafka group "${address.groupId}" when those have stopped`,
+    )
+  }
+
+  async function run(): Promise<void> {
+    const { signal } = revoked
+    const group = `${plan.log}.${plan.group}`
+    const task = `the start of group "${group}"`
+    const delayed = outage(context, {
+      task,
+      fields: { group },
+      failedEvent: 'groupDelayed',
+      signal,
+    })
+    const retry = { signal, backoff: startBackoff, stream: 'kafka-group', background: true }
+    const starting = retryUntilDone(runtime, { ...retry, outage: delayed }, startWaiting)
+    // It rejects only when the partitions are revoked. `delayed` reports each failure.
+    await untilAborted(starting, signal).catch(() => {})
+    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    await Promise.all(working)
+  }
+  const ended = run()
+
+  return {
+    assignment,
+    ended,
+    renew(sentMs) {
+      if (revoked.signal.aborted) return
+      deadline?.cancel()
+      const leftMs = sentMs + sessionMs * (1 - leaseDriftMargin) - clock.monotonicMs()
+      if (leftMs <= 0) return lose()
+      deadline = timers.schedule(leftMs, lose, { background: true })
+    },
+    async release(why) {
+      revoke(why)
+      await Promise.race([ended, whenLost])
+      lose()
+    },
+    lose,
+  }
+}

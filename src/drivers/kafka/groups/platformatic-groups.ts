@@ -1,0 +1,280 @@
+/**
+ * Consumer groups over the `Consumer` of `@platformatic/kafka`. Its own retries are off: after a failure it keeps the old
+ * coordinator, and it would repeat a rejected commit in the next generation.
+ */
+import { CapabilityMissingError, ClosedError } from '../../../errors.ts'
+import { unref } from '../../shared/connection/process-hold.ts'
+import type { PlatformaticSource } from '../source.ts'
+import { assignorNames, assignRanges } from './assignor.ts'
+import type {
+  ConsumerHooks,
+  ConsumerSettings,
+  CoordinatorClient,
+  GroupAddress,
+  GroupClient,
+  GroupConsumer,
+} from './group-client.ts'
+
+interface Connection {
+  readonly socket?: { destroy(): unknown }
+}
+
+interface Metadata {
+  readonly topics: ReadonlyMap<string, { readonly partitionsCount: number } | undefined>
+}
+
+interface Joined {
+  readonly memberId: string
+  readonly generationId: number
+  readonly isLeader: boolean
+  readonly assignments: readonly { topic: string; partitions: number[] }[]
+}
+
+interface Consumer {
+  memberId: string | null
+  generationId: number
+  readonly topics: { track(topic: string): unknown }
+  readonly currentMetadata: Metadata | undefined
+  readonly connections: Iterable<[string, Connection]>
+  on<Payload>(event: string, listener: (payload: Payload) => void): unknown
+  clearMetadata(): void
+  findGroupCoordinator(): Promise<number>
+  connectToBrokers(ids: number[]): Promise<ReadonlyMap<number, Connection>>
+  joinGroup(options: object): Promise<unknown>
+  leaveGroup(): Promise<void>
+  commit(options: object): Promise<void>
+  listCommittedOffsets(options: object): Promise<ReadonlyMap<string, readonly bigint[]>>
+  close(): Promise<void>
+}
+
+type Callback<Value = unknown> = (error: unknown, value?: Value) => void
+/** Takes a connection, the fields of the request, and a callback. */
+type Api = (...values: unknown[]) => void
+type GetApi = (name: string, callback: Callback<Api>) => void
+/** Runs in place of a request, which `send` sends. */
+type Interceptor = (send: () => Promise<unknown>) => Promise<unknown>
+
+interface Library {
+  readonly Consumer: new (options: object) => Consumer
+  /** The key of the method that subclasses use to look up a request. */
+  readonly kGetApi?: symbol
+  readonly describeGroupsV5: {
+    readonly api: {
+      async(
+        ...fields: unknown[]
+      ): Promise<{ groups: [{ members: { memberMetadata: Uint8Array }[] }] }>
+    }
+  }
+}
+
+interface Opened {
+  readonly ready: Promise<Consumer>
+  close(): void
+}
+
+/** Our own deadlines come first. */
+const neverMs = 2 ** 31 - 1
+
+function intercept(consumer: Consumer, key: symbol, interceptors: Map<string, Interceptor>): void {
+  const getApi = (Reflect.get(consumer, key) as GetApi).bind(consumer)
+  const intercepting: GetApi = (name, callback) =>
+    getApi(name, (error, api) => {
+      const interceptor = interceptors.get(name)
+      if (api === undefined || interceptor === undefined) return callback(error, api)
+      callback(null, (...values) => {
+        const done = values.pop() as Callback
+        const send = () =>
+          new Promise((resolve, reject) => {
+            api(...values, (failure: unknown, answer: unknown) =>
+              failure ? reject(failure) : resolve(answer),
+            )
+          })
+        interceptor(send).then((answer) => done(null, answer), done)
+      })
+    })
+  Reflect.set(consumer, key, intercepting)
+}
+
+/** A partition without a leader fails the whole request in the library, and must not stop the other partitions. */
+const despiteOfflinePartitions: Interceptor = (send) =>
+  send().catch((error: { response?: { topics: { errorCode: number }[] } }) => {
+    if (error.response?.topics.every(({ errorCode }) => errorCode === 0)) return error.response
+    throw error
+  })
+
+function partitionAssigner(
+  _leader: string,
+  members: ReadonlyMap<string, { topics: string[] }>,
+  _topics: unknown,
+  metadata: Metadata,
+): object[] {
+  const subscriptions = new Map([...members].map(([id, { topics }]) => [id, topics]))
+  const count = (topic: string) => metadata.topics.get(topic)?.partitionsCount ?? 0
+  return [...assignRanges(subscriptions, count)].map(([memberId, own]) => ({
+    memberId,
+    assignments: new Map([...own].map(([topic, partitions]) => [topic, { topic, partitions }])),
+  }))
+}
+
+export function platformaticGroups(source: PlatformaticSource): GroupClient {
+  const library = source.library as unknown as Library
+  const { kGetApi } = library
+  if (kGetApi === undefined) {
+    throw new CapabilityMissingError(
+      "this version of @platformatic/kafka cannot delay a rebalance; expected 1.35, or groups: 'records'",
+    )
+  }
+  let clients = 0
+
+  const open = (options: object, interceptors: [string, Interceptor][] = []): Opened => {
+    let isClosed = false
+    const ready = source.options().then(({ bootstrapBrokers: seeds, ...common }) => {
+      if (isClosed) throw new ClosedError('the client of Kafka was closed')
+      // The library waits for its first seed, also if that one is frozen.
+      const first = clients++ % seeds.length
+      const consumer = new library.Consumer({
+        ...common,
+        bootstrapBrokers: [...seeds.slice(first), ...seeds.slice(0, first)],
+        ...{ retries: 0, requestTimeout: neverMs, metadataMaxAge: neverMs },
+        ...options,
+      })
+      intercept(
+        consumer,
+        kGetApi,
+        new Map([['Metadata', despiteOfflinePartitions], ...interceptors]),
+      )
+      // A node keeps the process alive for its consumers, and `groupCoordinator` does during a request.
+      consumer.on<{ connection: Connection }>('client:broker:connect', ({ connection }) =>
+        unref(connection.socket),
+      )
+      return consumer
+    })
+    return {
+      ready,
+      close() {
+        isClosed = true
+        // A failure to open is reported by the users of `ready`, and one to close changes nothing.
+        ready.then(disconnect).catch(() => {})
+      },
+    }
+  }
+
+  return {
+    consumer: (address, settings, hooks) => groupConsumer(open, address, settings, hooks),
+    coordinator: (address) => coordinatorOn(library, open({ groupId: address.groupId }), address),
+  }
+}
+
+async function disconnect(consumer: Consumer): Promise<void> {
+  // Without an id, `leaveGroup` sends nothing and only ends the heartbeats.
+  consumer.memberId = null
+  await consumer.leaveGroup()
+  const sockets = [...consumer.connections].map(([, { socket }]) => socket)
+  const closed = consumer.close()
+  for (const socket of sockets) socket?.destroy() // `close` alone waits until a frozen broker reads
+  await closed
+}
+
+function groupConsumer(
+  open: (options: object, interceptors: [string, Interceptor][]) => Opened,
+  { groupId, topic }: GroupAddress,
+  settings: ConsumerSettings,
+  hooks: ConsumerHooks,
+): GroupConsumer {
+  const { sessionMs, heartbeatMs } = settings
+  let { memberId } = settings
+  let running: Consumer | undefined
+  let isClosed = false
+
+  const join: Interceptor = async (send) => {
+    await hooks.beforeJoin()
+    if (isClosed) throw new ClosedError('the consumer was closed')
+    running?.clearMetadata() // the leader assigns the partitions that exist now
+    return send()
+  }
+  const sync: Interceptor = (send) => {
+    hooks.beforeSync()
+    return send()
+  }
+  const heartbeat: Interceptor = (send) => {
+    const answer = send()
+    hooks.heartbeat(answer)
+    return answer
+  }
+  const options = {
+    ...{ groupId, partitionAssigner, heartbeatInterval: heartbeatMs },
+    ...{ sessionTimeout: sessionMs, rebalanceTimeout: sessionMs },
+    protocols: assignorNames.map((name) => ({ name, version: 0, metadata: Buffer.alloc(0) })),
+  }
+  const opened = open(options, [
+    ['JoinGroup', join],
+    ['SyncGroup', sync],
+    ['Heartbeat', heartbeat],
+  ])
+
+  async function start(consumer: Consumer): Promise<void> {
+    if (isClosed) return
+    running = consumer
+    consumer.memberId = memberId ?? null
+    consumer.topics.track(topic)
+    consumer.on('error', hooks.failed)
+    // Also for a heartbeat that found no connection, and so was never sent.
+    consumer.on<{ error: unknown }>('consumer:heartbeat:error', ({ error }) =>
+      hooks.heartbeat(Promise.reject(error)),
+    )
+    consumer.on<Joined>('consumer:group:join', ({ assignments, isLeader, ...generation }) =>
+      hooks.assigned({
+        ...generation,
+        partitions: assignments.find((one) => one.topic === topic)?.partitions ?? [],
+        partitionCount: isLeader
+          ? consumer.currentMetadata?.topics.get(topic)?.partitionsCount
+          : undefined,
+      }),
+    )
+    await consumer.joinGroup({})
+  }
+  opened.ready.then(start).catch(hooks.failed)
+
+  return {
+    memberId: () => (running === undefined ? memberId : (running.memberId ?? undefined)),
+    async close() {
+      if (running !== undefined) memberId = running.memberId ?? undefined
+      running = undefined
+      isClosed = true
+      opened.close()
+    },
+  }
+}
+
+/** A consumer that never joins. It commits and leaves in the name of the one that has. */
+function coordinatorOn(
+  library: Library,
+  { ready, close }: Opened,
+  { groupId, topic }: GroupAddress,
+): CoordinatorClient {
+  return {
+    async committed(partitions) {
+      const found = await (await ready).listCommittedOffsets({ topics: [{ topic, partitions }] })
+      const offsets = partitions.map((one) => [one, Number(found.get(topic)?.[one] ?? -1)] as const)
+      return new Map(offsets.filter(([, offset]) => offset >= 0))
+    },
+    async commit({ memberId, generationId }, byPartition) {
+      const offsets = [...byPartition].map(([partition, offset]) => ({
+        ...{ topic, partition },
+        ...{ offset: BigInt(offset), leaderEpoch: -1 },
+      }))
+      await Object.assign(await ready, { memberId, generationId }).commit({ offsets })
+    },
+    async subscriptions() {
+      const consumer = await ready
+      const [connection] = (
+        await consumer.connectToBrokers([await consumer.findGroupCoordinator()])
+      ).values()
+      if (connection === undefined) throw new Error('the coordinator is not among the brokers')
+      const { groups } = await library.describeGroupsV5.api.async(connection, [groupId], false)
+      return groups[0].members.map(({ memberMetadata }) => memberMetadata)
+    },
+    leave: async (memberId) => Object.assign(await ready, { memberId }).leaveGroup(),
+    close,
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Where assigned partitions start: at the checkpoint that is handed over, else at the committed offset, else where the group
+ * begins. The start is committed at once, so that it holds for later members and Kafka's tools show a lag.
+ */
+import type { DriverContext } from '../../../ports/driver.ts'
+import type { JoinOptions, LogStore } from '../../../ports/log-store.ts'
+import type { OffsetLog } from '../../shared/logs/offset-log.ts'
+import { partitionNumbers } from '../../shared/logs/record-groups.ts'
+import type { GroupCoordinator } from './coordinator.ts'
+import type { GroupAddress, GroupClient, GroupOffsets } from './group-client.ts'
+import type { Handover } from './handover.ts'
+
+/** What one member works with. */
+export interface MemberPlan {
+  readonly context: DriverContext
+  readonly client: GroupClient
+  readonly coordinator: GroupCoordinator
+  readonly handover: Handover
+  readonly broker: OffsetLog
+  /** Entries come through its `read`, as for every other reader. */
+  readonly store: LogStore
+  readonly address: GroupAddress
+  readonly log: string
+  readonly group: string
+  readonly join: JoinOptions
+  readonly work: Parameters<LogStore['join']>[3]
+}
+
+export interface StartOffsets {
+  /** Call it before each join. */
+  prepare(): Promise<void>
+  /**
+   * Leaves out partitions that record-based members may still have.
+   * @param commit throws unless the offsets are stored.
+   */
+  find(
+    partitions: readonly number[],
+    commit: (offsets: GroupOffsets) => Promise<void>,
+  ): Promise<GroupOffsets>
+}
+
+export function startOffsets(plan: MemberPlan): StartOffsets {
+  const { broker, store, coordinator, handover, log, group, address } = plan
+  const { begin = 'oldest' } = plan.join
+  let declaredCount = 0
+  /**
+   * For a new group that begins at the end. Members of its first generation may each commit their own. All were read before
+   * that generation, so none skips what was appended after a member had joined.
+   */
+  let ends: GroupOffsets | undefined
+  let mayBeNew = begin === 'newest'
+
+  async function declare(): Promise<void> {
+    declaredCount = (await store.declare(log, {})).partitions
+  }
+
+  async function boundsOf(numbers: readonly number[], side: 'first' | 'end') {
+    const bounds = numbers.length === 0 ? [] : await broker.bounds(log, numbers)
+    return new Map(numbers.map((number, index) => [number, bounds[index]?.[side] ?? 0]))
+  }
+
+  /** Also with `newest`: a partition that was added to a group's topic is read whole. */
+  async function beginnings(numbers: readonly number[]): Promise<GroupOffsets> {
+    if (!(begin instanceof Date)) return boundsOf(numbers, 'first')
+    const timeMs = Math.max(0, begin.getTime())
+    const at = async (number: number) =>
+      [number, await broker.offsetAt(log, number, timeMs)] as const
+    return new Map(await Promise.all(numbers.map(at)))
+  }
+
+  return {
+    async prepare() {
+      if (declaredCount === 0) await declare()
+      if (mayBeNew) ends ??= await boundsOf(partitionNumbers(declaredCount), 'end')
+    },
+    async find(partitions, commit) {
+      if (partitions.some((number) => number >= declaredCount)) await declare()
+      const identity = await broker.identity(log)
+      const claim = await handover.claim(partitions, identity)
+      const committed = await coordinator.committed(
+        mayBeNew ? partitionNumbers(declaredCount) : partitions,
+      )
+      const isNew = mayBeNew && committed.size === 0 && !claim.hasBegun
+      const fresh = new Map([...((isNew && ends) || []), ...claim.offsets])
+      const unknown = claim.free.filter(
+        (number) =>
+          claim.unstarted.includes(number) || !(fresh.has(number) || committed.has(number)),
+      )
+      for (const [number, offset] of await beginnings(unknown)) fresh.set(number, offset)
+      if (fresh.size > 0) await commit(fresh)
+      mayBeNew = false
+      await claim.copied()
+      if (claim.offsets.size > 0) {
+        const fields = { groupId: address.groupId, partitions: claim.offsets.size }
+        plan.context.observer.event('groupHandedOver', { group: `${log}.${group}`, ...fields })
+      }
+      return new Map(claim.free.map((one) => [one, fresh.get(one) ?? committed.get(one) ?? 0]))
+    },
+  }
+}
