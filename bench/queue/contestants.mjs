@@ -31,8 +31,8 @@ async function ours(driver) {
   return {
     send: (id) => jobs.send({ id, body }),
     sendAll: (ids) => jobs.sendAll(ids.map((id) => ({ payload: { id, body } }))),
-    consume(handled, { concurrency, isBatch }) {
-      if (!isBatch) return jobs.consume(({ id }) => handled(id), { concurrency }).stop
+    consume(handled, { concurrency, isBatch, prefetch = 0 }) {
+      if (!isBatch) return jobs.consume(({ id }) => handled(id), { concurrency, prefetch }).stop
       function handleAll(batch) {
         for (const { payload } of batch) handled(payload.id)
       }

@@ -59,6 +59,14 @@ const measures = [
     ],
   },
   {
+    title: 'The same with a prefetch of 500',
+    run: ([one]) => drained(one, { jobs: 20_000, isBatch: false, prefetch: 500 }),
+    pairs: [
+      ['Redis', 'BullMQ', 4],
+      ['Postgres', 'graphile-worker', 1.5],
+    ],
+  },
+  {
     title: 'Sent in batches of 1,000',
     run: ([one]) => sentInBatches(one, 8_000),
     pairs: [['SQLite', 'BullMQ', 3]],

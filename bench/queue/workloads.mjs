@@ -56,14 +56,14 @@ async function fill({ sendAll }, jobs) {
 }
 
 /** The time runs from the first job on: the start of a worker does not count. */
-export async function drained(contestant, { jobs, isBatch }) {
+export async function drained(contestant, { jobs, isBatch, prefetch }) {
   await fill(contestant, jobs)
   let read
   function handle(id) {
     read ??= stopwatch()
     handled(id)
   }
-  const stop = await contestant.consume(handle, { concurrency: 16, isBatch })
+  const stop = await contestant.consume(handle, { concurrency: 16, isBatch, prefetch })
   await allHandled()
   const result = read(jobs)
   await stop()

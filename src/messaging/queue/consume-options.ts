@@ -50,6 +50,13 @@ export interface ConsumerOptions {
 export interface ConsumeOptions extends ConsumerOptions {
   /** The most messages that this consumer handles at the same time. 1 to 10_000. */
   readonly concurrency: number
+  /**
+   * How many more messages the consumer takes in advance, which speeds up short handlers. No other consumer gets them
+   * meanwhile, and an urgent message waits behind them. A crash costs each of them an attempt, so `attemptsMax` must be at
+   * least 2. At most 10_000 together with `concurrency`.
+   * @defaultValue 0
+   */
+  readonly prefetch?: number
 }
 
 export interface ConsumeAllOptions extends ConsumerOptions {
@@ -74,15 +81,15 @@ const aliases = {
   timeoutMs: 'holdMaxMs',
 } as const
 export const consumeNames: OptionNames = optionNames<ConsumeOptions>(
-  { ...ofAll, ...ofPace, concurrency: true },
-  { ...aliases, limiter: 'count', prefetch: 'concurrency' },
+  { ...ofAll, ...ofPace, concurrency: true, prefetch: true },
+  { ...aliases, limiter: 'count', localQueue: 'prefetch' },
 )
 export const consumeAllNames: OptionNames = optionNames<ConsumeAllOptions>(
   { ...ofAll, ...ofPace, batchMax: true },
   { ...aliases, limiter: 'count', batchSize: 'batchMax' },
 )
 export const groupConsumeNames: OptionNames = optionNames<
-  Omit<ConsumeOptions, 'count' | 'everyMs'>
+  Omit<ConsumeOptions, 'count' | 'everyMs' | 'prefetch'>
 >({ ...ofAll, concurrency: true }, aliases)
 const backoffNames = optionNames<Backoff>(
   { baseMs: true, capMs: true, jitter: true },
@@ -125,4 +132,14 @@ export function checkConsumer(
   requireInteger(`count of queue "${queue}"`, count, 1, 10_000)
   requireInteger(`everyMs of queue "${queue}"`, everyMs, 1, 86_400_000)
   return { ...known, pace: { count, everyMs } }
+}
+
+/** @returns how many messages the consumer may hold. @throws {InvalidArgumentError} */
+export function checkPrefetch(queue: string, options: ConsumeOptions): number {
+  const { concurrency, prefetch = 0, attemptsMax } = options
+  requireInteger(`prefetch of queue "${queue}"`, prefetch, 0, 10_000 - concurrency)
+  if (prefetch === 0 || attemptsMax !== 1) return concurrency + prefetch
+  throw new InvalidArgumentError(
+    `consumer of queue "${queue}" has prefetch and attemptsMax 1; expected at least 2, or a crash makes dead letters of messages that no handler has seen`,
+  )
 }

@@ -21,7 +21,7 @@ const lastAnswersMs = 2_000
 export const answerWithinMs = 3_500
 
 export function consumer(plan: ConsumerPlan): Pausable {
-  const { queue, inFlightMax, ttlMs } = plan
+  const { queue, ttlMs } = plan
   const { name, node } = queue
   const { runtime, observer } = node
   const { timers } = runtime
@@ -69,7 +69,7 @@ export function consumer(plan: ConsumerPlan): Pausable {
         return {
           queue: name,
           inHand: held?.size() ?? 0,
-          concurrency: inFlightMax,
+          concurrency: plan.isBatch ? plan.inFlightMax : plan.callsMax,
           ...(isPaused && { isPaused }),
           ...(slowest.length > 0 && { slowest }),
         }

@@ -25,6 +25,8 @@ export interface ConsumerPlan extends KnownOptions {
   readonly parksKey: boolean
   /** Messages in hand at most. */
   readonly inFlightMax: number
+  /** Calls of the handler at once. Without batches, the other messages in flight are prefetched. */
+  readonly callsMax: number
   /** The handler takes all of them in one call, one call at a time. */
   readonly isBatch: boolean
 }
@@ -43,6 +45,7 @@ const done: Settlement = { outcome: 'done' }
 const comeAgain: Settlement = { outcome: 'retry', delayMs: 0 }
 const giveBack: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
 const notStarted: Settlement = { ...giveBack }
+const lastAttemptMs = 1_000
 /** A message of an unknown version waits for a process that knows it: half as long as it is old. */
 const unknownMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
@@ -62,11 +65,13 @@ export function inFlight(
   const limits = deadlines(clock, runtime.timers)
   const inTurn = handlerTurnsOf(runtime)
   const waiting = intakeOf(plan, begin)
+  const isPrefetching = !plan.isBatch && plan.inFlightMax > plan.callsMax
 
-  function settle(delivery: Delivery, how: Settlement): void {
+  /** Resolves when the store has answered. Never rejects. */
+  function settle(delivery: Delivery, how: Settlement): Promise<void> | undefined {
     const { receipt, message } = delivery
     calls.delete(receipt)
-    inflow()
+    return inflow()
       ?.settle(receipt, how)
       .then(
         (answer) => {
@@ -98,6 +103,17 @@ export function inFlight(
     observer.event(unknownEventOf(payloads, delivery.message), { queue: name, id, retryMs })
     const delayMs = Math.min(delayMaxMs, retryMs)
     settle(delivery, { outcome: 'retry', delayMs, counts: false })
+  }
+
+  /**
+   * A crash counts as an attempt of every prefetched message. So a last attempt does not wait behind others: it goes first,
+   * or back to the queue before another handler can kill the process.
+   */
+  function takeLast(waiting: Intake, delivery: Delivery): void {
+    if (waiting.takeFirst(delivery)) return
+    const delayMs = Math.round(spreadMs(lastAttemptMs, 0.5, runtime.random, 'queue-prefetch'))
+    const how = { outcome: 'retry', delayMs: Math.min(delayMaxMs, delayMs), counts: false } as const
+    waiting.pauseUntil(settle(delivery, how))
   }
 
   function begin(deliveries: readonly Delivery[]): void {
@@ -158,6 +174,7 @@ export function inFlight(
           observer.measure('queueWaitedMs', Math.max(0, clock.wallMs() - publishedAtMs), labels)
         }
         if (waiting === undefined) begin([delivery])
+        else if (isPrefetching && attempt === attemptsMax) takeLast(waiting, delivery)
         else waiting.take(delivery)
       }
     },
@@ -192,11 +209,11 @@ export function inFlight(
 
 /** Only for who needs it: a message that can begin at once does not wait there. */
 function intakeOf(
-  { queue, pace, isBatch, inFlightMax }: ConsumerPlan,
+  { queue, pace, isBatch, inFlightMax, callsMax }: ConsumerPlan,
   begin: (deliveries: readonly Delivery[]) => void,
 ): Intake | undefined {
-  if (!isBatch && pace === undefined) return undefined
-  const [sizeMax, callsMax] = isBatch ? [inFlightMax, 1] : [1, inFlightMax]
+  if (!isBatch && pace === undefined && inFlightMax === callsMax) return undefined
+  const sizeMax = isBatch ? inFlightMax : 1
   return intake({ runtime: queue.node.runtime, sizeMax, callsMax, pace, begin })
 }
 

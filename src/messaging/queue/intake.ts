@@ -1,5 +1,5 @@
 /**
- * The intake of a consumer that takes batches or keeps a pace: messages wait here, delivered and not begun, until
+ * The intake of a consumer that takes batches, prefetches or keeps a pace: messages wait here, delivered and not begun, until
  * the handler may have them. Never more than `count` begin in any span of `everyMs` (a sliding window, so that no
  * two bursts meet at its edge).
  */
@@ -18,6 +18,10 @@ export interface IntakeOptions {
 
 export interface Intake {
   take(delivery: Delivery): void
+  /** Puts it before those of `take`. @returns `false`, and leaves it, if `callsMax` such messages wait already. */
+  takeFirst(delivery: Delivery): boolean
+  /** Begins no call until this has resolved. */
+  pauseUntil(resumed: Promise<void> | undefined): void
   /** A call is over, even if its handler never returns: the next may begin. */
   ended(): void
   /** @returns the delivery, if it was still waiting. */
@@ -33,7 +37,10 @@ export function intake(options: IntakeOptions): Intake {
   const begun: number[] = []
   let oldest = 0
   let waiting: Delivery[] = []
+  /** How many at the front of `waiting` came by `takeFirst`. */
+  let first = 0
   let calls = 0
+  let pauses = 0
   let isDeferred = false
   let timer: Timer | undefined
 
@@ -68,24 +75,42 @@ export function intake(options: IntakeOptions): Intake {
   }
 
   function next(): void {
-    while (waiting.length > 0 && calls < callsMax) {
+    while (waiting.length > 0 && calls < callsMax && pauses === 0) {
       const size = Math.min(sizeMax, allowed())
       if (size === 0) return
       const batch = waiting.splice(0, size)
+      first = Math.max(0, first - batch.length)
       note(batch.length)
       calls += 1
       begin(batch)
     }
   }
 
+  /** What one answer of the engine brings belongs into one batch. */
+  function nextSoon(): void {
+    if (isDeferred) return
+    isDeferred = true
+    timers.defer(() => {
+      isDeferred = false
+      next()
+    })
+  }
+
   return {
     take(delivery) {
       waiting.push(delivery)
-      if (isDeferred) return
-      // What one answer of the engine brings belongs into one batch.
-      isDeferred = true
-      timers.defer(() => {
-        isDeferred = false
+      nextSoon()
+    },
+    takeFirst(delivery) {
+      if (first >= callsMax) return false
+      waiting.splice(first++, 0, delivery)
+      nextSoon()
+      return true
+    },
+    pauseUntil(resumed) {
+      pauses += 1
+      void Promise.resolve(resumed).then(() => {
+        pauses -= 1
         next()
       })
     },
@@ -95,12 +120,14 @@ export function intake(options: IntakeOptions): Intake {
     },
     remove(receipt) {
       const at = waiting.findIndex((delivery) => delivery.receipt === receipt)
+      if (at >= 0 && at < first) first -= 1
       return at < 0 ? undefined : waiting.splice(at, 1)[0]
     },
     close() {
       timer?.cancel()
       const left = waiting
       waiting = []
+      first = 0
       return left
     },
   }

@@ -31,6 +31,7 @@ import {
   type ConsumerOptions,
   checkConsumer,
   checkConsumerNames,
+  checkPrefetch,
   consumeAllNames,
   consumeNames,
 } from './consume-options.ts'
@@ -205,7 +206,7 @@ function queuePart<Payload>(
   function consume(
     handler: unknown,
     consumerOptions: ConsumerOptions,
-    own: Pick<ConsumerPlan, 'work' | 'inFlightMax' | 'isBatch'>,
+    own: Pick<ConsumerPlan, 'work' | 'inFlightMax' | 'callsMax' | 'isBatch'>,
   ): Running {
     const known = checkConsumer(name, handler, consumerOptions)
     let label: string
@@ -224,17 +225,18 @@ function queuePart<Payload>(
     sendAll,
     consume(handler, consumeOptions) {
       checkConsumerNames(node, `consume() of queue "${name}"`, consumeOptions, consumeNames)
-      const inFlightMax = consumeOptions?.concurrency
-      requireInteger(`concurrency of queue "${name}"`, inFlightMax, 1, 10_000)
+      const callsMax = consumeOptions?.concurrency
+      requireInteger(`concurrency of queue "${name}"`, callsMax, 1, 10_000)
+      const inFlightMax = checkPrefetch(name, consumeOptions)
       const work = singleWork(opened, payloads, handler)
-      return consume(handler, consumeOptions, { work, inFlightMax, isBatch: false })
+      return consume(handler, consumeOptions, { work, inFlightMax, callsMax, isBatch: false })
     },
     consumeAll(handler, consumeOptions) {
       checkConsumerNames(node, `consumeAll() of queue "${name}"`, consumeOptions, consumeAllNames)
       const inFlightMax = consumeOptions?.batchMax
       requireInteger(`batchMax of queue "${name}"`, inFlightMax, 1, 10_000)
       const work = batchWork(opened, payloads, handler)
-      return consume(handler, consumeOptions, { work, inFlightMax, isBatch: true })
+      return consume(handler, consumeOptions, { work, inFlightMax, callsMax: 1, isBatch: true })
     },
     async cancel(id) {
       requireText(`id of a message of queue "${name}"`, id, 200)

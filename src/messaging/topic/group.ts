@@ -33,8 +33,8 @@ export interface GroupStats {
   readonly members: number
 }
 
-/** The options of a queue's consumer without the rate limit, which would stall whole partitions. */
-export type GroupConsumeOptions = Omit<ConsumeOptions, 'count' | 'everyMs'>
+/** The options of a queue's consumer without the rate limit, which would stall whole partitions, and without `prefetch`. */
+export type GroupConsumeOptions = Omit<ConsumeOptions, 'count' | 'everyMs' | 'prefetch'>
 
 export interface Group<Payload> {
   /**

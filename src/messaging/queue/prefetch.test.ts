@@ -1,0 +1,88 @@
+import { describe, expect, it } from 'vitest'
+import { sleep } from '../../runtime/index.ts'
+import { withNode } from '../../testing/with-node.ts'
+import { queue } from './queue.ts'
+
+const list = (length, more = {}) => Array.from({ length }, (_, payload) => ({ payload, ...more }))
+const pass = (node, ms) => sleep(node.runtime.timers, ms)
+
+describe('prefetch', () => {
+  it(
+    'holds more messages than it handles at once, and gives them back uncounted when it stops',
+    withNode(async ({ node }) => {
+      const rows = queue(node, 'rows')
+      const attempts = new Map()
+      let [running, most] = [0, 0]
+      async function handle(payload, { attempt }) {
+        attempts.set(payload, [...(attempts.get(payload) ?? []), attempt])
+        most = Math.max(most, ++running)
+        await pass(node, 2_000)
+        running -= 1
+      }
+      const first = rows.consume(handle, { concurrency: 2, prefetch: 10, holdMaxMs: 3_000 })
+      await rows.sendAll(list(30))
+      await node.start()
+      await pass(node, 5_000)
+      expect(await rows.stats()).toMatchObject({ inFlight: 12, waiting: 14 })
+      await first.stop()
+      expect(await rows.stats()).toMatchObject({ inFlight: 0, waiting: 24 })
+      rows.consume(handle, { concurrency: 2 })
+      await pass(node, 30_000)
+      expect([...attempts.values()]).toEqual(Array(30).fill([1]))
+      expect(most).toBe(2)
+    }),
+  )
+
+  it(
+    'keeps the order of a key',
+    withNode(async ({ node }) => {
+      const rows = queue(node, 'rows')
+      const order = []
+      async function handle(payload) {
+        await pass(node, 20 - payload)
+        order.push(payload)
+      }
+      rows.consume(handle, { concurrency: 4, prefetch: 50 })
+      await rows.sendAll(list(20, { key: 'one' }))
+      await node.start()
+      await pass(node, 5_000)
+      expect(order).toEqual(list(20).map(({ payload }) => payload))
+    }),
+  )
+
+  it(
+    'does not hold last attempts behind a handler, where a crash would make them dead letters',
+    withNode(async ({ node }) => {
+      const rows = queue(node, 'rows')
+      const backoff = { baseMs: 4_000, capMs: 4_000 }
+      const failing = rows.consume(() => Promise.reject(new Error('busy')), {
+        concurrency: 30,
+        backoff,
+      })
+      await rows.sendAll(list(30))
+      await node.start()
+      await pass(node, 1_000)
+      await failing.stop()
+      await pass(node, 5_000)
+      const held = []
+      async function handle() {
+        held.push((await rows.stats()).inFlight)
+        await pass(node, 100)
+      }
+      rows.consume(handle, { concurrency: 1, prefetch: 100, attemptsMax: 2 })
+      await pass(node, 60_000)
+      expect(held[0]).toBe(1)
+      expect(held).toHaveLength(30)
+      expect(await rows.stats()).toMatchObject({ waiting: 0, inFlight: 0, dead: 0 })
+    }),
+  )
+
+  it.each([{ prefetch: -1 }, { prefetch: 10_000 }, { prefetch: 5, attemptsMax: 1 }])(
+    'refuses %j',
+    (options) =>
+      withNode(async ({ node }) => {
+        const consume = () => queue(node, 'rows').consume(() => {}, { concurrency: 1, ...options })
+        expect(consume).toThrow(/prefetch/)
+      })(),
+  )
+})
