@@ -6,7 +6,7 @@ import { otherwise } from './engine.mjs'
 
 const node = holdfast({ namespace: 'examples', otherwise })
 const server =
-  'http.createServer((_, answer) => answer.end()).listen(process.env.PORT, "127.0.0.1")'
+  'http.createServer((_, answer) => answer.end()).listen(process.env.PORT, "127.0.0.1")' // in a pod, leave out the host
 const command = [process.execPath, '-e', server]
 const health = { path: '/', everyMs: 5_000 }
 const web = workload(node, 'web', {

@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark kubernetes, or all)" >&2
   exit 2
 }
 
@@ -35,6 +35,7 @@ packages_of() {
     nats) echo nats-server ;;
     kafka) echo default-jre-headless maven ;;
     opensearch) echo default-jdk-headless maven ;;
+    kubernetes) echo etcd-server kubernetes-server ;;
     spark) echo default-jre-headless python3-venv ;;
     *) usage ;;
   esac
@@ -78,6 +79,13 @@ install_rabbitmq4() {
   echo 'engines: installed RabbitMQ 4'
 }
 
+install_kubernetes() {
+  [ ! -x /usr/local/lib/kubernetes/bin/kube-apiserver ] || return 0
+  command -v micromamba >/dev/null || { echo 'Kubernetes needs micromamba' >&2; exit 1; }
+  micromamba create -y -q -p /usr/local/lib/kubernetes --override-channels -c conda-forge 'kubernetes-server>=1.30'
+  echo 'engines: installed Kubernetes'
+}
+
 install_redis8() {
   [ ! -x /usr/local/lib/redis-8/bin/redis-server ] || return 0
   command -v micromamba >/dev/null || { echo 'Redis 8 needs micromamba' >&2; exit 1; }
@@ -86,7 +94,7 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark kubernetes
 
 missing=''
 needs_valkey=''
@@ -100,6 +108,7 @@ for name in "$@"; do
     case "$package" in
       redis-server=8) install_redis8; continue ;;
       rabbitmq-server=4) install_rabbitmq4; continue ;;
+      kubernetes-server) install_kubernetes; continue ;;
       litestream) install_litestream; continue ;;
       postgresql=18) install_postgres18; continue ;;
       mysql-server=*) install_mysql "${package#*=}"; continue ;;

@@ -28,7 +28,13 @@ export function ofWorkloads(started: HoldfastNode): Pick<Made, 'calls' | 'object
     'workload().restart': row(web.restart, () => []),
     'workload().resume': row(web.resume, () => []),
     'workload().remove': row(web.remove, () => []),
-    'workload().toKubernetes': row(web.toKubernetes, () => [options({ image: optional(text()) })]),
+    'workload().toKubernetes': row(web.toKubernetes, () => [
+      options({
+        image: optional(only('shop:1')),
+        podSecurity: optional(only('restricted')),
+        runAsUser: optional(only(1_000)),
+      }),
+    ]),
     agent: row(compute.agent, () => [
       only(node),
       name(),

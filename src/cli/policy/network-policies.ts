@@ -2,6 +2,7 @@
  * Kubernetes NetworkPolicies from the `allow` of services: the pods of a service accept connections only from the pods of
  * its callers. A network knows no procedures, so `allow` still decides about each call.
  */
+import { isLabelKey, isLabelValue, toObjectName } from '../../compute/workload/kubernetes/names.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireGiven, requireInteger, requireOptions, shownValue } from '../../ports/arguments.ts'
 import { type Allow, allowList, isTokenEntry } from '../../services/access/allow-list.ts'
@@ -22,10 +23,6 @@ export interface PolicyOptions {
   readonly tokensFrom?: readonly string[] | undefined
 }
 
-const labelKey = /^([a-z0-9.-]{1,253}\/)?[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?$/
-/** Valid both as the value of a label and in the name of a policy. */
-const podName = /^(?=.{1,63}$)[a-z0-9]+((-+|\.)[a-z0-9]+)*$/
-
 /** @returns YAML. @throws {InvalidArgumentError} */
 export function networkPolicies(
   { allow, pods = {} }: AccessModule,
@@ -35,14 +32,14 @@ export function networkPolicies(
   requireInteger('number of services in "allow"', Object.keys(allow).length, 1, 10_000)
   requireOptions('the export "pods"', pods)
   requireInteger('--port', options.port, 1, 65_535)
-  if (!labelKey.test(options.label)) {
+  if (!isLabelKey(options.label)) {
     throw new InvalidArgumentError(`--label is ${shownValue(options.label)}; expected a label key`)
   }
   function podOf(name: string): string {
     const pod = Object.hasOwn(pods, name) ? pods[name] : name
-    if (typeof pod === 'string' && podName.test(pod)) return pod
+    if (typeof pod === 'string' && isLabelValue(pod)) return pod
     throw new InvalidArgumentError(
-      `${shownValue(pod)} cannot label a pod; expected a DNS name for it in the export "pods"`,
+      `${shownValue(pod)} cannot label a pod; expected the label value of its pods in the export "pods"`,
     )
   }
   function sourcesOf(entry: string): readonly string[] {
@@ -67,11 +64,11 @@ function policyOf(pod: string, from: readonly string[], { label, port }: PolicyO
   const rule = `
     - ports: [{ protocol: TCP, port: ${port} }]
       from:${from.map((name) => `\n        - ${selector(name)}`).join('')}`
-  // A rule with an empty `from` would let everybody in.
+  // A rule with an empty `from` would admit every pod.
   return `apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: holdfast-${pod}
+  name: ${toObjectName(`holdfast-${pod}`)}
 spec:
   ${selector(pod)}
   policyTypes: [Ingress]

@@ -52,3 +52,16 @@ it.each([
   const allow = { stock: { reserve: [caller] } }
   expect(() => networkPolicies({ allow }, { port: 7_000, label: 'app' })).toThrow(message)
 })
+
+it('a label value that is no DNS name selects its pods, under a substitute name', () => {
+  const yaml = networkPolicies(
+    { allow: { orderService: { get: ['web_1'] } } },
+    { port: 1, label: 'app' },
+  )
+  expect(yaml).toMatch(/name: holdfast-orderservice-[\da-f]{8}\n.*"orderService".*"web_1"/s)
+})
+
+it.each(['a..b/app', '-a/app', '/app', 'a/b/c'])('refuses the label key %j', (label) => {
+  const allow = { stock: { reserve: [] } }
+  expect(() => networkPolicies({ allow }, { port: 1, label })).toThrow('expected a label key')
+})

@@ -6,7 +6,7 @@
 import { requireFunction, requireGiven, requireNumber, requireText } from '../../ports/arguments.ts'
 import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { quantity } from '../workload/kubernetes.ts'
+import type { ScalingMetric } from '../workload/kubernetes/metrics.ts'
 import type { CopyReport } from '../workload/records.ts'
 
 export interface Load {
@@ -34,8 +34,8 @@ export type Meter = (situation: Situation) => Promise<Need | undefined>
 export interface MeasuredLoad extends Load {
   /** It is measured on the copies, so it cannot wake a workload that has none. */
   readonly isOfCopies: boolean
-  /** A `MetricSpec` of Kubernetes. */
-  readonly metric: object
+  /** For the export to Kubernetes. */
+  readonly metric: ScalingMetric
   /** A meter may remember earlier rounds. */
   meter(): Meter
 }
@@ -64,8 +64,7 @@ export function cpuLoad(options: { readonly share: number }): Load {
       reason: `the copies use ${cores.toFixed(2)} cpu`,
     }
   }
-  const target = { type: 'Utilization', averageUtilization: Math.round(share * 100) }
-  const metric = { type: 'Resource', resource: { name: 'cpu', target } }
+  const metric: ScalingMetric = { kind: 'cpu', share }
   const load: MeasuredLoad = { load: 'cpu', isOfCopies: true, metric, meter: () => meter }
   return keepUnknownOptions('cpuLoad()', options, cpuNames, load)
 }
@@ -93,8 +92,7 @@ export function customLoad(name: string, options: CustomLoadOptions): Load {
     requireNumber(`the load "${name}"`, value, 0, Number.MAX_SAFE_INTEGER)
     return { copies: value / perCopy, reason: `${name} is ${Number(value.toFixed(2))}` }
   }
-  const target = { type: 'AverageValue', averageValue: quantity(perCopy) }
-  const metric = { type: 'External', external: { metric: { name }, target } }
+  const metric: ScalingMetric = { kind: 'custom', name, perCopy }
   const load: MeasuredLoad = { load: name, isOfCopies: false, metric, meter: () => meter }
   return keepUnknownOptions('customLoad()', options, customNames, load)
 }

@@ -12,7 +12,6 @@ import {
 } from '../../ports/arguments.ts'
 import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { quantity } from '../workload/kubernetes.ts'
 import type { Load, MeasuredLoad, Meter } from './loads.ts'
 
 /** A queue, a job, a workflow, or anything else whose `stats()` has one of these shapes. The group of a topic does not know what is in flight. */
@@ -68,15 +67,10 @@ export function queueLoad(source: QueueSource, options: { readonly oldestMs: num
       'source of queueLoad is the group of a topic; expected a queue. Give its "waiting" to customLoad()',
     )
   }
-  const metric = {
-    name: `holdfast_${isJob ? 'job' : 'queue'}_oldest_seconds`,
-    selector: { matchLabels: { [isJob ? 'name' : 'queue']: source.name } },
-  }
-  const target = { type: 'Value', value: quantity(oldestMs / 1_000) }
   const load: MeasuredLoad = {
     load: source.name ?? 'queue',
     isOfCopies: false,
-    metric: { type: 'External', external: { metric, target } },
+    metric: { kind: isJob ? 'job' : 'queue', name: source.name, oldestMs },
     meter: () => queueMeter(source, oldestMs),
   }
   return keepUnknownOptions('queueLoad()', options, queueLoadNames, load)

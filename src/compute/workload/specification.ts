@@ -30,8 +30,8 @@ export interface Resources {
 /** Any answer means alive, and one below 400 means ready. So a 503 for a missing database restarts nothing. */
 export interface HealthCheck {
   /**
-   * Requested over HTTP at 127.0.0.1 and the `PORT` in the replica's environment. Range: up to 200 characters, starting
-   * with `/`.
+   * Requested over HTTP at the `PORT` in the replica's environment: at 127.0.0.1 by an agent, and at the pod's address by
+   * Kubernetes. Range: up to 200 characters, starting with `/`.
    */
   readonly path: string
   /** The interval between checks, and the timeout of each. Range: 100 to 3_600_000. */

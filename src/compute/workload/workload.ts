@@ -8,18 +8,13 @@
 
 import { changeRecord } from '../../coordination/barrier/meeting-record.ts'
 import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
-import {
-  requireInteger,
-  requireNode,
-  requireOptions,
-  requireText,
-  shownValue,
-} from '../../ports/arguments.ts'
+import { requireInteger, requireNode, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { kubernetesYaml, type Scaling } from './kubernetes.ts'
+import { kubernetesYaml, type Scaling } from './kubernetes/manifests.ts'
+import { type KubernetesOptions, kubernetesSettings } from './kubernetes/options.ts'
 import { type Definition, workloadRecords } from './records.ts'
 import {
   type CopyOptions,
@@ -49,8 +44,15 @@ export interface Workload extends Running {
   resume(): Promise<void>
   /** Forgets the definition, and the agents drain its copies. `scale()` and `restart()` then fail. */
   remove(): Promise<void>
-  /** YAML, with the autoscaler that this process defines for it. @param options `image` is the name unless given. */
-  toKubernetes(options?: { readonly image?: string }): string
+  /**
+   * Kubernetes manifests as YAML, with the autoscaler that this process defines for it. Comments at the top say what to set
+   * up for names that Kubernetes does not allow.
+   *
+   * @example
+   * const web = workload(node, 'web', { command: ['node', 'web.js'], copies: 2 })
+   * console.log(web.toKubernetes({ image: 'shop:1.0.0', podSecurity: 'restricted' }))
+   */
+  toKubernetes(options?: KubernetesOptions): string
 }
 
 /** What the autoscaler shares with its workload. */
@@ -88,8 +90,6 @@ const healthNames = optionNames<HealthCheck>(
   { path: true, everyMs: true, startMs: true },
   { interval: 'everyMs' },
 )
-
-const kubernetesNames = optionNames<{ image: string }>({ image: true })
 
 /** @throws {InvalidArgumentError} */
 export function requireWorkload(subject: string, given: Workload): WorkloadInternals {
@@ -207,11 +207,7 @@ function workloadPart(
       wasStored = true
     },
     toKubernetes(options) {
-      requireOptions('options of toKubernetes', options)
-      checkOptionNames(node, 'toKubernetes()', options, kubernetesNames)
-      const { image = name } = options ?? {}
-      requireText(`image of the workload "${name}"`, image, 500)
-      return kubernetesYaml({ name, image, copies, ...shared })
+      return kubernetesYaml({ name, copies, ...shared, ...kubernetesSettings(node, name, options) })
     },
   }
   internals.set(part, shared)

@@ -41,6 +41,7 @@ export type EngineName =
   | 'kafka'
   | 'opensearch'
   | 'spark'
+  | 'kubernetes'
 
 const programs: Readonly<Record<EngineName, Program>> = {
   redis: { file: 'redis-server', packages: ['redis-server', 'redis-sentinel'] },
@@ -131,6 +132,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['default-jre-headless', 'python3-venv'],
     folders: () => ['/usr/local/lib'],
     install: 'sudo scripts/install-engines.sh spark',
+  },
+  kubernetes: {
+    file: 'kube-apiserver',
+    packages: ['etcd-server', 'kubernetes-server'],
+    folders: () => ['/usr/local/lib/kubernetes/bin'],
+    install: 'sudo scripts/install-engines.sh kubernetes',
   },
   nats: { file: 'nats-server', packages: ['nats-server'], folders: () => ['/usr/sbin'] },
 }

@@ -21,6 +21,16 @@ export {
   kafkaCluster,
   kafkaServer,
 } from './kafka/kafka-server.ts'
+export type {
+  KubernetesApi,
+  KubernetesApplyOptions,
+  KubernetesObject,
+} from './kubernetes/kubernetes-api.ts'
+export {
+  type KubernetesServer,
+  type KubernetesServerOptions,
+  kubernetesServer,
+} from './kubernetes/kubernetes-server.ts'
 export { type MariadbServerOptions, mariadbServer } from './mariadb/mariadb-server.ts'
 export {
   type MysqlProfile,

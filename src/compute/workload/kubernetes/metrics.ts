@@ -1,0 +1,84 @@
+/**
+ * The loads of an autoscaler as metrics of a HorizontalPodAutoscaler.
+ */
+import { isLabelValue, suffixOf, toMetricName } from './names.ts'
+import { quoted, yamlLines } from './yaml.ts'
+
+interface AgeMetric {
+  readonly kind: 'queue' | 'job'
+  /** Absent for a source of the user's own. */
+  readonly name: string | undefined
+  readonly oldestMs: number
+}
+
+export type ScalingMetric =
+  | AgeMetric
+  | { readonly kind: 'cpu'; readonly share: number }
+  | { readonly kind: 'custom'; readonly name: string; readonly perCopy: number }
+
+export interface ExportedMetric {
+  /** A `MetricSpec` of `autoscaling/v2`. */
+  readonly spec: object
+  /** Comment lines, for what the user must set up beside the usual adapter rules. */
+  readonly notes: readonly string[]
+}
+
+export const quantity = (value: number): string => `${Math.max(1, Math.round(value * 1_000))}m`
+
+const external = (metric: object, target: object): object => ({
+  type: 'External',
+  external: { metric, target },
+})
+
+export function exportedMetric(metric: ScalingMetric, workload: string): ExportedMetric {
+  if (metric.kind === 'cpu') {
+    const target = { type: 'Utilization', averageUtilization: Math.round(metric.share * 100) }
+    return { spec: { type: 'Resource', resource: { name: 'cpu', target } }, notes: [] }
+  }
+  if (metric.kind !== 'custom') return ageMetric(metric, workload)
+  const name = toMetricName(metric.name)
+  const note = `Serve the load ${quoted(metric.name)} as the external metric ${name}.`
+  return {
+    spec: external({ name }, { type: 'AverageValue', averageValue: quantity(metric.perCopy) }),
+    notes: name === metric.name ? [] : [note],
+  }
+}
+
+function ageMetric({ kind, name, oldestMs }: AgeMetric, workload: string): ExportedMetric {
+  const target = { type: 'Value', value: quantity(oldestMs / 1_000) }
+  const series = `holdfast_${kind}_oldest_seconds`
+  const label = kind === 'job' ? 'name' : 'queue'
+  if (typeof name !== 'string') {
+    // Without a selector, the series would stand for all queues of the namespace.
+    const own = `${workload.replaceAll('-', '_')}_oldest_seconds`
+    const note = `A source of queueLoad() has no name. Serve the age of its oldest message as the external metric ${own}.`
+    return { spec: external({ name: own }, target), notes: [note] }
+  }
+  if (isLabelValue(name)) {
+    const selector = { matchLabels: { [label]: name } }
+    return { spec: external({ name: series, selector }, target), notes: [] }
+  }
+  // No selector can match this name, so the adapter must select it.
+  const own = `${series}_${suffixOf(name)}`
+  const matcher = `${label}=${promqlString(name)}`
+  const rule = {
+    seriesQuery: `${series}{${matcher}}`,
+    resources: { overrides: { namespace: { resource: 'namespace' } } },
+    name: { as: own },
+    metricsQuery: `max(<<.Series>>{${matcher},<<.LabelMatchers>>})`,
+  }
+  const note = `The ${kind} ${quoted(name)} is not a valid label value. Add this to the externalRules of prometheus-adapter:`
+  return {
+    spec: external({ name: own }, target),
+    notes: [note, ...yamlLines([rule]).map((line) => `  ${line}`)],
+  }
+}
+
+/** `<` is escaped too, because `<<` opens an action in the adapter's template. */
+function promqlString(text: string): string {
+  const escaped = text.replace(/[^ -~]|["\\<]/gu, (character) => {
+    const digits = (character.codePointAt(0) ?? 0).toString(16)
+    return digits.length > 4 ? `\\U${digits.padStart(8, '0')}` : `\\u${digits.padStart(4, '0')}`
+  })
+  return `"${escaped}"`
+}

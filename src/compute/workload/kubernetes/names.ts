@@ -1,0 +1,36 @@
+/**
+ * The syntax of Kubernetes names and labels, and valid substitutes for texts that do not have it. A substitute ends in a
+ * hash of the text, so different texts stay different. Users label nodes with substitutes, so they must never change.
+ */
+import { textHash } from '../../../services/hashing/half-sip-hash.ts'
+
+const labelValue = /^[A-Za-z\d]([\w.-]{0,61}[A-Za-z\d])?$/
+const subdomain = /^(?=.{1,253}$)[a-z\d]+((-+|\.)[a-z\d]+)*$/
+
+export const isLabelValue = (text: string): boolean => labelValue.test(text)
+
+export function isLabelKey(text: string): boolean {
+  const slash = text.indexOf('/')
+  return isLabelValue(text.slice(slash + 1)) && (slash < 0 || subdomain.test(text.slice(0, slash)))
+}
+
+/** Eight hexadecimal digits. */
+export const suffixOf = (text: string): string =>
+  (textHash()(text).low >>> 0).toString(16).padStart(8, '0')
+
+/** `Tesla T4` becomes `tesla-t4-` and a hash, which is valid as a name, a label key and a label value. */
+function substituteOf(text: string): string {
+  const words = text.toLowerCase().match(/[a-z\d]+/g) ?? []
+  const stem = words.join('-').slice(0, 54).replace(/-$/, '')
+  return stem === '' ? suffixOf(text) : `${stem}-${suffixOf(text)}`
+}
+
+export const toLabelKey = (text: string): string => (isLabelKey(text) ? text : substituteOf(text))
+export const toLabelValue = (text: string): string =>
+  isLabelValue(text) ? text : substituteOf(text)
+export const toObjectName = (text: string): string =>
+  subdomain.test(text) ? text : substituteOf(text)
+
+/** The name of an external metric is a segment of a URL's path. */
+export const toMetricName = (text: string): string =>
+  /[/%]|^\.\.?$/.test(text) ? substituteOf(text).replaceAll('-', '_') : text

@@ -1,0 +1,59 @@
+/**
+ * The options of `toKubernetes()`.
+ */
+import {
+  requireInteger,
+  requireOneOf,
+  requireOptions,
+  requireText,
+} from '../../../ports/arguments.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import { requireForm } from '../specification.ts'
+
+export interface KubernetesOptions {
+  /**
+   * The container image. Range: 1 to 500 characters.
+   * @defaultValue the name of the workload
+   */
+  readonly image?: string
+  /**
+   * The Pod Security level that the pods meet. With `restricted` they run as `runAsUser`, without capabilities or privilege
+   * escalation, and under the runtime's seccomp profile.
+   * @defaultValue `'baseline'`
+   */
+  readonly podSecurity?: 'baseline' | 'restricted'
+  /**
+   * The numeric user of the container. Range: 1 to 2_147_483_647.
+   * @defaultValue the image's user; with `restricted` 1000, which is `node` in the official images
+   */
+  readonly runAsUser?: number
+}
+
+export interface KubernetesSettings {
+  readonly image: string
+  readonly isRestricted: boolean
+  readonly runAsUser: number | undefined
+}
+
+const names = optionNames<KubernetesOptions>({ image: true, podSecurity: true, runAsUser: true })
+
+/** @throws {InvalidArgumentError} */
+export function kubernetesSettings(
+  node: HoldfastNode,
+  name: string,
+  options: KubernetesOptions | undefined,
+): KubernetesSettings {
+  requireOptions('options of toKubernetes', options)
+  checkOptionNames(node, 'toKubernetes()', options, names)
+  const of = `of the workload "${name}"`
+  const { image = name, podSecurity = 'baseline' } = options ?? {}
+  requireText(`image ${of}`, image, 500)
+  // Kubernetes accepts such a Deployment, and then refuses each of its pods.
+  requireForm(`image ${of}`, image, /^[^\s\u0085](.*[^\s\u0085])?$/s, 'no white space around it')
+  requireOneOf(`podSecurity ${of}`, podSecurity, ['baseline', 'restricted'])
+  const isRestricted = podSecurity === 'restricted'
+  const { runAsUser = isRestricted ? 1_000 : undefined } = options ?? {}
+  if (runAsUser !== undefined) requireInteger(`runAsUser ${of}`, runAsUser, 1, 2_147_483_647)
+  return { image, isRestricted, runAsUser }
+}
