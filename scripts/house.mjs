@@ -249,6 +249,7 @@ export const packagesOf = {
   'src/compat/data/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/runtime/dns/': /^dns-packet$/,
+  'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
   'src/runtime/reading/': /^fzstd$/, // Node 20 has no zstd
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
   'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md

@@ -69,6 +69,7 @@ it('installs itself and the packages that it stands on, no more', () => {
     'devalue',
     'dns-packet',
     'fzstd',
+    'hysnappy',
     'jose',
     'lru-cache',
     'porter2',
