@@ -62,6 +62,7 @@ it('installs itself and the packages that it stands on, no more', () => {
   const below = Object.entries(listed.dependencies.holdfast.dependencies ?? {})
   const installed = below.filter(([, entry]) => Object.keys(entry as object).length > 0)
   expect(installed.map(([name]) => name).sort()).toEqual([
+    '@nats-io/jetstream',
     '@noble/hashes',
     '@orama/stemmers',
     '@photostructure/sqlite',
