@@ -37,7 +37,7 @@ export interface Network {
     options: ConnectOptions,
   ): Promise<NameAnswer<RecordsByType[Type]>>
   /**
-   * One HTTP request on a connection of its own. Follows no redirect, and does not keep the body of the answer.
+   * One HTTP request on a connection of its own. Follows no redirect, and keeps the body of the answer only on request.
    * @throws {UnavailableError} nothing was asked: no connection, or a certificate that is not valid for the host.
    * @throws {OutcomeUnknownError} it was sent, and no answer came in time, or before `signal` aborted.
    */
@@ -57,12 +57,16 @@ export interface HttpRequest extends ConnectOptions {
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string
+  /** Waits for the body of the answer, within `timeoutMs`, and keeps about this much of it. */
+  readonly answerBytesMax?: number
 }
 
 export interface HttpAnswer {
   readonly status: number
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>
+  /** Only with `answerBytesMax`. */
+  readonly body?: Uint8Array
 }
 
 export interface NameAnswer<NameRecord> {

@@ -24,7 +24,12 @@ export function ofLogs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         retainMs: only(60_000),
         everyMs: optional(only(500)),
         machine: optional(text()),
-        otlp: optional(options({ url: only('http://127.0.0.1:4318/v1/logs') })),
+        otlp: optional(
+          options({
+            url: only('http://127.0.0.1:4318/v1/logs'),
+            protocol: optional(only('http/json')),
+          }),
+        ),
       }),
     ]),
     'logs().find': row(shop.find, () => [

@@ -2,6 +2,7 @@
  * The command line of `holdfast logs`.
  */
 import { levels } from '../../observability/logs/line-parser.ts'
+import { otlpProtocols } from '../../observability/logs/otlp/target.ts'
 import { type Command, command } from '../command-line/command.ts'
 import { flag, optional, required, withDefault } from '../command-line/option.ts'
 import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'
@@ -23,6 +24,10 @@ export const logs: Command = command({
       'for other engines: a JavaScript module that exports the driver "otherwise", and maybe "search"',
     ),
     otlp: optional(text('URL'), 'send lines there instead: http://localhost:4318/v1/logs'),
+    'otlp-protocol': optional(
+      oneOf(otlpProtocols),
+      "http/protobuf needs OpenTelemetry's exporter (default: http/json)",
+    ),
     'retain-days': withDefault(wholeNumber(1, 3_650), '30', 'how long lines are kept and found'),
     machine: optional(
       text('NAME', 253),
@@ -36,10 +41,13 @@ export const logs: Command = command({
     limit: withDefault(wholeNumber(1, 1_000), '100', 'how many lines to print'),
     json: flag('print each line as JSON, with all its fields'),
   },
-  async run({ 'retain-days': days, 'time-zone': timeZone, ...values }, files) {
+  async run(
+    { 'retain-days': days, 'time-zone': timeZone, 'otlp-protocol': protocol, ...values },
+    files,
+  ) {
     const { collectLogs, printLogs } = await import('./logs.ts')
     const name = values.name ?? values.namespace
-    const request = { ...values, name, files, timeZone, retainMs: days * 86_400_000 }
+    const request = { ...values, name, files, timeZone, protocol, retainMs: days * 86_400_000 }
     return files.length > 0 ? collectLogs(request) : printLogs(request)
   },
 })

@@ -13,6 +13,7 @@ export interface LogsRequest extends EngineChoice, LogFilter, Omit<LogsOptions, 
   readonly namespace: string
   readonly name: string
   readonly otlp: string | undefined
+  readonly protocol: NonNullable<LogsOptions['otlp']>['protocol']
   readonly once: boolean
   readonly find: string | undefined
   readonly limit: number
@@ -29,14 +30,14 @@ function otlpHeaders(): Record<string, string> {
 
 /** @returns the exit code. */
 export async function collectLogs(request: LogsRequest): Promise<number> {
-  const { name, files, retainMs, machine, timeZone, otlp: url } = request
+  const { name, files, retainMs, machine, timeZone, otlp: url, protocol } = request
   if (request.find ?? request.level ?? request.trace) {
     throw new InvalidArgumentError('a PATTERN and a search were given; expected one of them')
   }
   const node = await nodeOf(request)
   const ended = stopRequested()
   try {
-    const otlp = url === undefined ? undefined : { url, headers: otlpHeaders() }
+    const otlp = url === undefined ? undefined : { url, protocol, headers: otlpHeaders() }
     const collected = logs(node, name, { files, retainMs, machine, timeZone, otlp })
     await node.start()
     process.stdout.write(`collecting ${files.join(' ')}\n`)

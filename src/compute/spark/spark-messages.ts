@@ -2,9 +2,10 @@
  * The requests and responses of `spark.connect.SparkConnectService`. The field numbers are those of `base.proto`,
  * `relations.proto` and `expressions.proto` in Spark 4.
  */
+
+import { double, fieldsOf, integer, joined, nested, text } from '../../runtime/framing/protobuf.ts'
 import type { SqlParameter, SqlStatement } from '../sql/sql-engine.ts'
 import { classOf, elementType, type ScalarType, scalarType } from '../sql/statement.ts'
-import { double, fieldsOf, integer, joined, nested, text } from './protobuf.ts'
 
 export interface Operation {
   readonly sessionId: string

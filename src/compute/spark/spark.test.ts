@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
+import { fieldsOf, integer, nested, text } from '../../runtime/framing/protobuf.ts'
 import { messageCutter } from './grpc-channel.ts'
-import { fieldsOf, integer, nested, text } from './protobuf.ts'
 import { spark } from './spark.ts'
 import { CallFailure, sparkError } from './spark-errors.ts'
 import { needsTls, parseSparkUrl } from './spark-url.ts'

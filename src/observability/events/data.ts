@@ -27,7 +27,13 @@ export const logs: Section = {
   logCollectionPaused: warn('{name}: lines wait in their files[: {error}][; {next}]'),
   logFileUnreadable: warn('{name}: cannot read {path}[: {error}]; it is tried again'),
   logFileLost: error('{name}: {path} vanished with {bytes} bytes that may not be stored'),
-  logLineRefused: error('{name}: OTLP refused the line at byte {position} of {path}; dropped'),
+  logLineRefused: error(
+    '{name}: OTLP refused the line at byte {position} of {path}[: {reason}]; dropped',
+  ),
+  logLinesRejected: error(
+    '{name}: OTLP rejected {count} of the {lines} lines from byte {position} of {path}[: {reason}]; dropped',
+  ),
+  logReceiverWarned: warn('{name}: the OTLP receiver accepted the lines with a warning: {reason}'),
   logRetentionFailed: warn('{name}: old lines were not deleted[: {error}]; it is tried again'),
 }
 

@@ -33,7 +33,8 @@ import { findCommand } from './find-command.ts'
 import { levels, parseLine, processOf } from './line-parser.ts'
 import type { LogFilter, LogLine } from './line-search.ts'
 import { countLines, findLines, type LineQuery } from './line-search.ts'
-import { type OtlpTarget, otlpExporter, requireOtlpTarget } from './otlp-exporter.ts'
+import { otlpExporter } from './otlp/exporter.ts'
+import { type OtlpTarget, requireOtlpTarget } from './otlp/target.ts'
 
 export interface LogsOptions {
   /**
@@ -83,7 +84,10 @@ const logsNames = optionNames<LogsOptions>(
   { paths: 'files', retention: 'retainMs' },
 )
 
-const otlpNames = optionNames<OtlpTarget>({ url: true, headers: true }, { endpoint: 'url' })
+const otlpNames = optionNames<OtlpTarget>(
+  { url: true, headers: true, protocol: true },
+  { endpoint: 'url' },
+)
 
 const findNames = optionNames<LogFilter & Page>(
   { since: true, level: true, trace: true, process: true, signal: true, after: true, limit: true },
@@ -217,7 +221,8 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   })
   const { signal } = life
   const store = chunkStore(node, name, machine)
-  const send = otlp ? otlpExporter(node, { ...otlp, name, machine }, signal) : store.write
+  const exporter = otlp && otlpExporter(node, { ...otlp, name, machine }, signal)
+  const send = exporter?.send ?? store.write
   const collecting = collector(node, { ...definition, signal, send })
   const { stats } = collecting
   let running: Promise<void> | undefined
@@ -237,7 +242,10 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const byMinute = (text: string, filter?: LogFilter) => countLines(store, queryOf(text, filter))
 
   async function start(): Promise<void> {
-    await Promise.all([files.length > 0 && node.port('records'), otlp ?? node.port('search')])
+    await Promise.all([
+      files.length > 0 && node.port('records'),
+      exporter?.open() ?? node.port('search'),
+    ])
     if (running !== undefined || signal.aborted || files.length === 0) return
     running = collecting.run()
     tasks.spawn(`logs ${name}`, async () => running)

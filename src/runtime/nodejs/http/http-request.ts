@@ -18,7 +18,7 @@ export function httpRequest(
   request: HttpRequest,
   opened: (socket: Socket) => void,
 ): Promise<HttpAnswer> {
-  const { signal, timeoutMs, url } = request
+  const { signal, timeoutMs, url, answerBytesMax } = request
   return new Promise((resolve, reject) => {
     // Errors name only the origin, because the path of a webhook is often its secret.
     const { origin } = new URL(url)
@@ -45,17 +45,25 @@ export function httpRequest(
     asked.once('close', () => {
       clearTimeout(timer)
       signal?.removeEventListener('abort', abort)
-      fail(new Error('the connection was closed'))
+      // A body that ends with the connection is delivered after this event.
+      setImmediate(() => fail(new Error('the connection was closed')))
     })
     asked.once('response', (answer) => {
+      const entries = Object.entries(answer.headers).map(([name, value]) => [name, String(value)])
+      const head = { status: answer.statusCode ?? 0, headers: Object.fromEntries(entries) }
+      const parts: Uint8Array[] = []
+      const whole = (): void => resolve({ ...head, body: Buffer.concat(parts) })
       let bytes = 0
       answer.on('data', (part: Uint8Array) => {
+        if (answerBytesMax !== undefined) parts.push(part)
         bytes += part.length
-        if (bytes > drainedBytesMax) asked.destroy()
+        if (bytes <= (answerBytesMax ?? drainedBytesMax)) return
+        whole()
+        asked.destroy()
       })
-      answer.on('error', () => {})
-      const headers = Object.entries(answer.headers).map(([name, value]) => [name, String(value)])
-      resolve({ status: answer.statusCode ?? 0, headers: Object.fromEntries(headers) })
+      answer.on('error', () => {}) // the request closes, too
+      if (answerBytesMax === undefined) resolve(head)
+      else answer.once('end', whole)
     })
     asked.end(request.body)
   })

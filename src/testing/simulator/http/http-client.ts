@@ -41,11 +41,11 @@ export function httpClient(
       // It is on its way: who dies from now on may have been heard.
       const reply = receiver(request)
       if (reply === undefined) return
-      const { status, headers = {}, afterMs = 1 } = reply
+      const { status, headers = {}, body, afterMs = 1 } = reply
       after(owner, afterMs * 1_000, 'http answer', () => {
         cancel(late)
         signal?.removeEventListener('abort', unanswered)
-        resolve({ status, headers })
+        resolve({ status, headers, ...(body && request.answerBytesMax !== undefined && { body }) })
       })
     })
   }

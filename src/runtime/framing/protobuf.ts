@@ -1,6 +1,6 @@
 /**
- * The wire format of Protocol Buffers, for the few messages of Spark Connect that are used. Generated code for its whole
- * protocol would be larger than this driver.
+ * The wire format of Protocol Buffers, for the few messages of Spark Connect and OTLP that are used. Generated code for
+ * those protocols would be larger than the features that speak them.
  */
 import { CorruptDataError } from '../../errors.ts'
 
@@ -49,7 +49,7 @@ export interface Fields {
 export function fieldsOf(message: Uint8Array): Fields {
   const values = new Map<number, (Uint8Array | number)[]>()
   let at = 0
-  const malformed = () => new CorruptDataError('Spark sent a malformed message')
+  const malformed = () => new CorruptDataError('the server sent a malformed message')
   function readVarint(): number {
     for (let value = 0, weight = 1; weight < 2 ** 70; weight *= 128) {
       const byte = message[at++]

@@ -1,0 +1,109 @@
+import { beforeEach, expect, it } from 'vitest'
+import { sleep } from '../../../runtime/sleep.ts'
+import { append } from '../../../testing/scenarios/log-collection/log-files.sim.ts'
+import type { HttpReply } from '../../../testing/simulator/http/http-client.ts'
+import { type NodeFixture, withNode } from '../../../testing/with-node.ts'
+import { logs } from '../logs.ts'
+import { retryAfterMs, verdictOf } from './answers.ts'
+
+const bytes = (text: string) => new TextEncoder().encode(text)
+const headers = { authorization: 'Bearer only-for-this-test' }
+
+function exporting({ node, world }: NodeFixture, replies: HttpReply[]) {
+  const { disk, clock } = node.runtime
+  const times: number[] = []
+  world.receives('10.0.0.9:4318', () => {
+    times.push(clock.monotonicMs())
+    return replies.shift() ?? { status: 200 }
+  })
+  const otlp = { url: 'http://10.0.0.9:4318/v1/logs', headers }
+  const app = logs(node, 'app', { files: ['/*.log'], retainMs: 60_000, otlp })
+  const flush = () => app.flush({ timeoutMs: 600_000 })
+  return { times, flush, write: (path = '/a.log') => append(disk, path, 'one\ntwo\nthree\n') }
+}
+
+const events: { name: string; fields: Readonly<Record<string, unknown>> }[] = []
+const observe = [{ event: (name: string, fields = {}) => void events.push({ name, fields }) }]
+const observed = (body: (fixture: NodeFixture) => Promise<void>) => withNode(body, { observe })
+const eventsOf = (wanted: string) =>
+  events.filter(({ name }) => name === wanted).map(({ fields }) => fields)
+beforeEach(() => void events.splice(0))
+
+it(
+  'LG-6: Retry-After holds back the batches of all files, and is reported',
+  observed(async (fixture) => {
+    const throttled = { status: 429, headers: { 'retry-after': '90' } }
+    const { times, write, flush } = exporting(fixture, [throttled, { status: 502, afterMs: 5 }])
+    await Promise.all([write('/a.log'), write('/b.log')])
+    await flush()
+    const waits = times.slice(2).map((atMs) => atMs - (times[0] ?? 0))
+    expect(waits).toHaveLength(2)
+    expect(Math.min(...waits)).toBeGreaterThanOrEqual(90_000)
+    expect(Math.max(...waits)).toBeLessThan(101_000)
+    const told = eventsOf('logCollectionPaused').map(({ error }) => error)
+    expect(told).toContainEqual(expect.stringContaining('answered 429 and asked to wait 90 s'))
+    expect(told).not.toContainEqual(expect.stringContaining('has not answered'))
+  }),
+)
+
+it(
+  'LG-7: a partial success is reported and not sent again, and a warning is reported once',
+  observed(async (fixture) => {
+    const partial = (partialSuccess: object) => ({
+      status: 200,
+      body: bytes(JSON.stringify({ partialSuccess })),
+    })
+    const warning = partial({ errorMessage: 'deprecated' })
+    const rejecting = partial({ rejectedLogRecords: '2', errorMessage: 'too\nold' })
+    const { times, write, flush } = exporting(fixture, [rejecting, warning, warning, partial({})])
+    for (let batch = 0; batch < 4; batch++) await write().then(flush)
+    await sleep(fixture.node.runtime.timers, 30_000)
+    expect(times).toHaveLength(4)
+    expect(eventsOf('logLinesRejected')).toMatchObject([
+      { count: 2, lines: 3, path: '/a.log', position: 0, reason: 'too old' },
+    ])
+    expect(eventsOf('logReceiverWarned')).toMatchObject([{ reason: 'deprecated' }])
+  }),
+)
+
+it.each([
+  [200, '<!DOCTYPE html><title>Log in</title>', 'answered 200 with a web page; check the url'],
+  [401, '{"message":"unknown token only-for-this-test"}', 'answered 401: unknown token …; check'],
+  [415, 'expected protobuf', 'answered 415: expected protobuf; check'],
+])('LG-3: lines wait when the answer is %i %s', (status, text, message) =>
+  observed(async (fixture) => {
+    const { times, write, flush } = exporting(fixture, [{ status, body: bytes(text) }])
+    await write().then(flush)
+    expect(times).toHaveLength(2)
+    expect(eventsOf('logCollectionPaused')).toMatchObject([
+      { error: expect.stringContaining(message) },
+    ])
+  })(),
+)
+
+it.each([
+  ['', 0],
+  ['OK', 0],
+  ['null', 0],
+  ['{"partialSuccess":null}', 0],
+  ['{"partialSuccess":{"rejectedLogRecords":3}}', 3],
+  ['{"partial_success":{"rejected_log_records":"4"}}', 4],
+  ['{"partialSuccess":{"rejectedLogRecords":"5","errorMessage":"cut o', 5],
+])('LG-7: the answer %j rejects %i lines', (text, rejected) => {
+  expect(verdictOf({ status: 200, headers: {}, body: bytes(text) }).rejected).toBe(rejected)
+})
+
+it.each([
+  [{ 'retry-after': ' 7 ' }, 7_000],
+  [{ 'retry-after': 'Thu, 01 Jan 1970 00:01:00 GMT' }, 50_000],
+  [
+    { 'retry-after': 'Fri, 01 Jan 2027 00:01:00 GMT', date: 'Fri, 01 Jan 2027 00:00:00 GMT' },
+    60_000,
+  ],
+  [{ 'retry-after': '99999999' }, 3_600_000],
+  [{ 'retry-after': 'soon' }, 0],
+  [{ 'retry-after': '-5' }, 0],
+  [{}, 0],
+])('LG-6: %j asks to wait %i ms', (given, delayMs) => {
+  expect(retryAfterMs({ status: 503, headers: given }, 10_000)).toBe(delayMs)
+})
