@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, expect, onTestFinished } from 'vitest'
-import { kafka } from '../../src/drivers/kafka/index.ts'
+import { type KafkaOptions, kafka } from '../../src/drivers/kafka/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { outcomeOf } from '../../src/errors.ts'
 import { topic } from '../../src/messaging/index.ts'
@@ -70,10 +70,10 @@ export const kafkaJsAt = (urls: readonly string[], login?: Login): Kafka =>
   })
 
 export const kafkaDrivers: Readonly<
-  Record<string, (urls: readonly string[], login?: Login) => Driver<'logs'>>
+  Record<string, (urls: readonly string[], login?: Login, options?: KafkaOptions) => Driver<'logs'>>
 > = {
-  platformatic: (urls, login) => kafka(hostsOf(urls), login),
-  kafkajs: (urls, login) => kafka(kafkaJsAt(urls, login)),
+  platformatic: (urls, login, options) => kafka(hostsOf(urls), { ...login, ...options }),
+  kafkajs: (urls, login, options) => kafka(kafkaJsAt(urls, login), options),
 }
 
 /** Sends numbers in five lanes, each again until it is confirmed; `fault` strikes in the middle. Lane n sends n, n + 5, … */

@@ -1,6 +1,6 @@
 /**
- * Kafka client: the requests that the driver needs of a client library, and their failures sorted by outcome. The driver
- * uses neither library's producer or consumer: it reads at any offset, and never repeats a write by itself.
+ * Kafka client: the reads and the administration that the driver needs of a client library, and the failures of all
+ * requests sorted by outcome.
  */
 import {
   ConfigurationError,
@@ -25,8 +25,6 @@ export interface KafkaClient {
 
 /** Each method is one request. Maps are by partition. Reads see committed transactions only. */
 export interface KafkaBroker {
-  /** Waits for all replicas in sync. @returns the offset of each first record. */
-  produce(topic: string, records: ReadonlyMap<number, readonly KafkaRecord[]>): Promise<Offsets>
   fetch(topic: string, from: Offsets, limits: FetchLimits): Promise<ReadonlyMap<number, Fetched>>
   /** @param time in milliseconds, `earliest` or `latest`. The answer is -1 if no record is so late. */
   offsets(topic: string, partitions: readonly number[], time: number): Promise<Offsets>
@@ -50,9 +48,9 @@ export interface FetchLimits {
 }
 
 export interface KafkaRecord {
-  readonly key: string | undefined
-  readonly value: string
-  readonly headers: Readonly<Record<string, string>>
+  readonly key: Buffer | null
+  readonly value: Buffer | null
+  readonly headers: readonly (readonly [name: string, value: Buffer | null])[]
 }
 
 export interface FetchedRecord extends KafkaRecord {
@@ -67,6 +65,8 @@ export interface FetchedRecord extends KafkaRecord {
 export interface Fetched {
   /** Whole batches, so they can begin before the offset that was asked for. */
   readonly records: readonly FetchedRecord[]
+  /** The offset after the last batch. Compaction may have removed the records at its end. 0 without a batch. */
+  readonly next: number
   /** The last stable offset. */
   readonly end: number
   readonly aborted: readonly { readonly producerId: Int64; readonly firstOffset: Int64 }[]
@@ -80,9 +80,19 @@ export const topicResource = 2
 export const fetchBytesMax: number = 16 * 1024 * 1024
 /** How long a broker may wait for its replicas or the controller. */
 export const brokerTimeoutMs = 8_000
+export const answerWithinMs: number = brokerTimeoutMs + 2_000
+export const unknownTopic: RegExp = /UNKNOWN_TOPIC/
+
+/** What a request is about, for its errors. */
+export interface Access {
+  readonly topic: string
+  /** The ACL operation that it needs. */
+  readonly right: string
+}
 
 interface LibraryError {
   readonly message?: string
+  readonly serverErrorMessage?: string | null
   /** The protocol's name of the error, in `@platformatic/kafka` and in KafkaJS. */
   readonly apiId?: string
   readonly type?: string
@@ -91,31 +101,56 @@ interface LibraryError {
   readonly errors?: readonly unknown[]
 }
 
-function causesOf(error: unknown, depth = 0): readonly LibraryError[] {
-  if (typeof error !== 'object' || error === null || depth > 8) return []
-  const { cause, errors = [] } = error as LibraryError
-  return [error, ...[cause, ...errors].flatMap((inner) => causesOf(inner, depth + 1))]
+/** The error and all errors inside it, each once. */
+export function causesOf(
+  error: unknown,
+  found: Set<LibraryError> = new Set(),
+): readonly LibraryError[] {
+  if (typeof error === 'object' && error !== null && !found.has(error)) {
+    found.add(error)
+    const { cause, errors = [] } = error as LibraryError
+    for (const inner of [cause, ...errors]) causesOf(inner, found)
+  }
+  return [...found]
 }
 
 /** Does the error, or one of its causes, have such a name? */
 export const isKafkaError = (error: unknown, names: RegExp): boolean =>
   causesOf(error).some(({ apiId, type, name }) => names.test(apiId ?? type ?? name ?? ''))
 
+/** Did a broker stay silent until a time limit? */
+export const isSilence = (error: unknown): boolean =>
+  causesOf(error).some(({ message = '' }) => /^no answer within|^Request.* timed out/.test(message))
+
 const refusals =
   /AUTHORIZATION_FAILED|SASL_AUTHENTICATION|SASLAuthentication|UNSUPPORTED_(SASL|VERSION)|POLICY_VIOLATION|INVALID_(TOPIC|CONFIG|REPLICATION)/
 
 /** @param written how many partitions the request wrote to: the error of one says nothing about the others. */
-export function kafkaError(cause: unknown, written: number): Error {
+export function kafkaError(cause: unknown, written: number, access?: Access): Error {
   if (isHoldfastError(cause)) return cause
-  const text = [...new Set(causesOf(cause).map(({ message }) => message))].join(' ')
+  const messages = causesOf(cause).flatMap((one) => [one.message, one.serverErrorMessage])
+  const text = [...new Set(messages.filter(Boolean))].join(' ')
+  const where = access === undefined ? '' : ` (topic "${access.topic}")`
+  if (access !== undefined && isKafkaError(cause, /AUTHORIZATION_FAILED/)) {
+    return new ConfigurationError(
+      `Kafka refuses: the user needs the right ${access.right} on the topic "${access.topic}": ${text}`,
+      { cause },
+    )
+  }
   // KafkaJS also reports a connection that breaks during the login as a failed login.
   if (isKafkaError(cause, refusals) && !/Connection error|Closed connection|timed out/.test(text)) {
-    return new ConfigurationError(`Kafka refuses: ${text}`, { cause })
+    return new ConfigurationError(`Kafka refuses: ${text}${where}`, { cause })
   }
-  if (written === 1 && isKafkaError(cause, /_TOO_LARGE|INVALID_RECORD/)) {
-    return new InvalidArgumentError(`Kafka refuses the entry: ${text}`, { cause })
+  if (/compression not implemented/.test(text)) {
+    return new ConfigurationError(
+      `${text} in this copy of KafkaJS${where}; add the codec to its CompressionCodecs, or keep kafkajs out of your bundle`,
+      { cause },
+    )
+  }
+  if (written <= 1 && isKafkaError(cause, /_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/)) {
+    return new InvalidArgumentError(`Kafka refuses the entry: ${text}${where}`, { cause })
   }
   if (written > 0)
-    return new OutcomeUnknownError(`Kafka may have stored the entries: ${text}`, { cause })
-  return new UnavailableError(`Kafka is not available: ${text}`, { cause })
+    return new OutcomeUnknownError(`Kafka may have stored the entries: ${text}${where}`, { cause })
+  return new UnavailableError(`Kafka is not available: ${text}${where}`, { cause })
 }

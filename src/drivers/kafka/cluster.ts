@@ -1,15 +1,18 @@
 /**
- * Request routing: finds the leaders of partitions, and gives each request a time limit. After a failure the next request
+ * Routes reads to the leaders of their partitions, and gives each request a time limit. After a failure the next request
  * gets a new client, since neither library leaves a paused broker by itself.
  */
 
 import { ClosedError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import { answerWithin } from '../shared/answer-within.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
 import {
-  brokerTimeoutMs,
+  type Access,
+  answerWithinMs,
   isKafkaError,
+  isSilence,
   type KafkaBroker,
   type KafkaClient,
   kafkaError,
@@ -21,20 +24,16 @@ type LeaderRequest<Answer> = (
   partitions: readonly number[],
 ) => Promise<ReadonlyMap<number, Answer>>
 
+/** All requests must be safe to repeat. */
 export interface KafkaCluster {
-  /** For requests that are safe to repeat. */
-  ask<Answer>(request: (client: KafkaClient) => Promise<Answer>): Promise<Answer>
-  /** The partitions, in one list for each leader. Default: all. */
-  byLeader(topic: string, partitions?: readonly number[]): Promise<readonly (readonly number[])[]>
+  ask<Answer>(access: Access, request: (client: KafkaClient) => Promise<Answer>): Promise<Answer>
+  /** Asks a broker each time. */
+  metadata(topic: string): Promise<TopicMetadata>
+  /** All partitions, in one list for each leader. */
+  byLeader(topic: string): Promise<readonly (readonly number[])[]>
   /** Asks each leader once, and merges the answers. */
   read<Answer>(
-    topic: string,
-    partitions: readonly number[],
-    request: LeaderRequest<Answer>,
-  ): Promise<ReadonlyMap<number, Answer>>
-  /** For one list of `byLeader`. A failure after the connection was made is an unknown outcome. */
-  write<Answer>(
-    topic: string,
+    access: Access,
     partitions: readonly number[],
     request: LeaderRequest<Answer>,
   ): Promise<ReadonlyMap<number, Answer>>
@@ -47,10 +46,21 @@ interface Session {
   requests: number
 }
 
-const answerWithinMs = brokerTimeoutMs + 2_000
 export const outOfRange: RegExp = /OFFSET_OUT_OF_RANGE/
+/** The broker has answered, and would answer the same again. */
+const definite = /OFFSET_OUT_OF_RANGE|UNKNOWN_TOPIC|TOPIC_ALREADY_EXISTS/
 
-export function kafkaCluster(newClient: () => KafkaClient, timers: Timers): KafkaCluster {
+function listsOf({ leaders }: TopicMetadata, partitions: readonly number[]): number[][] {
+  const ids = new Set(partitions.map((partition) => leaders.get(partition)))
+  return [...ids].map((id) => partitions.filter((partition) => leaders.get(partition) === id))
+}
+
+/** @param pausesMs before each retry. They bridge a change of leader; callers report and outlast longer outages. */
+export function kafkaCluster(
+  newClient: () => KafkaClient,
+  timers: Timers,
+  pausesMs: readonly number[] = [20, 200, 800],
+): KafkaCluster {
   const sessions = new Set<Session>()
   let current: Session | undefined
   let isClosed = false
@@ -67,7 +77,8 @@ export function kafkaCluster(newClient: () => KafkaClient, timers: Timers): Kafk
     try {
       return await work(session)
     } catch (error) {
-      if (current === session && !isKafkaError(error, outOfRange)) current = undefined
+      const isHealthy = isKafkaError(error, /OFFSET_OUT_OF_RANGE|AUTHORIZATION_FAILED/)
+      if (current === session && !isHealthy) current = undefined
       throw error
     } finally {
       session.requests -= 1
@@ -79,53 +90,54 @@ export function kafkaCluster(newClient: () => KafkaClient, timers: Timers): Kafk
     }
   }
 
-  const answered = <Answer>(answer: Promise<Answer>, written = 0): Promise<Answer> =>
-    answerWithin(timers, answerWithinMs, answer, () => {}).catch((cause: unknown) => {
-      throw kafkaError(cause, written)
-    })
-
-  async function leadersOf(
-    { client, topics }: Session,
-    topic: string,
-  ): Promise<TopicMetadata['leaders']> {
-    const metadata = topics.get(topic) ?? (await answered(client.metadata(topic)))
-    topics.set(topic, metadata)
-    return metadata.leaders
+  async function retried<Answer>(work: (session: Session) => Promise<Answer>): Promise<Answer> {
+    for (const pauseMs of pausesMs) {
+      try {
+        return await inSession(work)
+      } catch (error) {
+        const isRetriable = error instanceof UnavailableError && !isKafkaError(error, definite)
+        if (!isRetriable || isSilence(error) || isClosed) throw error
+      }
+      await sleep(timers, pauseMs)
+    }
+    return inSession(work)
   }
 
-  const askLeader = <Answer>(
-    topic: string,
-    partitions: readonly number[],
-    request: LeaderRequest<Answer>,
-    written: number,
-  ) =>
-    inSession(async (session) => {
-      const leader = (await leadersOf(session, topic)).get(partitions[0] ?? 0) ?? -1
-      if (leader < 0)
-        throw new UnavailableError(
-          `partition ${partitions[0]} of "${topic}" has no leader in Kafka`,
-        )
-      const broker = await answered(session.client.broker(leader))
-      return answered(request(broker, partitions), written)
+  const answered = <Answer>(access: Access, answer: Promise<Answer>): Promise<Answer> =>
+    answerWithin(timers, answerWithinMs, answer, () => {}).catch((cause: unknown) => {
+      throw kafkaError(cause, 0, access)
     })
 
-  const byLeader: KafkaCluster['byLeader'] = (topic, partitions) =>
-    inSession(async (session) => {
-      const leaders = await leadersOf(session, topic)
-      const all = partitions ?? [...leaders.keys()]
-      const ids = new Set(all.map((partition) => leaders.get(partition)))
-      return [...ids].map((id) => all.filter((partition) => leaders.get(partition) === id))
-    })
+  async function refresh({ client, topics }: Session, topic: string): Promise<TopicMetadata> {
+    const metadata = await answered({ topic, right: 'Describe' }, client.metadata(topic))
+    topics.set(topic, metadata)
+    return metadata
+  }
+  const metadata = (topic: string) => retried((session) => refresh(session, topic))
 
   return {
-    byLeader,
-    ask: (request) => inSession(({ client }) => answered(request(client))),
-    async read(topic, partitions, request) {
-      const lists = await byLeader(topic, partitions)
-      const answers = await Promise.all(lists.map((list) => askLeader(topic, list, request, 0)))
-      return new Map(answers.flatMap((answer) => [...answer]))
+    metadata,
+    ask: (access, request) => retried(({ client }) => answered(access, request(client))),
+    async byLeader(topic) {
+      const found = await metadata(topic)
+      return listsOf(found, [...found.leaders.keys()])
     },
-    write: (topic, partitions, request) => askLeader(topic, partitions, request, partitions.length),
+    read: (access, partitions, request) =>
+      retried(async (session) => {
+        const { topic } = access
+        let known = session.topics.get(topic)
+        if (known === undefined || partitions.some((one) => !known?.leaders.has(one)))
+          known = await refresh(session, topic)
+        const { leaders } = known
+        const answers = listsOf(known, partitions).map(async (list) => {
+          const leader = leaders.get(list[0] ?? 0) ?? -1
+          if (leader < 0)
+            throw new UnavailableError(`partition ${list[0]} of "${topic}" has no leader in Kafka`)
+          const broker = await answered(access, session.client.broker(leader))
+          return answered(access, request(broker, list))
+        })
+        return new Map((await Promise.all(answers)).flatMap((answer) => [...answer]))
+      }),
     close() {
       isClosed = true
       current = undefined

@@ -6,11 +6,10 @@ import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { offsetLogStore } from '../shared/logs/offset-log.ts'
 import { withKafkaGroups } from './groups/kafka-groups.ts'
-import { type KafkaJs, kafkaJsClient } from './kafkajs-client.ts'
+import type { KafkaJs } from './kafkajs-client.ts'
 import { kafkaLogs } from './logs.ts'
 import { kafkaNames } from './names.ts'
 import { checkKafkaOptionNames, type KafkaOptions, requireKafkaOptions } from './options.ts'
-import { platformaticClient } from './platformatic-client.ts'
 import { kafkaSource } from './source.ts'
 
 /**
@@ -34,10 +33,8 @@ export function kafka(
       checkKafkaOptionNames(context, options)
       const source = await load()
       const names = kafkaNames(context.namespace, options?.existing)
-      const newClient = () =>
-        source.kind === 'kafkajs' ? kafkaJsClient(source.kafka) : platformaticClient(source)
       const { outages, close: endReports } = driverOutages(context)
-      const broker = kafkaLogs(newClient, names, context, outages)
+      const broker = kafkaLogs({ source, names, outages, retryForMs: options?.retryForMs }, context)
       const store = offsetLogStore(broker, context)
       const logs =
         options?.groups === 'kafka'

@@ -117,7 +117,8 @@ engineSuite('kafka', 'one Kafka', () => {
     })
 
     test('G-1: an append to a paused broker is unknown, and the next one works', async () => {
-      const [logs, log] = [await opened(), `paused-${client}`]
+      const impatient = driverAt([server.url], undefined, { retryForMs: 0 })
+      const [logs, log] = [await nodeOn({ logs: impatient }).port('logs'), `paused-${client}`]
       const append = () => logs.append(log, { id: 'a', body: '' })
       await append()
       await server.pause()

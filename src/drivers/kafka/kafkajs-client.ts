@@ -1,10 +1,9 @@
 /**
- * Kafka client over the user's KafkaJS 2.2. Its consumer reads only within a group, but hands its cluster to each partition
- * assigner; the brokers of that cluster take single requests. The consumer itself never runs.
+ * Reads and administration over the user's KafkaJS 2.2. Its consumer reads only within a group, but hands its cluster to
+ * each partition assigner; the brokers of that cluster take single requests. The consumer itself never runs.
  */
 import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
 import {
-  allReplicas,
   brokerTimeoutMs,
   type Fetched,
   type FetchedRecord,
@@ -40,7 +39,6 @@ interface Broker {
   createTopics(request: object): Promise<unknown>
   describeConfigs(request: object): Promise<{ resources: [{ configEntries: ConfigEntry[] }] }>
   alterConfigs(request: object): Promise<unknown>
-  produce(request: object): Promise<{ topics: ByPartition<{ baseOffset: string }> }>
   fetch(request: object): Promise<{ responses: ByPartition<FetchedPartition> }>
   listOffsets(request: object): Promise<{ responses: ByPartition<{ offset: string }> }>
 }
@@ -64,7 +62,12 @@ interface Message {
   offset: string
   timestamp: string
   isControlRecord: boolean
-  batchContext: { inTransaction: boolean; producerId: string }
+  batchContext: {
+    inTransaction: boolean
+    producerId: string
+    firstOffset: string
+    lastOffsetDelta: number
+  }
 }
 
 /** The source of a setting that was made for this topic. */
@@ -167,15 +170,6 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
 function requestsOf(broker: Broker): KafkaBroker {
   const isolationLevel = readCommitted
   return {
-    async produce(topic, records) {
-      const partitions = [...records].map(([partition, messages]) => ({ partition, messages }))
-      const { topics } = await broker.produce({
-        topicData: [{ topic, partitions }],
-        acks: allReplicas,
-        timeout: brokerTimeoutMs,
-      })
-      return new Map(topics[0]?.partitions.map((one) => [one.partition, Number(one.baseOffset)]))
-    },
     async fetch(topic, from, { waitMs, bytes }) {
       const partitions = [...from].map(([partition, offset]) => ({
         partition,
@@ -202,22 +196,20 @@ function requestsOf(broker: Broker): KafkaBroker {
 }
 
 function fetchedOf({ messages, lastStableOffset, abortedTransactions }: FetchedPartition): Fetched {
+  const last = messages.at(-1)?.batchContext
   return {
     records: messages.map(recordOf),
+    next: last === undefined ? 0 : Number(last.firstOffset) + last.lastOffsetDelta + 1,
     end: Number(lastStableOffset),
     aborted: abortedTransactions,
   }
 }
 
 function recordOf({ key, value, headers, batchContext, ...message }: Message): FetchedRecord {
-  const texts = Object.entries(headers).map(([name, text]) => [
-    name,
-    String([text].flat().at(-1) ?? ''),
-  ])
   return {
-    key: key?.toString(),
-    value: value?.toString() ?? '',
-    headers: Object.fromEntries(texts),
+    key,
+    value,
+    headers: Object.entries(headers).map(([name, all]) => [name, [all].flat().at(-1) ?? null]),
     offset: Number(message.offset),
     timeMs: Number(message.timestamp),
     producerId: batchContext.inTransaction ? batchContext.producerId : undefined,

@@ -2,7 +2,13 @@
  * The options of `kafka()`, and their checks.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireOneOf, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
+import {
+  requireInteger,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Credentials, checkCredentialNames } from '../shared/credentials.ts'
@@ -36,6 +42,12 @@ export interface KafkaOptions extends KafkaCredentials {
    * @defaultValue 'records'
    */
   readonly groups?: 'kafka' | 'records'
+  /**
+   * How long a send is retried while its partition has no leader or too few replicas. 0 to 600_000. It should outlast a
+   * failover; a higher value keeps senders waiting for longer in an outage.
+   * @defaultValue 30_000
+   */
+  readonly retryForMs?: number
 }
 
 export const topicLengthMax = 249
@@ -43,7 +55,7 @@ export const topicLengthMax = 249
 const names = optionNames<KafkaOptions>(
   {
     ...{ tls: true, user: true, password: true, mechanism: true, token: true },
-    ...{ existing: true, groups: true },
+    ...{ existing: true, groups: true, retryForMs: true },
   },
   { ssl: 'tls', sasl: 'user', username: 'user', oauthBearerProvider: 'token', topics: 'existing' },
 )
@@ -64,7 +76,8 @@ export function checkKafkaOptionNames(context: MisuseContext, options?: KafkaOpt
 /** Checks all but the credentials. @throws {InvalidArgumentError} */
 export function requireKafkaOptions(options: KafkaOptions | undefined): void {
   requireOptions('credentials of kafka()', options)
-  const { existing, groups = 'records' } = options ?? {}
+  const { existing, groups = 'records', retryForMs = 0 } = options ?? {}
+  requireInteger('retryForMs of kafka()', retryForMs, 0, 600_000)
   requireOneOf('groups of kafka()', groups, ['kafka', 'records'])
   requireOptions('existing of kafka()', existing)
   for (const [name, given] of Object.entries(existing ?? {})) {

@@ -1,14 +1,16 @@
 /**
- * The part of `@platformatic/kafka` that is used: connections and single requests, in versions that Kafka has since 3.1.
+ * The part of `@platformatic/kafka` that is used.
  */
 import { ConfigurationError } from '../../errors.ts'
 
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+
 export interface PlatformaticConnection {
-  readonly status: string
   readonly socket?: { destroy(): unknown }
-  connect(host: string, port: number): Promise<void>
-  on(event: 'error', listener: () => void): unknown
-  close(): Promise<void>
+  on(event: 'error' | 'close' | 'connect', listener: () => void): unknown
 }
 
 /** Takes the fields of the request in the protocol's order. */
@@ -16,32 +18,64 @@ interface Request<Answer> {
   readonly api: { async(connection: PlatformaticConnection, ...fields: unknown[]): Promise<Answer> }
 }
 
-export interface MetadataAnswer {
-  brokers: { nodeId: number; host: string; port: number }[]
-  topics: [
-    {
-      errorCode: number
-      topicId: string
-      partitions: { partitionIndex: number; leaderId: number }[]
-    },
-  ]
+export interface MetadataResponse {
+  brokers: (Address & { nodeId: number })[]
+  topics: {
+    errorCode: number
+    topicId: string
+    partitions: { partitionIndex: number; leaderId: number }[]
+  }[]
 }
 
-/** Bytes, which give their text as UTF-8. */
-type Text = { toString(): string } | null
+interface Metadata {
+  brokers: Map<number, Address>
+  topics: Map<string, { id: string; partitions: { leader: number }[] }>
+}
+
+export interface PlatformaticClient {
+  readonly currentMetadata: Metadata | undefined
+  readonly connections: {
+    get(broker: Address): Promise<PlatformaticConnection>
+    on(
+      event: 'connecting',
+      listener: (made: { broker: Address; connection: PlatformaticConnection }) => void,
+    ): unknown
+  }
+  listApis(): Promise<{ name: string; minVersion: number; maxVersion: number }[]>
+  metadata(options: { topics: string[]; forceUpdate: boolean }): Promise<Metadata>
+  close(): Promise<void>
+}
+
+interface Admin extends PlatformaticClient {
+  createTopics(options: object): Promise<unknown>
+  describeConfigs(options: object): Promise<[{ configs: { name: string; value: string }[] }]>
+  incrementalAlterConfigs(options: object): Promise<unknown>
+}
+
+interface Producer extends PlatformaticClient {
+  readonly producerId: bigint | undefined
+  initIdempotentProducer(options: object): Promise<unknown>
+  send(options: object): Promise<{ offsets?: { partition: number; offset: bigint }[] }>
+}
+
+interface Codec {
+  readonly available: boolean
+  decompressSync(data: Buffer): Buffer
+}
 
 export interface RecordBatch {
   attributes: number
   firstOffset: bigint
+  lastOffsetDelta: number
   firstTimestamp: bigint
   maxTimestamp: bigint
   producerId: bigint
   records: {
     offsetDelta: number
     timestampDelta: bigint
-    key: Text
-    value: Text
-    headers: [Text, Text][]
+    key: Buffer | null
+    value: Buffer | null
+    headers: [Buffer, Buffer | null][]
   }[]
 }
 
@@ -53,16 +87,11 @@ export interface FetchedPartition {
 }
 
 export interface Platformatic {
-  Connection: new (clientId: string, options: object) => PlatformaticConnection
-  metadataV12: Request<MetadataAnswer>
-  createTopicsV7: Request<unknown>
-  describeConfigsV4: Request<{ results: [{ configs: { name: string; value: string }[] }] }>
-  incrementalAlterConfigsV1: Request<unknown>
-  produceV9: Request<{
-    responses: [{ partitionResponses: { index: number; baseOffset: bigint }[] }]
-  }>
+  Admin: new (options: object) => Admin
+  Producer: new (options: object) => Producer
+  compressionsAlgorithms: Record<'snappy' | 'zstd', Codec>
   fetchV12: Request<{ responses: { partitions: FetchedPartition[] }[] }>
-  listOffsetsV7: Request<{ topics: [{ partitions: { partitionIndex: number; offset: bigint }[] }] }>
+  listOffsetsV5: Request<{ topics: [{ partitions: { partitionIndex: number; offset: bigint }[] }] }>
 }
 
 export async function loadPlatformatic(): Promise<Platformatic> {

@@ -1,11 +1,11 @@
 /**
- * Kafka client over `@platformatic/kafka`, which does the wire format, compression, TLS and SASL.
+ * Reads and administration over `@platformatic/kafka`. Its `Admin` keeps the connections and picks the versions of requests.
+ * Fetches go over those connections as single requests.
  */
 
-import { UnavailableError } from '../../errors.ts'
+import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
 import { unref } from '../shared/connection/process-hold.ts'
 import {
-  allReplicas,
   brokerTimeoutMs,
   type Fetched,
   type FetchedRecord,
@@ -16,93 +16,140 @@ import {
   topicResource,
 } from './client.ts'
 import type {
+  Address,
   FetchedPartition,
-  MetadataAnswer,
+  MetadataResponse,
   Platformatic,
+  PlatformaticClient,
   PlatformaticConnection,
   RecordBatch,
 } from './platformatic-api.ts'
-import { type Address, isIpAddress, type PlatformaticSource } from './source.ts'
+import { isIpAddress, type PlatformaticSource } from './source.ts'
 
 /** Bits of a batch's attributes. */
 const hasAppendTime = 8
 const isTransactional = 16
 const isControl = 32
+/** The requests whose version is fixed here. */
+const neededVersions = { Fetch: 12, ListOffsets: 5 }
 
-export function platformaticClient({ library, seeds, options }: PlatformaticSource): KafkaClient {
-  const connections = new Map<
-    string,
-    { connection?: PlatformaticConnection; ready: Promise<PlatformaticConnection> }
-  >()
-  const addresses = new Map<number, Address>()
-  let seed: Promise<Address> | undefined
+function requireVersions(apis: Awaited<ReturnType<PlatformaticClient['listApis']>>): void {
+  for (const [name, version] of Object.entries(neededVersions)) {
+    const { minVersion = 0, maxVersion = -1 } = apis.find((one) => one.name === name) ?? {}
+    if (minVersion <= version && version <= maxVersion) continue
+    throw new CapabilityMissingError(
+      `the broker does not offer version ${version} of the request ${name}; expected Kafka 2.8 or newer, or give kafka() a client of KafkaJS`,
+    )
+  }
+}
+
+/**
+ * A client of the library without retries, which starts from the first seed that answers. The library itself takes the first
+ * that accepts a connection, which a paused broker does, too.
+ */
+export function connected<Client extends PlatformaticClient>(
+  { seeds, options }: PlatformaticSource,
+  make: (options: object) => Client,
+): { client(): Promise<Client>; close(): void } {
+  const closers = new Map<Client, () => void>()
+  let first: Promise<Client> | undefined
   let isClosed = false
 
-  async function connect({ host, port }: Address, name: string): Promise<PlatformaticConnection> {
-    // This also waits until the caller has entered the name.
-    const { clientId, tls, sasl } = await options()
-    const kept = connections.get(name)
-    if (isClosed || kept === undefined) throw new UnavailableError('the client of Kafka was closed')
-    kept.connection = new library.Connection(clientId, {
-      ...(tls && { tls, tlsServerName: !isIpAddress(host) }),
-      ...(sasl && { sasl }),
+  async function start(seed: Address, given: { readonly tls?: object }): Promise<Client> {
+    const tls: { servername?: string | undefined } | undefined = given.tls && { ...given.tls }
+    const bootstrapBrokers = [seed, ...seeds.filter((other) => other !== seed)]
+    const client = make({ ...given, tls, tlsServerName: false, bootstrapBrokers, retries: 0 })
+    const open = new Set<PlatformaticConnection>()
+    client.connections.on('connecting', ({ broker, connection }) => {
+      // The library reads it next. Its own setting would also send IP addresses, which TLS forbids.
+      if (tls) tls.servername = isIpAddress(broker.host) ? undefined : broker.host
+      open.add(connection)
+      connection.on('error', () => {}) // its requests fail, too
+      connection.on('close', () => open.delete(connection))
+      connection.on('connect', () => unref(connection.socket)) // callers keep the process alive during a request
     })
-    kept.connection.on('error', () => {}) // its requests fail, too
-    await kept.connection.connect(host, port)
-    unref(Reflect.get(kept.connection, 'socket')) // `kafkaCluster` keeps the process alive during a request
-    return kept.connection
+    closers.set(client, () => {
+      client.close().catch(() => {}) // the sockets are destroyed either way
+      for (const { socket } of open) socket?.destroy() // `close` alone waits until a paused broker reads
+    })
+    requireVersions(await client.listApis())
+    return client
   }
 
-  /** A broker closes connections that are idle. */
-  function connectionTo(address: Address): Promise<PlatformaticConnection> {
-    const name = `${address.host}:${address.port}`
-    const kept = connections.get(name)
-    if (kept && !/closed|error/.test(kept.connection?.status ?? '')) return kept.ready
-    void kept?.connection?.close()
-    const ready = connect(address, name)
-    connections.set(name, { ready })
-    return ready
+  function closeOthers(kept?: Client): void {
+    for (const [client, close] of closers) {
+      if (client === kept) continue
+      closers.delete(client)
+      close()
+    }
   }
 
-  /** The first of the seeds that answers: a paused one accepts connections, too. */
-  async function anyBroker(): Promise<PlatformaticConnection> {
-    seed ??= Promise.any(
-      seeds.map(async (address) => {
-        await library.metadataV12.api.async(await connectionTo(address), [], false, false)
-        return address
-      }),
-    )
-    return connectionTo(await seed)
+  async function race(): Promise<Client> {
+    const given = await options()
+    if (isClosed) throw new UnavailableError('the client of Kafka was closed')
+    try {
+      const client = await Promise.any(seeds.map((seed) => start(seed, given)))
+      closeOthers(client)
+      return client
+    } catch (error) {
+      closeOthers()
+      first = undefined
+      const { errors } = error as AggregateError
+      throw errors.find((one) => one instanceof CapabilityMissingError) ?? error
+    }
   }
 
   return {
-    async metadata(topic) {
-      const asked = library.metadataV12.api.async(await anyBroker(), [topic], false, false)
-      const { brokers, topics } = await asked.catch((error: { response?: MetadataAnswer }) => {
-        if (error.response?.topics[0].errorCode !== 0) throw error
-        return error.response // one partition has no leader, and the others work
-      })
-      for (const broker of brokers) addresses.set(broker.nodeId, broker)
-      const [{ topicId, partitions }] = topics
-      return {
-        id: topicId,
-        leaders: new Map(partitions.map((one) => [one.partitionIndex, one.leaderId])),
-      }
+    client() {
+      first ??= race()
+      return first
     },
-    async create(name, numPartitions, settings) {
+    close() {
+      isClosed = true
+      closeOthers()
+    },
+  }
+}
+
+export function platformaticClient(source: PlatformaticSource): KafkaClient {
+  const { library } = source
+  const { client, close } = connected(
+    source,
+    (options) => new library.Admin({ ...options, timeout: brokerTimeoutMs }),
+  )
+  const addresses = new Map<number, Address>()
+
+  /** The library fails a whole topic if one partition has no leader. The other partitions can be read. */
+  function partly(cause: { message: string; response?: MetadataResponse }) {
+    if (cause.message.startsWith('Unknown topic'))
+      throw Object.assign(cause, { apiId: 'UNKNOWN_TOPIC_OR_PARTITION' })
+    const { brokers = [], topics: [found] = [] } = cause.response ?? {}
+    if (found?.errorCode !== 0) throw cause
+    for (const broker of brokers) addresses.set(broker.nodeId, broker)
+    const leaders = new Map(found.partitions.map((one) => [one.partitionIndex, one.leaderId]))
+    return { id: found.topicId, leaders }
+  }
+
+  return {
+    metadata: async (topic) =>
+      (await client())
+        .metadata({ topics: [topic], forceUpdate: true })
+        .then(({ brokers, topics }) => {
+          for (const [id, broker] of brokers) addresses.set(id, broker)
+          const found = topics.get(topic)
+          if (found === undefined)
+            throw new CapabilityMissingError(`"${topic}" is an internal topic of Kafka`)
+          const leaders = new Map(found.partitions.map(({ leader }, index) => [index, leader]))
+          return { id: found.id, leaders }
+        }, partly),
+    async create(topic, partitions, settings) {
       const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
-      const topic = { name, numPartitions, replicationFactor: -1, assignments: [], configs }
-      await library.createTopicsV7.api.async(await anyBroker(), [topic], brokerTimeoutMs, false)
+      await (await client()).createTopics({ topics: [topic], partitions, replicas: -1, configs })
     },
     async configs(resourceName) {
       const resources = [{ resourceType: topicResource, resourceName, configurationKeys: null }]
-      const { results } = await library.describeConfigsV4.api.async(
-        await anyBroker(),
-        resources,
-        false,
-        false,
-      )
-      return Object.fromEntries(results[0].configs.map(({ name, value }) => [name, value]))
+      const [{ configs }] = await (await client()).describeConfigs({ resources })
+      return Object.fromEntries(configs.map(({ name, value }) => [name, value]))
     },
     async configure(resourceName, settings) {
       const configs = Object.entries(settings).map(([name, value]) => ({
@@ -111,51 +158,22 @@ export function platformaticClient({ library, seeds, options }: PlatformaticSour
         configOperation: 0,
       }))
       const resources = [{ resourceType: topicResource, resourceName, configs }]
-      await library.incrementalAlterConfigsV1.api.async(await anyBroker(), resources, false)
+      await (await client()).incrementalAlterConfigs({ resources })
     },
     async broker(id) {
       const address = addresses.get(id)
       if (address === undefined) throw new UnavailableError(`broker ${id} of Kafka has no address`)
-      return brokerOn(library, await connectionTo(address))
+      return brokerOn(library, await (await client()).connections.get(address))
     },
-    close() {
-      isClosed = true
-      for (const { connection } of connections.values()) {
-        void connection?.close()
-        connection?.socket?.destroy() // `close` alone waits until a paused broker reads
-      }
-    },
+    close,
   }
 }
 
 function brokerOn(
-  { produceV9, fetchV12, listOffsetsV7 }: Platformatic,
+  { fetchV12, listOffsetsV5 }: Platformatic,
   connection: PlatformaticConnection,
 ): KafkaBroker {
   return {
-    async produce(topic, byPartition) {
-      const messages = [...byPartition].flatMap(([partition, records]) =>
-        records.map(({ key, value, headers }) => ({
-          topic,
-          partition,
-          key: key === undefined ? undefined : Buffer.from(key),
-          value: Buffer.from(value),
-          headers: new Map(
-            Object.entries(headers).map(([name, text]) => [Buffer.from(name), Buffer.from(text)]),
-          ),
-        })),
-      )
-      const { responses } = await produceV9.api.async(
-        connection,
-        allReplicas,
-        brokerTimeoutMs,
-        messages,
-        {},
-      )
-      return new Map(
-        responses[0].partitionResponses.map((one) => [one.index, Number(one.baseOffset)]),
-      )
-    },
     async fetch(topicId, from, { waitMs, bytes }) {
       const partitions = [...from].map(([partition, offset]) => ({
         ...{ partition, fetchOffset: BigInt(offset), partitionMaxBytes: bytes },
@@ -178,7 +196,7 @@ function brokerOn(
         currentLeaderEpoch: -1,
         timestamp: BigInt(time),
       }))
-      const { topics } = await listOffsetsV7.api.async(connection, -1, readCommitted, [
+      const { topics } = await listOffsetsV5.api.async(connection, -1, readCommitted, [
         { name, partitions },
       ])
       return new Map(topics[0].partitions.map((one) => [one.partitionIndex, Number(one.offset)]))
@@ -191,8 +209,10 @@ function fetchedOf({
   lastStableOffset,
   abortedTransactions,
 }: FetchedPartition): Fetched {
+  const last = records.at(-1)
   return {
     records: records.flatMap(recordsOf),
+    next: last === undefined ? 0 : Number(last.firstOffset) + last.lastOffsetDelta + 1,
     end: Number(lastStableOffset),
     aborted: abortedTransactions ?? [],
   }
@@ -200,9 +220,9 @@ function fetchedOf({
 
 function recordsOf({ attributes, records, ...batch }: RecordBatch): FetchedRecord[] {
   return records.map(({ key, value, headers, offsetDelta, timestampDelta }) => ({
-    key: key?.toString(),
-    value: value?.toString() ?? '',
-    headers: Object.fromEntries(headers.map(([name, text]) => [String(name), String(text ?? '')])),
+    key,
+    value,
+    headers: headers.map(([name, bytes]) => [String(name), bytes]),
     offset: Number(batch.firstOffset) + offsetDelta,
     timeMs: Number(
       attributes & hasAppendTime ? batch.maxTimestamp : batch.firstTimestamp + timestampDelta,

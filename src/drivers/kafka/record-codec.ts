@@ -2,55 +2,71 @@
  * Record codec: key, body and headers are Kafka's own, so other programs can read and write them. The id is one more
  * header; a record without it is named after where it lies.
  */
+import { bytesOfText, isBinary, nullBody, textOfBytes } from '../../ports/data/byte-text.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
-import type { OffsetEntry, OffsetPage, OffsetQuestion } from '../shared/logs/offset-log.ts'
+import type { OffsetEntry } from '../shared/logs/offset-log.ts'
 import type { Fetched, FetchedRecord, KafkaRecord } from './client.ts'
 
 const idHeader = 'x-holdfast-id'
 
-export function recordOf({ id, key, body, headers }: LogEntry): KafkaRecord {
-  return { key, value: body, headers: { ...headers, [idHeader]: id } }
+export const bufferOf = (text: string): Buffer =>
+  isBinary(text) ? Buffer.from(bytesOfText(text)) : Buffer.from(text)
+
+export function recordOf({ id, key, body, headers = {} }: LogEntry): KafkaRecord {
+  const own = Object.entries(headers).filter(([name]) => name !== idHeader)
+  return {
+    key: key === undefined ? null : bufferOf(key),
+    value: body === nullBody ? null : bufferOf(body),
+    headers: [
+      ...own.map(([name, text]) => [name, bufferOf(text)] as const),
+      [idHeader, Buffer.from(id)],
+    ],
+  }
 }
 
 /** At least what the record takes in a batch. */
-export function sizeBytes({ key = '', value, headers }: KafkaRecord): number {
-  const texts = [key, value, ...Object.entries(headers).flat()]
-  return texts.reduce((sum, text) => sum + Buffer.byteLength(text) + 5, 32)
+export function sizeBytes({ key, value, headers }: KafkaRecord): number {
+  let size = 42 + (key?.length ?? 0) + (value?.length ?? 0)
+  for (const [name, bytes] of headers) size += Buffer.byteLength(name) + (bytes?.length ?? 0) + 10
+  return size
 }
 
-/** Another program's id or key can be any bytes, and must fit into the note of an attempt and into a dead letter. */
-const isName = (text: string | undefined): text is string =>
+/** Another program can write any id, and it must fit into a dead letter. */
+const isId = (text: string | undefined): text is string =>
   text !== undefined && text.length <= 200 && text.trim() !== '' && !text.includes('\0')
 
+/** Of a repeated header the last value counts, as in Kafka's `lastHeader`. */
 function entryOf(partition: number, record: FetchedRecord): OffsetEntry {
   const { key, value, offset, timeMs } = record
-  const { [idHeader]: id, ...headers } = record.headers
+  const id = record.headers.findLast(([name]) => name === idHeader)?.[1]?.toString()
+  const headers = record.headers
+    .filter(([name]) => name !== idHeader)
+    .map(([name, bytes]) => [name, bytes === null ? '' : textOfBytes(bytes)])
   const entry = {
-    id: isName(id) ? id : `kafka-${timeMs}-${partition}-${offset}`,
-    ...(isName(key) ? { key } : {}),
-    body: value,
-    ...(Object.keys(headers).length > 0 ? { headers } : {}),
+    id: isId(id) ? id : `kafka-${timeMs}-${partition}-${offset}`,
+    ...(key === null ? {} : { key: textOfBytes(key) }),
+    body: value === null ? nullBody : textOfBytes(value),
+    ...(headers.length > 0 ? { headers: Object.fromEntries(headers) } : {}),
   }
   return { entry, offset, appendedAtMs: timeMs }
 }
 
+/** The entries of a partition up to, and without, the offset `next`. */
+export interface Stretch {
+  readonly entries: readonly OffsetEntry[]
+  readonly next: number
+}
+
 /** Leaves out the markers of transactions, and the records of those that were aborted: the broker sends both. */
-export function pageOf(
-  { partition, offset, limit }: OffsetQuestion,
-  fetched: Fetched,
-): Omit<OffsetPage, 'missed'> {
+export function stretchOf(partition: number, offset: number, fetched: Fetched): Stretch {
   const entries: OffsetEntry[] = []
   let { aborted } = fetched
-  let next = offset
   for (const record of fetched.records) {
-    if (entries.length === limit) break
     const own = aborted.find(
       (one) => one.producerId === record.producerId && Number(one.firstOffset) <= record.offset,
     )
     if (record.isControl) aborted = aborted.filter((one) => one !== own)
-    if (record.offset < offset) continue
-    if (!record.isControl && own === undefined) entries.push(entryOf(partition, record))
-    next = record.offset + 1
+    else if (record.offset >= offset && own === undefined) entries.push(entryOf(partition, record))
   }
-  return { entries, next }
+  return { entries, next: Math.max(offset, fetched.next) }
 }

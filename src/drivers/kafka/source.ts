@@ -6,14 +6,10 @@ import { requireFunction, requireOneOf } from '../../ports/arguments.ts'
 import { loadTls } from '../../runtime/tls/credentials.ts'
 import { serversOf } from '../shared/connection/servers.ts'
 import { requireCredentials, requireServers } from '../shared/credentials.ts'
+import { completeKafkaJs, completePlatformatic } from './compression/register.ts'
 import type { KafkaJs } from './kafkajs-client.ts'
 import type { KafkaCredentials } from './options.ts'
-import { loadPlatformatic, type Platformatic } from './platformatic-api.ts'
-
-export interface Address {
-  readonly host: string
-  readonly port: number
-}
+import { type Address, loadPlatformatic, type Platformatic } from './platformatic-api.ts'
 
 /** What the library's `Producer`, `Consumer`, `Admin` and `Connection` have in common. */
 export interface PlatformaticOptions {
@@ -49,8 +45,12 @@ export function kafkaSource(
   if (typeof brokers === 'string') return sourceOfUrl(brokers, credentials)
   if (!isKafkaJs(brokers)) return platformaticSource(brokers, credentials)
   const { tls, user, password, mechanism, token } = credentials
-  if ([tls, user, password, mechanism, token].every((one) => one === undefined))
-    return async () => ({ kind: 'kafkajs', kafka: brokers })
+  if ([tls, user, password, mechanism, token].every((one) => one === undefined)) {
+    return async () => {
+      await completeKafkaJs()
+      return { kind: 'kafkajs', kafka: brokers }
+    }
+  }
   throw new InvalidArgumentError(
     'kafka() got a client and credentials; expected them in new Kafka({ ssl, sasl })',
   )
@@ -90,7 +90,11 @@ function platformaticSource(
       ...(sasl && { sasl }),
     }
   }
-  return async () => ({ kind: 'platformatic', library: await loadPlatformatic(), seeds, options })
+  return async () => {
+    const library = await loadPlatformatic()
+    await completePlatformatic(library)
+    return { kind: 'platformatic', library, seeds, options }
+  }
 }
 
 function saslOf({ user, password, token, ...rest }: KafkaCredentials): object | undefined {
@@ -99,10 +103,21 @@ function saslOf({ user, password, token, ...rest }: KafkaCredentials): object | 
   if (mechanism !== 'OAUTHBEARER' && token === undefined)
     return user === undefined ? undefined : { mechanism, username: user, password }
   requireFunction('token of kafka()', token)
-  if (mechanism === 'OAUTHBEARER' && user === undefined) return { mechanism, token }
+  if (mechanism === 'OAUTHBEARER' && user === undefined)
+    return { mechanism, token, authBytesValidator: checkTokenAnswer }
   throw new InvalidArgumentError(
     'kafka() has a token, and also a user or a mechanism for passwords; expected one kind of login',
   )
+}
+
+/** A broker refuses a token with a message in place of an error code (RFC 7628), which the library takes for success. */
+function checkTokenAnswer(
+  answer: Buffer,
+  done: (error: Error | null, answer?: Buffer) => void,
+): void {
+  const message = `the broker rejects the token: ${answer.toString()}`
+  if (answer.length === 0) done(null, answer)
+  else done(Object.assign(new Error(message), { apiId: 'SASL_AUTHENTICATION_FAILED' }))
 }
 
 function addressOf(broker: string): Address {

@@ -42,6 +42,12 @@ export const messages: Section = {
   groupHandedOver: info(
     '{group}: the checkpoints of {partitions} partitions moved from records to the Kafka group {groupId}',
   ),
+  retentionIgnored: warn(
+    '{topic}: retainMs is ignored, because the existing topic {existing} keeps its own settings',
+  ),
+  topicNameEscaped: warn(
+    '{topic}: this is the Kafka topic {escaped}, not {plain}, which also exists; to use that one, name it in the option existing of kafka()',
+  ),
   groupStartInFuture: warn('{message}'),
   entriesMissed: error(
     '{group}: messages of partition {partition} were removed before the group had read them; raise retainMs or add consumers',

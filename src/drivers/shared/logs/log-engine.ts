@@ -21,6 +21,11 @@ export interface LogEntries {
   /** What a position of this engine looks like. `oldestPosition` is one on every engine. */
   readonly positionPattern: RegExp
   declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  /** Asks the engine. Only where operators can add partitions to a log that is in use. */
+  countPartitions?(log: string): Promise<number>
+  /** Absent or `undefined`: Holdfast's own mapping. */
+  partitionOf?(log: string, entry: LogEntry, partitions: number): number | undefined
+  isExisting?(log: string): boolean
   /** How many calls of `append` may be under way and still take effect in their order. */
   readonly appendsInFlight: number
   /** Stores them in this order. @returns their positions, in the same order; promises, where partitions fail separately. */

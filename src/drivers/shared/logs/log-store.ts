@@ -34,6 +34,8 @@ interface OpenLog {
   readonly read: ReadPartition
   append(entry: LogEntry): Promise<Position>
   shape(): Promise<LogShape>
+  /** Asks the engine again if the partition may have been added. */
+  shapeWith(partition: number): Promise<LogShape>
   declared(shape: LogShape): void
   /** Removes in the background what is over, if nobody of this process has lately. */
   sweep(): void
@@ -57,6 +59,7 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
 
   return {
     capabilities: engine.capabilities,
+    ...(engine.isExisting && { isExisting: engine.isExisting }),
     async declare(name, wanted) {
       const log = open(name)
       requireShape(wanted)
@@ -74,7 +77,7 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       requireReadPage(page)
       const isEnd = after === 'oldest' || after === 'newest'
       if (!isEnd) requirePosition('after', after, engine.positionPattern)
-      requirePartition(partition, await log.shape())
+      requirePartition(partition, await log.shapeWith(partition))
       const start = after === 'newest' ? await engine.newest(name, partition) : after
       const from = start === 'oldest' ? oldestPosition : start
       const { entries, next, missed, isHeldBack } = await log.read(partition, from, page)
@@ -84,7 +87,7 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
     async at(name, partition, time) {
       const log = open(name)
       const timeMs = requireTime('time', time)
-      requirePartition(partition, await log.shape())
+      requirePartition(partition, await log.shapeWith(partition))
       return engine.at(name, partition, timeMs)
     },
     join(name, group, join, work) {
@@ -144,11 +147,21 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
 
   const shape = (): Promise<LogShape> => declared ?? found()
 
+  async function recount(): Promise<LogShape> {
+    const partitions = await engine.countPartitions?.(name)
+    const known = await shape()
+    if (partitions === undefined || partitions === known.partitions) return known
+    declared = Promise.resolve({ ...known, partitions })
+    return declared
+  }
+
   async function sweepNow(nowMs: number): Promise<void> {
     sweepAtMs = nowMs + sweepEveryMsMax
     const { retainMs } = await shape()
     sweepAtMs = nowMs + Math.min(Math.max(retainMs / 10, sweepEveryMsMin), sweepEveryMsMax)
     await engine.sweep(name)
+    // Senders learn of added partitions here.
+    if (engine.countPartitions) await recount()
   }
   const sweep = (): void => {
     const nowMs = clock.monotonicMs()
@@ -162,7 +175,10 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
     inFlightMax: engine.appendsInFlight,
     async ask(entries) {
       const { partitions } = await shape()
-      const placed = entries.map((entry) => ({ entry, partition: partitionOf(entry, partitions) }))
+      const placed = entries.map((entry) => ({
+        entry,
+        partition: engine.partitionOf?.(name, entry, partitions) ?? partitionOf(entry, partitions),
+      }))
       const positions = await engine.append(name, placed)
       sweep()
       return positions
@@ -174,6 +190,10 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
     read: logReader({ engine, runtime, log: name, notifications }),
     append,
     shape,
+    shapeWith: (partition) =>
+      engine.countPartitions === undefined
+        ? shape()
+        : shape().then((known) => (partition < known.partitions ? known : recount())),
     declared(made) {
       declared = Promise.resolve(made)
     },

@@ -1,0 +1,48 @@
+/**
+ * Adds the decoders that a client library lacks. Both libraries keep their codecs in one table for the process, so only
+ * entries that could not read a batch are replaced.
+ */
+import type { Platformatic } from '../platformatic-api.ts'
+import { loadDecoders } from './decoders.ts'
+
+interface KafkaJsModule {
+  readonly CompressionCodecs: Record<number, () => object>
+}
+
+/** Version 1.35 reads only bare Snappy blocks, and takes zstd from Node, which has it since 22.15. */
+export async function completePlatformatic({
+  compressionsAlgorithms,
+}: Platformatic): Promise<void> {
+  const decoders = await loadDecoders()
+  const { snappy, zstd } = compressionsAlgorithms
+  snappy.decompressSync = decoders.snappy
+  if (!zstd.available) zstd.decompressSync = decoders.zstd
+}
+
+/** KafkaJS has only gzip. Codecs that the user has registered stay. */
+export async function completeKafkaJs(): Promise<void> {
+  const name = 'kafkajs' // in a variable, so that bundlers do not need it
+  // In a bundle it cannot be found. `kafkaError` then says what to do, at the first batch that needs a codec.
+  const loaded = await import(/* webpackIgnore: true */ name).catch(() => undefined)
+  if (loaded === undefined) return
+  const { CompressionCodecs: codecs } = (loaded.default ?? loaded) as KafkaJsModule
+  const { snappy, lz4, zstd } = await loadDecoders()
+  for (const [type, decode] of [
+    [2, snappy],
+    [3, lz4],
+    [4, zstd],
+  ] as const) {
+    const missing = codecs[type]
+    if (missing === undefined || isImplemented(missing)) continue
+    codecs[type] = () => ({ compress: missing, decompress: async (data: Buffer) => decode(data) })
+  }
+}
+
+function isImplemented(codec: () => object): boolean {
+  try {
+    codec()
+    return true
+  } catch {
+    return false // the placeholder of KafkaJS throws
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * Delivers batches to one topic: retries what Kafka calls retriable until a deadline, and tracks for each partition
+ * whether an attempt may have been stored. Retries use the same idempotent producer, so the broker drops the repeats.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import {
+  ClosedError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  outcomeOf,
+} from '../../../errors.ts'
+import { backoffMs } from '../../../runtime/backoff.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { answerWithin } from '../../shared/answer-within.ts'
+import { answerWithinMs, causesOf, isKafkaError, isSilence, kafkaError } from '../client.ts'
+import type { Batches, KafkaProducer } from './producer.ts'
+
+export interface DeliveryOptions {
+  readonly topic: string
+  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
+  readonly retryForMs: number
+  readonly outage: Outage
+  newProducer(): KafkaProducer
+}
+
+/** For each partition, the offset of its first record or its failure. */
+export type Delivered = Map<number, number | Error>
+
+export interface Delivery {
+  /** One call at a time. */
+  deliver(batches: Batches): Promise<Delivered>
+  close(): void
+}
+
+interface Round {
+  readonly pending: Map<number, NonNullable<ReturnType<Batches['get']>>>
+  readonly results: Delivered
+  readonly perhapsStored: Set<number>
+  /** Why each pending partition failed last. */
+  readonly errors: Map<number, Error>
+}
+
+const backoff = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
+/** Batches that were waiting behind one that gave up get one attempt, not a whole deadline each. */
+const queuedWithinMs = 100
+const beforeAppend =
+  /^(NOT_ENOUGH_REPLICAS|UNKNOWN_TOPIC_OR_PARTITION)$|_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/
+const sequenceErrors = /SEQUENCE|PRODUCER_(ID|EPOCH)/
+const brokerErrors = /LEADER|REPLICAS|REQUEST_TIMED_OUT|STORAGE|LOAD_IN_PROGRESS/
+
+/** Did the broker store nothing of a request to so many partitions? */
+function isUnwritten(error: unknown, partitions: number): boolean {
+  const causes = causesOf(error)
+  return (
+    isKafkaError(error, /TOPIC_AUTHORIZATION_FAILED/) ||
+    causes.some(({ message = '' }) => /^Connection to \S+ (failed|timed out)/.test(message)) ||
+    causes.filter(({ apiId, type }) => beforeAppend.test(apiId ?? type ?? '')).length >= partitions
+  )
+}
+
+/** Partitions whose leader is not known go alone. */
+function byLeader(partitions: readonly number[], leaders: ReadonlyMap<number, number>): number[][] {
+  const lists = new Map<number | string, number[]>()
+  for (const partition of partitions) {
+    const leader = leaders.get(partition) ?? `alone ${partition}`
+    lists.set(leader, [...(lists.get(leader) ?? []), partition])
+  }
+  return [...lists.values()]
+}
+
+export function topicDelivery(options: DeliveryOptions): Delivery {
+  const { topic, runtime, retryForMs, outage } = options
+  const { clock, timers, random } = runtime
+  const about = { topic, right: 'Write' }
+  const closed = new AbortController()
+  let producer: KafkaProducer | undefined
+  let gaveUpMs = Number.NEGATIVE_INFINITY
+
+  const answered = <Answer>(answer: Promise<Answer>): Promise<Answer> =>
+    answerWithin(timers, answerWithinMs, answer, () => {})
+
+  function retire(): void {
+    producer?.close()
+    producer = undefined
+  }
+
+  async function send(own: KafkaProducer, round: Round, list: readonly number[]): Promise<void> {
+    const { pending, results, perhapsStored, errors } = round
+    try {
+      const offsets = await answered(
+        own.send(new Map(list.map((one) => [one, pending.get(one) ?? []]))),
+      )
+      for (const partition of list) {
+        const offset = offsets.get(partition)
+        if (offset === undefined) throw new Error(`the response lacks partition ${partition}`)
+        results.set(partition, offset)
+        pending.delete(partition)
+      }
+    } catch (cause) {
+      const error = kafkaError(cause, 0, about)
+      for (const partition of list.filter((one) => pending.has(one))) {
+        if (!isUnwritten(cause, list.length)) perhapsStored.add(partition)
+        // A refused record says nothing about the other partitions, so they are asked one by one.
+        if (!(error instanceof InvalidArgumentError)) errors.set(partition, error)
+        else if (list.length === 1) {
+          results.set(partition, error)
+          pending.delete(partition)
+        }
+      }
+    }
+  }
+
+  /** A repeat sends each partition by itself, which gives each its own answer. */
+  async function attempt(round: Round, isRetry: boolean): Promise<void> {
+    const partitions = [...round.pending.keys()]
+    round.errors.clear()
+    try {
+      if (closed.signal.aborted) throw new ClosedError('the logs were closed')
+      producer ??= options.newProducer()
+      const own = producer
+      const leaders = await answered(own.leaders(partitions, isRetry))
+      const lists = byLeader(partitions, isRetry ? new Map() : leaders)
+      await Promise.all(lists.map((list) => send(own, round, list)))
+    } catch (cause) {
+      const error = kafkaError(cause, 0, about)
+      for (const partition of partitions) round.errors.set(partition, error)
+    }
+  }
+
+  /** A new producer has new connections and certificates, but the broker takes its batches for new ones. */
+  function needsNewProducer({ errors, perhapsStored, pending }: Round): boolean {
+    const mayRepeat = [...pending.keys()].some((one) => perhapsStored.has(one))
+    return [...errors.values()].some(
+      (error) =>
+        isSilence(error) ||
+        isKafkaError(error, sequenceErrors) ||
+        (!mayRepeat && !isKafkaError(error, brokerErrors)) ||
+        isKafkaError(error, /^RangeError$/), // the sequence number has passed 32 bits
+    )
+  }
+
+  function giveUp(
+    { pending, results, perhapsStored }: Round,
+    partition: number,
+    cause: Error,
+  ): void {
+    const message = `Kafka may have stored the entries: ${errorMessage(cause)}`
+    const isSure = !perhapsStored.has(partition)
+    results.set(partition, isSure ? cause : new OutcomeUnknownError(message, { cause }))
+    pending.delete(partition)
+  }
+
+  return {
+    async deliver(batches) {
+      const round: Round = {
+        ...{ pending: new Map(batches), results: new Map() },
+        ...{ perhapsStored: new Set(), errors: new Map() },
+      }
+      const beganMs = clock.monotonicMs()
+      const endMs = beganMs - gaveUpMs < queuedWithinMs ? beganMs : beganMs + retryForMs
+      for (let attempts = 0; round.pending.size > 0; attempts++) {
+        await attempt(round, attempts > 0)
+        const isOver = closed.signal.aborted || clock.monotonicMs() >= endMs
+        for (const [partition, error] of round.errors) {
+          if (outcomeOf(error) === 'invalid') giveUp(round, partition, error)
+          else if (!isOver) outage.failed(error)
+          else {
+            giveUp(round, partition, error)
+            gaveUpMs = clock.monotonicMs()
+          }
+        }
+        if (round.errors.size === 0 || round.pending.size === 0) continue
+        if (needsNewProducer(round)) retire()
+        const pauseMs = backoffMs(backoff, random, 'kafka-send', attempts + 1)
+        // After `close`, the next attempt reports it.
+        await sleep(timers, pauseMs, { signal: closed.signal }).catch(() => {})
+      }
+      if ([...round.results.values()].some((one) => one instanceof Error)) retire()
+      else outage.recovered()
+      return round.results
+    },
+    close() {
+      closed.abort()
+      retire()
+    },
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * Keeps what a fetch brought beyond the page that was asked for. Kafka sends whole batches, which can hold thousands of
+ * records, so without it each page would download its batch again.
+ */
+import type { Clock } from '../../../runtime/clock.ts'
+import type { OffsetEntry } from '../../shared/logs/offset-log.ts'
+import type { Stretch } from '../record-codec.ts'
+
+export interface ReadAhead {
+  /** The next page, if an earlier one ended at this offset and the rest was kept. */
+  take(topic: string, partition: number, offset: number, limit: number): Stretch | undefined
+  /** @returns the first page of what was fetched. */
+  keep(topic: string, partition: number, fetched: Stretch, limit: number): Stretch
+  clear(): void
+}
+
+interface Kept extends Stretch {
+  /** Of the whole fetch. */
+  readonly size: number
+  readonly untilMs: number
+}
+
+/** Characters, for all topics. The least recently read go first, and the newest always stays. */
+const sizeMax = 32 * 1024 * 1024
+/** Since its last page. A slower reader fetches again, which then costs little. */
+const keptMs = 10_000
+const entryOverhead = 200
+
+const sizeOf = ({ entry }: OffsetEntry): number =>
+  Object.values(entry.headers ?? {}).reduce(
+    (sum, text) => sum + text.length,
+    entryOverhead + entry.body.length + (entry.key?.length ?? 0),
+  )
+
+export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
+  const kept = new Map<string, Kept>()
+  let total = 0
+
+  function remove(key: string): Kept | undefined {
+    const found = kept.get(key)
+    kept.delete(key)
+    total -= found?.size ?? 0
+    return found
+  }
+
+  function trim(): void {
+    const nowMs = clock.monotonicMs()
+    for (const [key, { untilMs }] of kept) {
+      if (nowMs < untilMs && (total <= sizeMax || kept.size === 1)) return
+      remove(key)
+    }
+  }
+
+  function split(
+    prefix: string,
+    { entries, next }: Stretch,
+    limit: number,
+    known?: number,
+  ): Stretch {
+    const last = entries[limit - 1]
+    if (last === undefined || entries.length === limit) return { entries, next }
+    const key = prefix + (last.offset + 1)
+    const size = known ?? entries.reduce((sum, one) => sum + sizeOf(one), 0)
+    remove(key)
+    kept.set(key, {
+      entries: entries.slice(limit),
+      next,
+      size,
+      untilMs: clock.monotonicMs() + keptMs,
+    })
+    total += size
+    trim()
+    return { entries: entries.slice(0, limit), next: last.offset + 1 }
+  }
+
+  return {
+    take(topic, partition, offset, limit) {
+      trim()
+      const prefix = `${topic}/${partition}/`
+      const found = remove(prefix + offset)
+      return found && split(prefix, found, limit, found.size)
+    },
+    keep: (topic, partition, fetched, limit) => split(`${topic}/${partition}/`, fetched, limit),
+    clear() {
+      kept.clear()
+      total = 0
+    },
+  }
+}

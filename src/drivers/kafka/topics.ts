@@ -1,0 +1,154 @@
+/**
+ * Declares topics: creates and configures Holdfast's own, and only looks at those that the option `existing` names.
+ */
+import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
+import type { DriverContext } from '../../ports/driver.ts'
+import type { LogShape } from '../../ports/log-store.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { logDefaults } from '../shared/logs/log-arguments.ts'
+import { isKafkaError, latest, type TopicConfigs, unknownTopic } from './client.ts'
+import type { KafkaCluster } from './cluster.ts'
+import type { KafkaNames } from './names.ts'
+import { offsetsAt } from './reading/pages.ts'
+
+export interface KafkaTopics {
+  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  /** `undefined` if the user may not read the settings of the topic. */
+  batchBytesMax(topic: string): number | undefined
+}
+
+/** The port's largest values stand for "no limit". */
+const unlimited = { retainMs: 315_576_000_000, lengthMax: 1_000_000_000 }
+/** The brokers learn of a change one after the other. */
+const spreading = /UNKNOWN_TOPIC|LEADER|OFFSET_NOT_AVAILABLE/
+const spreadWithinMs = 10_000
+
+/** Kafka removes whole segments, so a segment must not stay open for longer than its records are kept. */
+const retention = (retainMs: number): TopicConfigs => ({
+  'retention.ms': String(retainMs),
+  'segment.ms': String(Math.min(retainMs, logDefaults.retainMs)),
+})
+
+export function kafkaTopics(
+  cluster: KafkaCluster,
+  names: KafkaNames,
+  { runtime, namespace, observer }: DriverContext,
+): KafkaTopics {
+  const { clock, timers } = runtime
+  const batchBytes = new Map<string, number>()
+  const compared = new Set<string>()
+
+  /** Looks first: a user may have the right to a topic, and not the right to create it. @returns whether it is new. */
+  async function createIfMissing(topic: string, wanted: Partial<LogShape>): Promise<boolean> {
+    const { partitions = logDefaults.partitions, retainMs = logDefaults.retainMs } = wanted
+    const configs = {
+      ...retention(retainMs),
+      'cleanup.policy': 'delete',
+      'message.timestamp.type': 'LogAppendTime',
+    }
+    try {
+      await cluster.metadata(topic)
+      return false
+    } catch (missing) {
+      if (!isKafkaError(missing, unknownTopic)) throw missing
+    }
+    await cluster
+      .ask({ topic, right: 'Create' }, (client) => client.create(topic, partitions, configs))
+      .catch((error: unknown) => {
+        if (!isKafkaError(error, /TOPIC_ALREADY_EXISTS/)) throw error
+      })
+    return true
+  }
+
+  /** @param needsConfigs otherwise the usual rights of a producer or consumer are enough. */
+  async function describe(topic: string, needsConfigs: boolean) {
+    const { leaders } = await cluster.metadata(topic)
+    const configs = await cluster
+      .ask({ topic, right: 'DescribeConfigs' }, (client) => client.configs(topic))
+      .catch((error: unknown): TopicConfigs => {
+        if (needsConfigs || !isKafkaError(error, /AUTHORIZATION_FAILED/)) throw error
+        return {}
+      })
+    const bytesMax = Number(configs['max.message.bytes'])
+    if (bytesMax > 0) batchBytes.set(topic, bytesMax)
+    const retainMs = Number(configs['retention.ms'] ?? -1)
+    const shape = { partitions: leaders.size, ...unlimited, ...(retainMs < 0 ? {} : { retainMs }) }
+    return { shape, isCompacted: configs['cleanup.policy']?.includes('compact') === true }
+  }
+
+  /** Asks until the change has reached the brokers. */
+  async function whenSpread<Found>(ask: () => Promise<Found>, isSpread = (_: Found) => true) {
+    const endMs = clock.monotonicMs() + spreadWithinMs
+    while (clock.monotonicMs() < endMs) {
+      try {
+        const found = await ask()
+        if (isSpread(found)) return found
+      } catch (error) {
+        if (!isKafkaError(error, spreading)) throw error
+      }
+      await sleep(timers, 100)
+    }
+    return ask()
+  }
+
+  async function declareExisting(log: string, { retainMs }: Partial<LogShape>): Promise<LogShape> {
+    const topic = names.topic(log)
+    const { shape } = await describe(topic, false).catch((cause: unknown) => {
+      if (!isKafkaError(cause, unknownTopic)) throw cause
+      throw new ConfigurationError(
+        `Kafka has no topic "${topic}", which existing.${log} of kafka() names; create it, or correct the name`,
+        { cause },
+      )
+    })
+    if (retainMs !== undefined && retainMs !== shape.retainMs)
+      observer.event('retentionIgnored', { topic: log, existing: topic })
+    return shape
+  }
+
+  /** Users expect `order_events` to be `shop.order_events`, where other programs may write. */
+  async function warnOfUnescaped(log: string, escaped: string): Promise<void> {
+    const plain = `${namespace}.${log}`
+    if (plain === escaped || !/^[\w.-]+$/.test(plain) || compared.has(log)) return
+    compared.add(log)
+    // A topic that is missing, or that this user may not see, needs no warning.
+    const found = await cluster.metadata(plain).catch(() => undefined)
+    if (found !== undefined) observer.event('topicNameEscaped', { topic: log, escaped, plain })
+  }
+
+  async function declareOwn(log: string, wanted: Partial<LogShape>): Promise<LogShape> {
+    const topic = names.topic(log)
+    const isNew = await createIfMissing(topic, wanted)
+    await warnOfUnescaped(log, topic)
+    const { shape, isCompacted } = await whenSpread(async () => {
+      // Each leader must serve its partitions.
+      if (isNew) await offsetsAt(cluster, topic, (await cluster.byLeader(topic)).flat(), latest)
+      return describe(topic, wanted.retainMs !== undefined)
+    })
+    if (isCompacted) {
+      throw new CapabilityMissingError(
+        `the topic "${topic}" is compacted, which drops entries unread; expected cleanup.policy=delete, or the topic in the option existing of kafka()`,
+      )
+    }
+    const { retainMs = shape.retainMs } = wanted
+    if (retainMs === shape.retainMs) return shape
+    await cluster.ask({ topic, right: 'AlterConfigs' }, (client) =>
+      client.configure(topic, retention(retainMs)),
+    )
+    const changed = await whenSpread(
+      () => describe(topic, true),
+      (found) => found.shape.retainMs === retainMs,
+    )
+    return changed.shape
+  }
+
+  return {
+    async declare(log, wanted) {
+      if (wanted.lengthMax === undefined)
+        return names.isExisting(log) ? declareExisting(log, wanted) : declareOwn(log, wanted)
+      throw new CapabilityMissingError(
+        'Kafka does not offer lengthMax; set retention.bytes of the topic',
+      )
+    },
+    batchBytesMax: (topic) => batchBytes.get(topic),
+  }
+}
