@@ -64,6 +64,7 @@ export const kafkaJsAt = (urls: readonly string[], login?: Login): Kafka =>
     brokers: hostsOf(urls),
     logLevel: logLevel.NOTHING,
     connectionTimeout: 5_000,
+    reauthenticationThreshold: 2_000, // it must be shorter than a login lasts
     ...(login && {
       sasl: { mechanism: 'scram-sha-512', username: login.user, password: login.password },
     }),

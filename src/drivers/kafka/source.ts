@@ -2,7 +2,7 @@
  * The client library that `kafka()` was given: the user's KafkaJS object, or `@platformatic/kafka` with the options for a URL.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireFunction, requireOneOf } from '../../ports/arguments.ts'
+import { requireOneOf } from '../../ports/arguments.ts'
 import { loadTls } from '../../runtime/tls/credentials.ts'
 import { serversOf } from '../shared/connection/servers.ts'
 import { requireCredentials, requireServers } from '../shared/credentials.ts'
@@ -102,7 +102,11 @@ function saslOf({ user, password, token, ...rest }: KafkaCredentials): object | 
   requireOneOf('mechanism of kafka()', mechanism, mechanisms)
   if (mechanism !== 'OAUTHBEARER' && token === undefined)
     return user === undefined ? undefined : { mechanism, username: user, password }
-  requireFunction('token of kafka()', token)
+  // Not `requireFunction`, which would show a token that is given as a string.
+  if (typeof token !== 'function')
+    throw new InvalidArgumentError(
+      'token of kafka() is not a function; expected one that returns the token',
+    )
   if (mechanism === 'OAUTHBEARER' && user === undefined)
     return { mechanism, token, authBytesValidator: checkTokenAnswer }
   throw new InvalidArgumentError(

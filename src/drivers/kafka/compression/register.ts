@@ -2,6 +2,7 @@
  * Adds the decoders that a client library lacks. Both libraries keep their codecs in one table for the process, so only
  * entries that could not read a batch are replaced.
  */
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Platformatic } from '../platformatic-api.ts'
 import { loadDecoders } from './decoders.ts'
 
@@ -26,15 +27,17 @@ export async function completeKafkaJs(): Promise<void> {
   const loaded = await import(/* webpackIgnore: true */ name).catch(() => undefined)
   if (loaded === undefined) return
   const { CompressionCodecs: codecs } = (loaded.default ?? loaded) as KafkaJsModule
-  const { snappy, lz4, zstd } = await loadDecoders()
-  for (const [type, decode] of [
-    [2, snappy],
-    [3, lz4],
-    [4, zstd],
+  // On first use: Jest cannot load ES modules, and most programs never need them.
+  const decoders = openOnce(loadDecoders)
+  for (const [type, codec] of [
+    [2, 'snappy'],
+    [3, 'lz4'],
+    [4, 'zstd'],
   ] as const) {
     const missing = codecs[type]
     if (missing === undefined || isImplemented(missing)) continue
-    codecs[type] = () => ({ compress: missing, decompress: async (data: Buffer) => decode(data) })
+    const decompress = async (data: Buffer) => (await decoders())[codec](data)
+    codecs[type] = () => ({ compress: missing, decompress })
   }
 }
 
