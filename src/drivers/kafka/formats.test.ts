@@ -86,12 +86,12 @@ test('the rest of a fetch serves the next pages once, for ten seconds', () => {
 
 test('beyond its limit, the read-ahead drops the partition that was read longest ago', () => {
   const ahead = readAhead({ monotonicMs: () => 0 })
-  const entry = { id: 'a', body: 'x'.repeat(6_000_000) }
-  const entries = [0, 1].map((offset) => ({ offset, appendedAtMs: 0, entry }))
-  for (const partition of [0, 1, 2]) ahead.keep('t', partition, { entries, next: 2 }, 1)
-  expect([0, 1, 2].map((partition) => ahead.take('t', partition, 1, 1)?.next)).toEqual([
+  const entry = { id: 'a', body: 'x'.repeat(4_000_000) }
+  const entries = [0, 1, 2].map((offset) => ({ offset, appendedAtMs: 0, entry }))
+  for (const partition of [0, 1, 2]) ahead.keep('t', partition, { entries, next: 3 }, 2)
+  expect([0, 1, 2].map((partition) => ahead.take('t', partition, 2, 2)?.next)).toEqual([
     undefined,
-    2,
-    2,
+    3,
+    3,
   ])
 })

@@ -59,7 +59,10 @@ export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
   ): Stretch {
     const last = entries[limit - 1]
     if (last === undefined || entries.length === limit) return { entries, next }
-    const key = prefix + (last.offset + 1)
+    const page = { entries: entries.slice(0, limit), next: last.offset + 1 }
+    // A single entry is a probe, as for `stats`: no next page follows.
+    if (limit === 1) return page
+    const key = prefix + page.next
     const size = known ?? entries.reduce((sum, one) => sum + sizeOf(one), 0)
     remove(key)
     kept.set(key, {
@@ -70,7 +73,7 @@ export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
     })
     total += size
     trim()
-    return { entries: entries.slice(0, limit), next: last.offset + 1 }
+    return page
   }
 
   return {
