@@ -41,12 +41,12 @@ const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowToReaders})`
 const GET = `SELECT ${jobColumns} FROM holdfast_job WHERE ${LIVE} AND id IN (SELECT value FROM json_each(?5))`
 const JOURNAL = `
   SELECT name, value FROM holdfast_job_entry
-  WHERE job = (SELECT seq FROM holdfast_job WHERE ${LIVE} AND id = ?5) AND position > ?6 ORDER BY position LIMIT ?7`
+  WHERE job = (SELECT seq FROM holdfast_job WHERE ${LIVE} AND id = ?5) AND position > ?6 ORDER BY position LIMIT ?7 + 0`
 const listSql = ({ isNewestFirst }: JobPage): string => `
   SELECT ${jobColumns} FROM holdfast_job INDEXED BY holdfast_job_listed
   WHERE ${LIVE} AND status = ?5 AND (?6 IS NULL OR grp = ?6)
     AND ${isNewestFirst ? '(changed, id) < (?7, ?8) AND changed >= ?9' : '(changed, id) > (?7, ?8) AND changed <= ?9'}
-  ORDER BY ${isNewestFirst ? 'changed DESC, id DESC' : 'changed, id'} LIMIT ?10`
+  ORDER BY ${isNewestFirst ? 'changed DESC, id DESC' : 'changed, id'} LIMIT ?10 + 0`
 const STATUSES = `SELECT status, count(*) AS count FROM holdfast_job WHERE scope = ?4 AND ${NO_CLOCK} GROUP BY status`
 const LOAD = `
   SELECT count(*) AS ready, ${nowToReaders} - min(due) AS oldest,

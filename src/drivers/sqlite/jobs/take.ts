@@ -73,7 +73,7 @@ const lease = (shares: string, condition: string): string => `
     FROM shares CROSS JOIN holdfast_job job WHERE job.seq IN (
       SELECT seq FROM ${WAITING} AND grp = shares.grp ORDER BY priority DESC, seq LIMIT (SELECT coalesce(max(count), 0) FROM shares))),
   picked AS MATERIALIZED (
-    SELECT seq AS picked, turn * 1000 + place AS place FROM offered WHERE turn <= count ORDER BY turn, place LIMIT ?3)
+    SELECT seq AS picked, turn * 1000 + place AS place FROM offered WHERE turn <= count ORDER BY turn, place LIMIT ?3 + 0)
   UPDATE holdfast_job SET state = 'running', lease = ?4, due = ${now} + ?5, attempt = attempt + 1, mark = place,
     started = coalesce(started, ${now}), status = iif(pinned, status, 'running'), changed = iif(pinned, changed, ${now}),
     pinned = pinned OR ?6
@@ -123,7 +123,7 @@ const SURVEY_NAME = `
 const SURVEY_GROUPS = `
   WITH RECURSIVE ${GROUPS}, busy AS MATERIALIZED (SELECT grp, count(*) AS running FROM ${RUNNING} GROUP BY grp)
   SELECT found.grp, coalesce(running, 0) AS running,
-    (SELECT count(*) FROM (SELECT 1 FROM ${WAITING} AND grp = found.grp LIMIT ?4)) AS waiting,
+    (SELECT count(*) FROM (SELECT 1 FROM ${WAITING} AND grp = found.grp LIMIT ?4 + 0)) AS waiting,
     (SELECT rate FROM holdfast_job_rate WHERE scope = ?1 AND grp = found.grp) AS rate
   FROM found LEFT JOIN busy USING (grp) ORDER BY place`
 

@@ -20,7 +20,7 @@ const APPEND = `
 
 const READ = `
   SELECT number, appended_ms, id, key, headers, body FROM holdfast_log_entry
-  WHERE log = ?1 AND partition = ?2 AND number > ?3 ORDER BY number LIMIT ?4`
+  WHERE log = ?1 AND partition = ?2 AND number > ?3 ORDER BY number LIMIT ?4 + 0`
 
 const BEFORE_FIRST = `
   SELECT before_first FROM holdfast_log_partition WHERE log = ?1 AND partition = ?2`

@@ -8,8 +8,9 @@ import { peersMax } from './hint-sockets.ts'
 
 const REGISTER =
   'INSERT OR IGNORE INTO holdfast_peer (address, version, pid, boot) VALUES (?1, 1, ?2, ?3)'
+/** With a bare parameter as its limit, SQLite would prepare the statement again for every run. */
 const OTHERS =
-  'SELECT address FROM holdfast_peer WHERE boot = ?1 AND version = 1 ORDER BY address LIMIT ?2'
+  'SELECT address FROM holdfast_peer WHERE boot = ?1 AND version = 1 ORDER BY address LIMIT ?2 + 0'
 
 export interface HintPeers {
   /** The statements that enter this process and sweep what an earlier boot left. */
