@@ -16,6 +16,8 @@ export interface Placed {
   readonly items: readonly Item[]
   readonly mustFail: boolean
   end?: OrderStatus
+  /** From the first request until the customer knew the end. */
+  tookMs?: number
 }
 
 export interface CrowdOptions {
@@ -59,6 +61,7 @@ export function customers(
             { sku: absurdSku, quantity: absurdQuantity },
           ]
         : [{ sku: draw.pick(skus.slice(0, 99)), quantity: 1 + draw.integer(3) }]
+    const beganMs = performance.now()
     const answer = await client.place({ userId, items }, key, {
       endBy: performance.now() + 180_000,
     })
@@ -73,6 +76,7 @@ export function customers(
       const end = await client.untilEnded(orderId, Math.min(deadline, performance.now() + 30_000))
       if (end !== undefined) entry.end = end
     }
+    entry.tookMs = performance.now() - beganMs
   }
 
   function come(): void {

@@ -14,6 +14,20 @@ export interface Measure {
   readonly curves: Map<string, Point[]>
 }
 
+export const measure = (title: string, slack?: Slack): Measure => ({
+  title,
+  curves: new Map(),
+  ...(slack && { slack }),
+})
+
+/** Values of one minute add up. */
+export function addPoint({ curves }: Measure, name: string, minute: number, value: number): void {
+  const points = curves.get(name) ?? []
+  const before = points.at(-1)?.[0] === minute ? points.pop()?.[1] : 0
+  points.push([minute, (before ?? 0) + value])
+  curves.set(name, points)
+}
+
 export interface Trend {
   readonly isFlat: boolean
   readonly text: string
@@ -54,11 +68,15 @@ ${panels.join('\n')}
 `
 }
 
+const lastOf = (points: readonly Point[]): number => points.at(-1)?.[1] ?? 0
+
 function panel({ title, slack, curves }: Measure, minutes: number, warmUpMinutes: number): string {
   const most = [...curves.values()].flat().reduce((max, [, value]) => Math.max(max, value), 1)
   const top = Number((most * 1.1).toPrecision(2))
   const x = (minute: number): number => Math.round(Math.min(1, minute / minutes) * width)
-  const lines = [...curves].flatMap(([name, points], index) => {
+  // There is room for the highest curves only. All are judged.
+  const highest = [...curves].sort(([, one], [, other]) => lastOf(other) - lastOf(one))
+  const lines = highest.slice(0, 12).flatMap(([name, points], index) => {
     const colour = `#${colours[index % colours.length]}`
     const path = points.map(
       ([minute, value]) => `${x(minute)},${(height * (1 - value / top)).toFixed(1)}`,

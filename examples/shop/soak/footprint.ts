@@ -1,15 +1,15 @@
 /** The footprint of the shop over time: what its long-lived processes hold, and what lies in its folder. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import type { Measure, Slack } from './curves.ts'
+import { addPoint, measure } from './curves.ts'
 import type { Probed } from './probe.ts'
 
 export const heapSlackMb = 1
 
-const measure = (title: string, slack?: Slack): Measure => ({
-  title,
-  curves: new Map(),
-  ...(slack && { slack }),
-})
+/** Of the orders since the last sample. */
+export interface Traffic {
+  readonly rate: number
+  readonly timesMs: readonly number[]
+}
 
 export function footprint(dataFolder: string, probeFolder: string) {
   const measures = {
@@ -22,18 +22,20 @@ export function footprint(dataFolder: string, probeFolder: string) {
     wal: measure('Write-ahead logs, MB', { amount: 8, share: 0.1 }),
     logs: measure('Log lines, MB (rotated at 16 MB a file; not judged)'),
     load: measure('Orders a second'),
+    latency: measure('Median time from an order to its end, ms', { amount: 20, share: 0.5 }),
   }
 
-  function add(key: keyof typeof measures, name: string, minute: number, value: number): void {
-    const { curves } = measures[key]
-    const points = curves.get(name) ?? []
-    const before = points.at(-1)?.[0] === minute ? points.pop()?.[1] : 0
-    points.push([minute, (before ?? 0) + value])
-    curves.set(name, points)
-  }
+  const add = (key: keyof typeof measures, name: string, minute: number, value: number): void =>
+    addPoint(measures[key], name, minute, value)
 
-  function sample(minute: number, pids: ReadonlyMap<string, number | null>, rate: number): void {
+  function sample(
+    minute: number,
+    pids: ReadonlyMap<string, number | null>,
+    { rate, timesMs }: Traffic,
+  ): void {
     add('load', 'accepted', minute, rate)
+    const medianMs = timesMs.toSorted((one, other) => one - other)[timesMs.length >> 1]
+    if (medianMs !== undefined) add('latency', 'all', minute, medianMs)
     for (const [instance, pid] of pids) {
       const path = `${probeFolder}/${pid}`
       if (!existsSync(path)) continue

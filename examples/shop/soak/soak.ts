@@ -3,7 +3,9 @@
  * memory, handles and files must stay flat. Each service runs twice. Any process is killed at first, and later only the
  * second of each service, so that a leak has time to show in the first.
  *
- *   npm run shop:soak -- [--minutes 5] [--rate 40] [--kill-every-s 10] [--seed 1] [--out build/soak.svg]
+ *   npm run shop:soak -- [--servers] [--minutes 5] [--rate 40] [--kill-every-s 10] [--seed 1] [--out build/soak.svg]
+ *
+ * With `--servers` leases, registry and queues are in Redis and all else is in Postgres; both are started for it.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,10 +22,12 @@ import { plan } from '../plan.ts'
 import { retainMinMs } from '../shared/retention.ts'
 import { drawing, trendOf } from './curves.ts'
 import { footprint, heapSlackMb } from './footprint.ts'
+import { startServers } from './servers.ts'
 import { staff } from './staff.ts'
 
 const { values } = parseArgs({
   options: {
+    servers: { type: 'boolean', default: false },
     minutes: { type: 'string', default: '5' },
     rate: { type: 'string', default: '40' },
     'kill-every-s': { type: 'string', default: '10' },
@@ -54,7 +58,9 @@ function complain(problem: string): void {
   problems.add(problem)
 }
 
+const servers = values.servers ? await startServers() : undefined
 const shop = await startShop({
+  flags: servers?.flags ?? [],
   dataFolder,
   port: 0,
   instances: plan.services.map(({ name }) => `${name}=2`).join(),
@@ -79,7 +85,8 @@ const minute = (): number => (performance.now() - startedAtMs) / 60_000
 const over = AbortSignal.timeout(Math.round(minutes * 60_000))
 const crowd = customers(client, { rate, seed, run: 'soak', underWayMin: 0 })
 const finishGifts = giftGivers(client, seed)
-const { measures, sample } = footprint(dataFolder, probeFolder)
+const { measures: own, sample } = footprint(dataFolder, probeFolder)
+const measures = [...own, ...(servers?.measures ?? [])]
 let kills = 0
 
 async function kill(): Promise<void> {
@@ -105,13 +112,18 @@ async function watch(): Promise<void> {
       if (since > warmUpMinutes && pids.get(instance) !== pid) complain(`${instance} has restarted`)
       pids.set(instance, pid)
     }
-    sample(minute(), pids, (crowd.placed.length - before) / (minute() - since) / 60)
+    const recent = crowd.placed.slice(before)
+    const timesMs = recent.flatMap(({ tookMs }) => tookMs ?? [])
+    sample(minute(), pids, { rate: recent.length / (minute() - since) / 60, timesMs })
+    await servers?.sample(minute())
     if (round % 4 === 0) sayProgress()
+    if (round % 12 === 0)
+      writeFileSync(values.out, drawing(measures, minutes, warmUpMinutes, 'Still running.'))
   }
 }
 
 function sayProgress(): void {
-  const [heap, resident, handles, files, data] = measures.map(({ curves }) =>
+  const [heap, resident, handles, files, data] = own.map(({ curves }) =>
     [...curves.values()].reduce((sum, points) => sum + (points.at(-1)?.[1] ?? 0), 0).toFixed(0),
   )
   say(
@@ -146,6 +158,7 @@ say(
 )
 const code = await shop.stop()
 if (code !== 0) complain(`the shop ended with ${code}`)
+await servers?.stop()
 const caption = `${minutes} minutes, ${crowd.placed.length} orders, ${office.done}, ${kills} kills: ${problems.size} problems.`
 writeFileSync(values.out, drawing(measures, minutes, warmUpMinutes, caption))
 say(`${caption} The curves are in ${values.out}`)
