@@ -1,7 +1,7 @@
 /**
  * The ways to commit: one transfer between two databases of a Postgres with fsync, the log in a third. Each stands beside
  * its floor, the same statements by hand with one durable note before and one after each; the saga also beside DBOS
- * (`npm ci` in `bench/peers`). Medians of alternating rounds. `node bench/transactions.mjs [rounds] [ms each]`
+ * (`npm ci` in `bench/peers`). Medians of alternating rounds. `node bench/transactions.mjs [rounds] [ms each] [REGEXP of names]`
  */
 import assert from 'node:assert/strict'
 import process from 'node:process'
@@ -10,9 +10,11 @@ import { postgres } from 'holdfast/drivers/postgres'
 import { postgresServer } from 'holdfast/testing/engines'
 import { saga, tcc, threePhaseCommit, twoPhaseCommit } from 'holdfast/transactions'
 import pg from 'pg'
+import { record } from './headline/results.mjs'
 import { dbosWorkflow } from './peers/dbos.mjs'
 
-const [rounds = 5, roundMs = 400] = process.argv.slice(2).map(Number)
+const [rounds = 5, roundMs = 400] = process.argv.slice(2, 4).map(Number)
+const wanted = new RegExp(process.argv[4] ?? '')
 const poolSize = 16
 const settings = { fsync: 'on', synchronous_commit: 'on', max_connections: '120' }
 const server = await postgresServer({ settings })
@@ -64,7 +66,7 @@ const byHand = (steps) => async (id) => {
 const plain = banks.map(({ run }) => run)
 const branch = ({ database, run }) => ({ database, run })
 const dbos = await dbosWorkflow(urlOf('dbos'), poolSize, plain)
-const contestants = {
+const all = {
   'by hand': byHand(plain),
   DBOS: dbos.run,
   saga: way(saga, ({ run, compensate }) => ({ run, compensate })),
@@ -75,6 +77,9 @@ const contestants = {
   'two-phase commit': way(twoPhaseCommit, branch),
   'three-phase commit': way(threePhaseCommit, branch, { network: 'never-splits' }),
 }
+const contestants = Object.fromEntries(
+  Object.entries(all).filter(([name]) => wanted.test(name) || name === 'by hand'),
+)
 await node.start()
 
 let transfers = 0
@@ -115,7 +120,14 @@ console.log('| way | alone, ms | 64 at once, per s | of its floor | 8 at one acc
 console.log('| --- | --- | --- | --- | --- |')
 for (const name of Object.keys(contestants)) {
   const [alone, many, hot] = Object.keys(loads).map((load) => median(name, load))
-  const ratio = many / median(name.startsWith('TCC') ? 'TCC by hand' : 'by hand', 'many')
+  for (const metric of Object.keys(loads))
+    record({ metric, contestant: name, value: median(name, metric) })
+  const ratio =
+    many /
+    median(
+      name.startsWith('TCC') && 'TCC by hand' in contestants ? 'TCC by hand' : 'by hand',
+      'many',
+    )
   const cells = [
     name,
     (1_000 / alone).toFixed(1),

@@ -1,11 +1,8 @@
-/** Draws the results of the queue benchmark as a bar chart in SVG: one bar for each ratio, and a mark at its target. */
-const [width, barsAt, barsWidth, rowHeight] = [860, 270, 330, 22]
+/** Draws the headline ratios as SVG: bars on a logarithmic scale that start at 1, and a mark at each aim. */
+const [width, oneAt, perDoubling, figuresAt, rowHeight] = [900, 620, 44, 850, 20]
+const xOf = (ratio) => Math.round(oneAt + Math.max(-4, Math.min(5, Math.log2(ratio))) * perDoubling)
 
 export function chart(groups, caption) {
-  const ratios = groups.flatMap(({ rows }) =>
-    rows.flatMap(({ ratio, target = 0 }) => [ratio, target]),
-  )
-  const lengthOf = (ratio) => Math.round((ratio / Math.max(...ratios)) * barsWidth)
   const parts = []
   let y = 24
   const text = (x, words, more = '') => parts.push(`<text x="${x}" y="${y}"${more}>${words}</text>`)
@@ -15,24 +12,32 @@ export function chart(groups, caption) {
     )
   text(
     16,
-    'How many times as fast as its peer is Holdfast? A black mark is a target; orange misses it.',
+    'Speed of Holdfast beside each peer. Bars to the right are faster; a black mark is an aim, and orange misses it.',
   )
+  y += rowHeight + 4
+  const ticksAt = y + 6
+  const ticks = [1 / 8, 1 / 4, 1 / 2, 1, 2, 4, 8, 16]
+  for (const tick of ticks)
+    text(xOf(tick), tick < 1 ? `1/${1 / tick}` : `${tick}×`, ' text-anchor="middle" fill="#555"')
   for (const { title, rows } of groups) {
-    y += rowHeight + 8
+    y += rowHeight + 6
     text(16, title, ' font-weight="bold"')
-    for (const { label, ratio, target, figures } of rows) {
+    for (const { label, peer, ratio, aim } of rows) {
       y += rowHeight
-      text(28, label)
-      box(barsAt, lengthOf(ratio), 14, ratio < target ? '#d9822b' : '#2a7f8e')
-      if (target !== undefined) box(barsAt + lengthOf(target), 2, 20, '#111')
-      text(barsAt + barsWidth + 12, `${ratio.toFixed(2)}× (${figures})`)
+      text(28, `${label.replaceAll('`', '')} <tspan fill="#555">(${peer})</tspan>`)
+      const length = Math.max(1, Math.abs(xOf(ratio) - oneAt))
+      box(Math.min(oneAt, xOf(ratio)), length, 12, ratio < aim ? '#d9822b' : '#2a7f8e')
+      if (aim !== undefined) box(xOf(aim) - 1, 2, 18, '#111')
+      text(figuresAt, ratio.toFixed(2))
     }
   }
+  const grid = ticks.map((tick) => `M${xOf(tick)} ${ticksAt}V${y + 8}`).join('')
   y += rowHeight + 8
   text(16, caption, ' fill="#555"')
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${y + 16}" font-family="sans-serif" font-size="13">
-<title>Queues beside their peers</title>
+<title>Holdfast beside its peers</title>
 <rect width="100%" height="100%" fill="#fff"/>
+<path d="${grid}" stroke="#ddd"/>
 ${parts.join('\n')}
 </svg>
 `

@@ -58,7 +58,10 @@ async function bullmq(connection, backend) {
 
 /** By `fetch` and `complete`, which is faster than its polling `work`. One call completes a whole batch, with one output. */
 async function pgBoss({ url }) {
-  const boss = new (peer('pg-boss'))({ connectionString: url, max: 20 }).on('error', () => {})
+  const boss = new (peer('pg-boss').PgBoss)({ connectionString: url, max: 20 }).on(
+    'error',
+    () => {},
+  )
   await boss.start()
   await boss.createQueue('q')
   return {

@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util'
 import { holdfast } from 'holdfast'
 import { workflow } from 'holdfast/jobs'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
+import { record } from '../headline/results.mjs'
 import { dbosWorkflow } from '../peers/dbos.mjs'
 import { median, sentAndHandled } from '../queue/workloads.mjs'
 import { contestantsOn, driversOn, ours } from './contestants.mjs'
@@ -32,6 +33,8 @@ async function compare(title, aim, make) {
     for (const [index, [, run]] of runs.entries()) rates[index][round] = await run(round === 0)
   }
   const medians = rates.map((all) => median(all.slice(1)))
+  for (const [index, [contestant]] of runs.entries())
+    record({ metric: title, contestant, value: medians[index] })
   const ratio = medians[0] / Math.max(...medians.slice(1))
   const figures = runs.map(
     ([name], index) => `${name} ${Math.round(medians[index]).toLocaleString('en')}`,

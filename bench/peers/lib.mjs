@@ -14,6 +14,7 @@ import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
+import { record } from '../headline/results.mjs'
 
 const { values: args } = parseArgs({
   options: {
@@ -91,6 +92,7 @@ export async function bench({ subject, contestants, measures, env, seconds = 1, 
       for (const key of Object.keys(of[0])) row[key] = mid(key)
       Object.assign(row, { unit: m.unit, spread })
       console.log(JSON.stringify(row))
+      record(row)
       return { ...row, floor: c.floor, group: c.group, better: m.better }
     })
     table.push(...rows)

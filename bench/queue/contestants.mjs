@@ -17,11 +17,26 @@ import pg from 'pg'
 const peer = createRequire(new URL('../peers/package.json', import.meta.url))
 const body = 'x'.repeat(100)
 const inHandMax = 1_000
+let workers = 0
 
 /** Quiet when its server is stopped at the end. */
 function poolOf(url) {
   const pool = new pg.Pool({ connectionString: url, max: 30, idleTimeoutMillis: 0 })
   return pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}))
+}
+
+/** A queue of ours syncs what is sent, but not deliveries and acknowledgements. The peers' workers get the same. */
+async function withoutSync(url) {
+  const unsynced = Object.assign(new URL(url), {
+    username: `worker_${++workers}`,
+    password: 'worker',
+  })
+  const client = new pg.Client(url)
+  await client.connect()
+  await client.query(`CREATE ROLE ${unsynced.username} SUPERUSER LOGIN PASSWORD 'worker'`)
+  await client.query(`ALTER ROLE ${unsynced.username} SET synchronous_commit = off`)
+  await client.end()
+  return unsynced.href
 }
 
 async function ours(driver) {
@@ -42,18 +57,21 @@ async function ours(driver) {
   }
 }
 
-function bullmq({ host, port }) {
+async function bullmq(connection, ofWorkers = connection, backend = undefined) {
   const { Queue, Worker } = peer('bullmq')
-  const connection = { host, port, maxRetriesPerRequest: null }
-  const jobs = new Queue('q', { connection, defaultJobOptions: { removeOnComplete: true } })
-  jobs.on('error', () => {})
+  const jobs = new Queue(
+    'q',
+    { connection, defaultJobOptions: { removeOnComplete: true } },
+    backend,
+  )
+  await jobs.on('error', () => {}).waitUntilReady()
   return {
     send: (id) => jobs.add('job', { id, body }),
     sendAll: (ids) => jobs.addBulk(ids.map((id) => ({ name: 'job', data: { id, body } }))),
     async consume(handled, { concurrency, isBatch }) {
       // It has no batches, so it gets more handlers.
-      const options = { connection, concurrency: isBatch ? 100 : concurrency }
-      const worker = new Worker('q', async ({ data }) => handled(data.id), options)
+      const options = { connection: ofWorkers, concurrency: isBatch ? 100 : concurrency }
+      const worker = new Worker('q', async ({ data }) => handled(data.id), options, backend)
       await worker.waitUntilReady()
       return () => worker.close()
     },
@@ -66,6 +84,7 @@ async function graphileWorker({ url }) {
   const shared = { pgPool: poolOf(url), logger: new Logger(() => () => {}), noHandleSignals: true }
   const utils = await makeWorkerUtils(shared)
   await utils.migrate()
+  const pgPool = poolOf(await withoutSync(url))
   return {
     send: (id) => utils.addJob('job', { id, body }),
     sendAll: (ids) =>
@@ -74,7 +93,7 @@ async function graphileWorker({ url }) {
       const localQueue = { size: isBatch ? inHandMax : 500 }
       const worker = { concurrentJobs: concurrency, localQueue, completeJobBatchDelay: 0 }
       const taskList = { job: async ({ id }) => handled(id) }
-      const runner = await run({ ...shared, preset: { worker }, taskList })
+      const runner = await run({ ...shared, pgPool, preset: { worker }, taskList })
       return () => runner.stop()
     },
   }
@@ -82,11 +101,18 @@ async function graphileWorker({ url }) {
 
 /** By `fetch` and `complete`, which is faster than its polling `work`. It only drains. */
 async function pgBoss({ url }) {
-  const boss = new (peer('pg-boss'))({ connectionString: url, max: 20 }).on('error', () => {})
+  const boss = new (peer('pg-boss').PgBoss)({
+    connectionString: await withoutSync(url),
+    max: 20,
+  }).on('error', () => {})
   await boss.start()
   await boss.createQueue('q')
   return {
-    sendAll: (ids) => boss.insert(ids.map((id) => ({ name: 'q', data: { id, body } }))),
+    sendAll: (ids) =>
+      boss.insert(
+        'q',
+        ids.map((id) => ({ data: { id, body } })),
+      ),
     consume(handled) {
       let isOver = false
       const loops = [1, 2].map(async () => {
@@ -100,7 +126,7 @@ async function pgBoss({ url }) {
       return async () => {
         isOver = true
         await Promise.all(loops)
-        await boss.clearStorage() // the others delete what is done
+        await boss.deleteAllJobs('q') // the others delete what is done
       }
     },
   }
@@ -141,7 +167,13 @@ export const contestantsOn = (servers, folder) => ({
   Redis: () => ours(redis(new Redis(servers.redis.url, { lazyConnect: true }))),
   Postgres: () => ours(postgres(poolOf(servers.postgres.url))),
   SQLite: () => ours(sqlite(join(folder, 'queue.db'))),
-  BullMQ: () => bullmq(servers.redis),
+  BullMQ: () =>
+    bullmq({ host: servers.redis.host, port: servers.redis.port, maxRetriesPerRequest: null }),
+  async 'BullMQ on Postgres'() {
+    const { url } = servers.postgres
+    const at = (connectionString) => ({ connectionString, max: 20, migrate: true })
+    return bullmq(at(url), at(await withoutSync(url)), peer('bullmq').createPostgresBackend)
+  },
   'graphile-worker': () => graphileWorker(servers.postgres),
   'pg-boss': () => pgBoss(servers.postgres),
   'a bare table': () => bareTable(join(folder, 'floor.db')),

@@ -70,16 +70,6 @@ export async function drained(contestant, { jobs, isBatch, prefetch }) {
   return result
 }
 
-export async function sentInBatches(contestant, jobs) {
-  const read = stopwatch()
-  await fill(contestant, jobs)
-  const result = read(jobs)
-  const stop = await contestant.consume(handled, { concurrency: 16, isBatch: true })
-  await allHandled()
-  await stop()
-  return result
-}
-
 /** The median time from the call of `send` to the handler. */
 export async function latency({ send, consume }) {
   const sentAtMs = new Map()

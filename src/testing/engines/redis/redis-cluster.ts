@@ -1,7 +1,8 @@
 /**
- * A Redis Cluster: three primaries that share the slots, each with a replica that takes over by itself. Needs Redis 7.
+ * A Redis Cluster: primaries that share the slots, each with a replica that takes over by itself. Needs Redis 7.
  */
 import { Buffer } from 'node:buffer'
+import { requireInteger } from '../../../ports/arguments.ts'
 import type { EngineServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { until, untilOne } from '../until.ts'
@@ -9,6 +10,8 @@ import { redisCommand } from './redis-command.ts'
 import { type RedisServerOptions, startRedis } from './redis-server.ts'
 
 export interface RedisClusterOptions extends RedisServerOptions {
+  /** 1 to 16. Default: 3. */
+  readonly primaries?: number
   /** Of each primary. Default: 1. */
   readonly replicas?: 0 | 1
   /** How long a primary may be silent before it counts as down. Default: 15_000, as Redis has it. */
@@ -18,7 +21,7 @@ export interface RedisClusterOptions extends RedisServerOptions {
 }
 
 export interface RedisClusterGroup extends AsyncDisposable {
-  /** The first three primaries, then their replicas in the same order. */
+  /** The first primaries, then their replicas in the same order. */
   readonly servers: readonly EngineServer[]
   /** The primary that serves the key. After a kill it waits until a replica has taken over. */
   primaryOf(key: string): Promise<EngineServer>
@@ -32,17 +35,19 @@ export interface RedisClusterGroup extends AsyncDisposable {
   stop(): Promise<void>
 }
 
-const SLOT_RANGES = ['0 5460', '5461 10922', '10923 16383']
+const SLOTS = 16_384
 const WITHIN_MS = 60_000
 
 const cluster = async ({ port }: EngineServer, words: string): Promise<string> =>
   String(await redisCommand(port, 'CLUSTER', ...words.split(' ')))
 
-/** Starts a Redis Cluster for tests: three primaries, each with a replica. Needs Redis 7. */
+/** Starts a Redis Cluster for tests: by default three primaries, each with a replica. Needs Redis 7. */
 export async function redisCluster(options: RedisClusterOptions = {}): Promise<RedisClusterGroup> {
-  const { replicas = 1, downAfterMs = 15_000 } = options
+  const { primaries = 3, replicas = 1, downAfterMs = 15_000 } = options
+  requireInteger('primaries', primaries, 1, 16)
+  const firstSlot = (index: number): number => Math.round((index * SLOTS) / primaries)
   const servers: EngineServer[] = []
-  for (let index = 0; index < SLOT_RANGES.length * (1 + replicas); index += 1) {
+  for (let index = 0; index < primaries * (1 + replicas); index += 1) {
     const [port = 0, busPort] = await freePorts(2)
     const settings = {
       'cluster-enabled': 'yes',
@@ -54,11 +59,12 @@ export async function redisCluster(options: RedisClusterOptions = {}): Promise<R
     }
     const server = await startRedis(port, { ...options, settings }, options.engine)
     await cluster(server, `SET-CONFIG-EPOCH ${index + 1}`)
-    if (SLOT_RANGES[index]) await cluster(server, `ADDSLOTSRANGE ${SLOT_RANGES[index]}`)
+    if (index < primaries)
+      await cluster(server, `ADDSLOTSRANGE ${firstSlot(index)} ${firstSlot(index + 1) - 1}`)
     for (const earlier of servers) await cluster(earlier, `MEET 127.0.0.1 ${port} ${busPort}`)
     servers.push(server)
   }
-  for (const [index, replica] of servers.slice(SLOT_RANGES.length).entries()) {
+  for (const [index, replica] of servers.slice(primaries).entries()) {
     const id = await cluster(servers[index] as EngineServer, 'MYID')
     await until('a replica knows its primary', WITHIN_MS, () => cluster(replica, `REPLICATE ${id}`))
   }
