@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import {
   expectDocumentsOfEarlierRelease,
@@ -6,6 +7,7 @@ import {
 } from '../../testing/scenarios/search/text-cases.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { loadAnalysis } from './analysis.ts'
+import { wordsOf } from './analyzer.ts'
 import { type SearchLanguage, searchLanguages } from './languages.ts'
 import { searchIndex } from './search-index.ts'
 
@@ -72,3 +74,16 @@ it(
     await expect(other.start()).rejects.toMatchObject({ code: 'configuration' })
   }),
 )
+
+it('a text in ASCII has the words that it has beside other letters', () => {
+  const piece = fc.oneof(
+    fc.string({ unit: 'binary-ascii' }),
+    fc.constantFrom(63, 64, 65, 1_001).map((length) => 'A'.repeat(length)),
+  )
+  fc.assert(
+    fc.property(fc.array(piece), (pieces) => {
+      const text = pieces.join('')
+      expect([...wordsOf(text), 'e']).toEqual(wordsOf(`${text} é`))
+    }),
+  )
+})

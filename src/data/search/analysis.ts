@@ -100,8 +100,10 @@ export function indexedWords(
   const differing = spelled
     .filter(({ first, second }) => first !== second && first.join() !== second.join())
     .map(({ second }) => second)
-  const known = new Set(differing.length > 0 ? passages.flat() : [])
-  for (const word of new Set(differing.flat())) if (!known.has(word)) passages.push([word])
+  if (differing.length > 0) {
+    const known = new Set(passages.flat())
+    for (const word of new Set(differing.flat())) if (!known.has(word)) passages.push([word])
+  }
   const words: string[] = []
   const breaks: number[] = []
   for (const passage of passages) {
@@ -112,7 +114,8 @@ export function indexedWords(
   const variants = differing
     .filter(({ length }) => analysis.isStemmed && length > 1)
     .map((second) => second.join(' '))
-  return { words, ...(breaks.length > 0 && { breaks }), ...(variants.length > 0 && { variants }) }
+  const indexed = breaks.length > 0 ? { words, breaks } : { words }
+  return variants.length > 0 ? { ...indexed, variants } : indexed
 }
 
 export function highlighted(

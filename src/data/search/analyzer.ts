@@ -37,7 +37,16 @@ export function eachWord(
   }
 }
 
+/** The words of a text in ASCII, which needs no normalization. `undefined`: it is not, or a word must be shortened. */
+function asciiWords(text: string): string[] | undefined {
+  if (/[\u0080-\uffff]/.test(text)) return undefined
+  const words = text.toLowerCase().match(/[a-z\d]+/g) ?? []
+  return words.some((word) => word.length > wordLengthMax) ? undefined : words
+}
+
 export function wordsOf(text: string): string[] {
+  const plain = asciiWords(text)
+  if (plain !== undefined) return plain
   const words: string[] = []
   eachWord(text, (written) => words.push(normalized(written)))
   return words.filter((word) => word !== '')

@@ -83,21 +83,22 @@ const fieldOf = (document: unknown, name: string): unknown => Object(document)[n
 
 /** The items of a list, or the one text. */
 export function textsOf(document: unknown, name: string): readonly string[] {
-  const texts = [fieldOf(document, name) ?? []].flat() as string[]
+  const value = fieldOf(document, name) ?? []
+  const texts = (Array.isArray(value) ? [value].flat() : [value]) as string[]
   for (const text of texts) requireLength(`text field "${name}"`, text, documentLengthMax)
   return texts
 }
 
 /** @throws {InvalidArgumentError} a field holds something else than its kind. */
 export function contentOf(fields: Fields, analysis: TextAnalysis, document: unknown): Content {
-  const texts: (readonly string[])[] = []
+  const texts: string[] = []
   const values: Record<string, FieldValue[]> = {}
   for (const [name, kind] of fields) {
     const value = fieldOf(document, name)
-    if (kind === 'text') texts.push(textsOf(document, name))
+    if (kind === 'text') for (const text of textsOf(document, name)) texts.push(text)
     else if (value !== undefined) values[name] = valuesOf(`${kind} field "${name}"`, kind, value)
   }
-  return { ...indexedWords(analysis, texts.flat()), values }
+  return { values, ...indexedWords(analysis, texts) }
 }
 
 /** @throws {InvalidArgumentError} not a list of such fields. */

@@ -3,11 +3,11 @@
  */
 import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { IndexedDocument, ShardDefinition } from '../../ports/search/search-store.ts'
+import type { ShardDefinition } from '../../ports/search/search-store.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { jumpBucket } from '../../services/hashing/jump-hash.ts'
-import { type ReplicaSet, replicaSet } from './replica-set.ts'
+import { type PreparedDocument, type ReplicaSet, replicaSet } from './replica-set.ts'
 import { shardCopy } from './shard-copy.ts'
 
 export interface IndexDefinition extends Omit<ShardDefinition, 'shard' | 'copy'> {
@@ -17,7 +17,7 @@ export interface IndexDefinition extends Omit<ShardDefinition, 'shard' | 'copy'>
 export interface IndexShards {
   all(): Promise<readonly ReplicaSet[]>
   /** Writes of one id take effect in the order of the calls, however long `prepare` takes. */
-  write(id: string, prepare: () => Promise<Omit<IndexedDocument, 'id' | 'version'>>): Promise<void>
+  write(id: string, prepare: () => Promise<PreparedDocument>): Promise<void>
   /** The writes in flight have ended. */
   drained(): Promise<unknown>
 }
@@ -61,6 +61,17 @@ export function indexShards(
     return sets
   }
 
+  async function writeAfter(
+    earlier: Promise<void> | undefined,
+    id: string,
+    prepared: Promise<PreparedDocument>,
+  ): Promise<void> {
+    if (earlier !== undefined) await Promise.allSettled([prepared, earlier])
+    const document = await prepared
+    const known = sets ?? (await all())
+    await known[known.length > 1 ? jumpBucket(hash(id), known.length) : 0]?.write(id, document)
+  }
+
   return {
     all,
     drained: () => Promise.allSettled(lastWrites.values()),
@@ -70,12 +81,7 @@ export function indexShards(
           `${writesMax} writes to the search index "${index}" are in flight; wait for some`,
         )
       }
-      const prepared = prepare()
-      const writing = Promise.allSettled([prepared, lastWrites.get(id)]).then(async () => {
-        const document = { id, ...(await prepared) }
-        const known = await all()
-        await known[jumpBucket(hash(id), known.length)]?.write(document)
-      })
+      const writing = writeAfter(lastWrites.get(id), id, prepare())
       lastWrites.set(id, writing)
       writeCount += 1
       try {

@@ -13,12 +13,14 @@ import type { Timer } from '../../runtime/clock.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { catchUp, type ShardCopy } from './shard-copy.ts'
 
+export type PreparedDocument = Omit<IndexedDocument, 'id' | 'version'>
+
 export interface ReplicaSet {
   /** `products/2` */
   readonly name: string
   /** Waits until one copy can answer. */
   open(): Promise<void>
-  write(document: Omit<IndexedDocument, 'version'>): Promise<void>
+  write(id: string, document: PreparedDocument): Promise<void>
   read<Value>(ask: (shard: SearchShard) => Promise<Value>): Promise<Value>
   /** Each copy catches up with the others. Never rejects. */
   repair(): Promise<void>
@@ -45,18 +47,20 @@ export function replicaSet(node: HoldfastNode, options: ReplicaSetOptions): Repl
     await Promise.allSettled(copies.map((copy) => catchUp(copy, others(copy), sourcesMin, signal)))
   }
   const probe = () => read(async () => {})
-  const open = openOnce(() =>
-    probe().catch((error: unknown) => {
+  const opened = openOnce(async () => {
+    await probe().catch((error: unknown) => {
       if (copies.length === 1 || outcomeOf(error) === 'invalid') throw error
       return repair().then(probe) // in a new index no copy is filled yet
-    }),
-  )
+    })
+    return true
+  })
   return {
     name,
-    open,
+    open: async () => void (await opened()),
     repair,
-    read: (ask) => open().then(() => read(ask)),
-    write: (document) => open().then(() => write(document)),
+    read: (ask) => opened().then(() => read(ask)),
+    write: (id, document) =>
+      opened.current ? write(id, document) : opened().then(() => write(id, document)),
   }
 }
 
@@ -97,12 +101,15 @@ function hedgedReads(
     })
 }
 
+const stands = (result: PromiseSettledResult<number | undefined>): boolean =>
+  result.status === 'fulfilled' && result.value === undefined
+
 function confirmedWrites(
   { runtime }: HoldfastNode,
   { name, copies, confirmedBy }: ReplicaSetOptions,
 ): ReplicaSet['write'] {
   let versionLast = 0
-  return async (content) => {
+  return async (id, content) => {
     let mayStand = false
     let isAboveEarlier = false
     let cause: unknown
@@ -112,10 +119,11 @@ function confirmedWrites(
       // Nobody waits for a copy that has failed and is not needed: it catches up by replay.
       const targets = inSync.length >= confirmedBy ? inSync : copies
       versionLast = Math.max(versionLast + 1, Math.floor(runtime.clock.wallMs() * 1_000))
-      const document = { ...content, version: versionLast }
+      const document = { id, version: versionLast, ...content }
       const results = await Promise.allSettled(
         targets.map((copy) => copy.use(({ shard }) => shard.apply(document))),
       )
+      if (results.every(stands)) return
       const answers = results.filter((result) => result.status === 'fulfilled')
       const newer = answers.flatMap(({ value }) => value ?? [])
       // Once this is above all earlier writes, a newer one was made at the same time, and may replace it.
@@ -134,7 +142,7 @@ function confirmedWrites(
     }
     if (!mayStand) throw cause
     throw new OutcomeUnknownError(
-      `"${content.id}" was not confirmed by ${confirmedBy} of the replicas of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
+      `"${id}" was not confirmed by ${confirmedBy} of the replicas of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
       { cause },
     )
   }

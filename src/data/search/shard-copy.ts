@@ -67,7 +67,7 @@ export function shardCopy(
     async use(work) {
       const used = opened()
       try {
-        return await work(await used)
+        return await work(opened.current ?? (await used))
       } catch (error) {
         opened.forget(used)
         if (isInSync && !isAlone) {

@@ -39,8 +39,8 @@ export function queryTerms(conditions: SearchConditions): readonly (readonly str
  * the variants. This is a format. 0.2 wrote single spaces only, and keeps the others when it copies a row.
  */
 export function wordsColumn(document: IndexedDocument): string {
-  const { variants = [], ...own } = document
-  const text = passagesOf(own).join('  ')
+  const { words, breaks = [], variants = [] } = document
+  const text = passagesOf({ words, breaks }).join('  ')
   return variants.length > 0 ? `${text}   ${variants.join('  ')}` : text
 }
 
@@ -60,26 +60,50 @@ function wordsIn(column: string): Pick<IndexedDocument, 'words' | 'breaks' | 'va
 }
 
 export interface Postings {
-  readonly distinctWords: readonly string[]
   /** The words that occur more than once. */
   readonly repeats: readonly (readonly [word: string, occurrences: number])[]
   readonly terms: readonly string[]
 }
 
-export function postingsOf({ body, words, values }: IndexedDocument): Postings {
-  const counts = new Map<string, number>()
-  for (const word of words) counts.set(word, (counts.get(word) ?? 0) + 1)
-  const distinctWords = [...counts.keys()]
-  const valueTerms = Object.entries(values).flatMap(([field, all]) => {
+interface WordCount {
+  readonly word: string
+  documents: number
+  /** Only while its document is counted; otherwise 0. */
+  occurrences: number
+}
+
+/** For each word of a batch, the documents that have it. */
+export type WordTally = Map<string, WordCount>
+
+/** @param tally the document is added to it. */
+export function postingsOf(
+  { body, words, values }: IndexedDocument,
+  tally: WordTally = new Map(),
+): Postings {
+  if (body === '') return { repeats: [], terms: [] }
+  const counts: WordCount[] = []
+  for (const word of words) {
+    let count = tally.get(word)
+    if (count === undefined) {
+      count = { word, documents: 0, occurrences: 0 }
+      tally.set(word, count)
+    }
+    if (count.occurrences++ === 0) counts.push(count)
+  }
+  const terms = [anyTerm]
+  const repeats: [string, number][] = []
+  for (const count of counts) {
+    terms.push(count.word)
+    if (count.occurrences > 1) repeats.push([count.word, count.occurrences])
+    count.occurrences = 0
+    count.documents += 1
+  }
+  for (const [field, all] of Object.entries(values)) {
     // Escaping `=` is the costly part, and a field can have thousands of values.
     const start = valueTerm(field, '')
-    return all.map((value) => start + lowerCaseName(String(value)))
-  })
-  return {
-    distinctWords,
-    repeats: [...counts].filter(([, count]) => count > 1),
-    terms: body === '' ? [] : [anyTerm, ...distinctWords, ...valueTerms],
+    for (const value of all) terms.push(start + lowerCaseName(String(value)))
   }
+  return { repeats, terms }
 }
 
 /** From a row whose `words` are a `wordsColumn`, and whose `fields` are JSON. */
@@ -107,11 +131,14 @@ const batchLengthMax = 1_000_000
 export function batchedApply(
   timers: Timers,
   write: (documents: readonly IndexedDocument[]) => Promise<ReadonlyMap<string, number>>,
+  limits: { readonly sizeMax: number; readonly inFlightMax: number } = {
+    sizeMax: 250,
+    inFlightMax: 1,
+  },
 ): SearchShard['apply'] {
   return turnBatch<IndexedDocument, number | undefined>({
-    sizeMax: 250,
+    ...limits,
     weight: { of: ({ body }) => body.length, max: batchLengthMax },
-    inFlightMax: 1,
     keyOf: ({ id }) => id,
     defer: timers.defer,
     async ask(documents) {

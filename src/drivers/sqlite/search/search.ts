@@ -17,13 +17,17 @@ import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,
   changeOf,
-  postingsOf,
   queryTerms,
   requireLayout,
-  tombstoneHorizon,
-  wordsColumn,
 } from '../../shared/search/inverted-index.ts'
-import { catalogTables, shardTables, tableOf } from './tables.ts'
+import {
+  catalogTables,
+  outdatedTrigger,
+  shardTables,
+  tableOf,
+  triggerReplacement,
+} from './tables.ts'
+import { shardWrites } from './write.ts'
 
 export interface SqliteSearchOptions {
   readonly runtime: Runtime
@@ -32,6 +36,9 @@ export interface SqliteSearchOptions {
 }
 
 const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
+
+/** The next batch is composed while the thread of SQLite writes one. */
+const batchLimits = { sizeMax: 500, inFlightMax: 2 }
 
 /** The file stays open. */
 export function sqliteSearch(file: SqlFile, options: SqliteSearchOptions): SearchStore {
@@ -68,7 +75,9 @@ async function createShard(
   const found = results.at(-1)?.rows[0]
   requireLayout(definition, found?.layout)
   const id = String(found?.id)
-  await file.run({ statements: shardTables(id).map((sql) => ({ sql })) })
+  const run = (all: readonly string[]) => file.run({ statements: all.map((sql) => ({ sql })) })
+  const created = await run([...shardTables(id), outdatedTrigger(id)])
+  if (created.results.at(-1)?.rows.length) await run(triggerReplacement(id))
   return id
 }
 
@@ -85,14 +94,13 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       (SELECT documents FROM ${table}_word WHERE word = value), 0)) FROM json_each(?1))) AS json FROM ${ownRow}`
   const fetchSql = `
     SELECT d.id, version, body FROM json_each(?1) CROSS JOIN ${table} d ON d.id = value WHERE body <> ''`
+  const writeStatements = shardWrites(id)
+  async function write(documents: readonly IndexedDocument[]): Promise<Map<string, number>> {
+    const { results } = await file.run({ statements: writeStatements(documents), durability })
+    return new Map(results[0]?.rows.map((row) => [String(row.id), Number(row.version)]))
+  }
   return {
-    apply: batchedApply(runtime.timers, async (documents) => {
-      const { results } = await file.run({
-        statements: writeStatements(table, documents),
-        durability,
-      })
-      return new Map(results[0]?.rows.map((row) => [String(row.id), Number(row.version)]))
-    }),
+    apply: batchedApply(runtime.timers, write, batchLimits),
     async statistics(words) {
       const [row] = await read<{ json: string }>(statisticsSql, JSON.stringify(words))
       const [documents, length, frequencies] = JSON.parse(String(row?.json))
@@ -131,39 +139,6 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       },
     },
   }
-}
-
-/** The first one gives the newer versions. */
-function writeStatements(table: string, documents: readonly IndexedDocument[]): SqlStatement[] {
-  const versions = JSON.stringify(documents.map(({ id, version, body }) => [id, version, body]))
-  const rows = documents.map((document) => {
-    const { id, version, values, body, words } = document
-    const { repeats, terms } = postingsOf(document)
-    const repeated = repeats.map(([word, count]) => ` ${word}:${count}`).join('')
-    return [id, version, values, body, words.length, repeated, wordsColumn(document), terms]
-  })
-  const stored = (
-    comparison: '<' | '>',
-  ) => `json_each(?1) CROSS JOIN ${table} d ON d.id = value ->> 0
-    WHERE (d.version, d.body) ${comparison} (value ->> 1, value ->> 2)`
-  return [
-    statement(`SELECT d.id, d.version FROM ${stored('>')}`, versions),
-    statement(
-      `DELETE FROM ${table} WHERE position IN (SELECT position FROM ${stored('<')})`,
-      versions,
-    ),
-    statement(
-      `INSERT INTO ${table} (id, version, fields, body, length, repeats, words, terms)
-      SELECT value ->> 0, value ->> 1, value -> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value -> 7
-      FROM json_each(?1) WHERE true ON CONFLICT DO NOTHING`,
-      JSON.stringify(rows),
-    ),
-    statement(
-      `DELETE FROM ${table} WHERE position IN (
-        SELECT position FROM ${table} WHERE body = '' AND version < ?1 LIMIT 500)`,
-      tombstoneHorizon(documents),
-    ),
-  ]
 }
 
 type Bind = (value: SqlValue) => string

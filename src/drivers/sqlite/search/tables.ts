@@ -2,9 +2,17 @@
  * Tables of search in SQLite. They are no migration: a file in which nobody searches has none of them.
  *
  * FTS5 finds the matches. Its own `bm25()` knows only the statistics of one table, so the score is computed from a narrow
- * row for each document, and triggers keep the counts that shards add up.
+ * row for each document, and triggers keep the counts that shards add up. A bulk write does the work of one trigger itself.
  */
+
+/**
+ * Has a row only inside the transaction of a bulk write: the position after which that write indexes the rows itself. 0.2
+ * leaves it empty, so the trigger indexes its writes.
+ */
+export const bulkTable = 'holdfast_search_bulk'
+
 export const catalogTables: readonly string[] = [
+  `CREATE TABLE IF NOT EXISTS ${bulkTable} (position INTEGER NOT NULL) STRICT`,
   'CREATE TABLE IF NOT EXISTS holdfast_search_index (name TEXT PRIMARY KEY, layout TEXT NOT NULL) STRICT',
   `CREATE TABLE IF NOT EXISTS holdfast_search_shard (
     id TEXT PRIMARY KEY, name TEXT NOT NULL, shard INTEGER NOT NULL, copy INTEGER NOT NULL,
@@ -14,9 +22,32 @@ export const catalogTables: readonly string[] = [
 
 export const tableOf = (id: string): string => `holdfast_search_${id}`
 
+const wordsOf = (row: string) => `json_each(${row}.terms) WHERE instr(value, '_') = 0`
+
+function addedTrigger(id: string): string {
+  const table = tableOf(id)
+  return `CREATE TRIGGER IF NOT EXISTS ${table}_added AFTER INSERT ON ${table}
+    WHEN new.body <> '' AND NOT EXISTS (SELECT 1 FROM ${bulkTable}) BEGIN
+      INSERT INTO ${table}_fts (rowid, terms) VALUES (new.position, new.terms);
+      INSERT INTO ${table}_rank VALUES (new.position, new.length, new.repeats, new.id, new.version);
+      INSERT INTO ${table}_word SELECT value, 1 FROM ${wordsOf('new')}
+        ON CONFLICT DO UPDATE SET documents = documents + 1;
+      UPDATE holdfast_search_shard SET documents = documents + 1, length = length + new.length WHERE id = '${id}';
+    END`
+}
+
+/** Finds the trigger as 0.2 creates it, which does not know bulk writes. */
+export const outdatedTrigger = (id: string): string =>
+  `SELECT name FROM sqlite_schema WHERE name = '${tableOf(id)}_added' AND instr(sql, '${bulkTable}') = 0`
+
+/** The name stays, so 0.2 finds that the trigger exists, and does not create its own beside it. */
+export const triggerReplacement = (id: string): readonly string[] => [
+  `DROP TRIGGER ${tableOf(id)}_added`,
+  addedTrigger(id),
+]
+
 export function shardTables(id: string): readonly string[] {
   const table = tableOf(id)
-  const wordsOf = (row: string) => `json_each(${row}.terms) WHERE instr(value, '_') = 0`
   return [
     `CREATE TABLE IF NOT EXISTS ${table} (
       position INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, version INTEGER NOT NULL,
@@ -29,13 +60,7 @@ export function shardTables(id: string): readonly string[] {
       word TEXT PRIMARY KEY, documents INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
     `CREATE VIRTUAL TABLE IF NOT EXISTS ${table}_fts USING fts5 (
       terms, content = '', detail = none, columnsize = 0, tokenize = "ascii tokenchars '_'")`,
-    `CREATE TRIGGER IF NOT EXISTS ${table}_added AFTER INSERT ON ${table} WHEN new.body <> '' BEGIN
-      INSERT INTO ${table}_fts (rowid, terms) VALUES (new.position, new.terms);
-      INSERT INTO ${table}_rank VALUES (new.position, new.length, new.repeats, new.id, new.version);
-      INSERT INTO ${table}_word SELECT value, 1 FROM ${wordsOf('new')}
-        ON CONFLICT DO UPDATE SET documents = documents + 1;
-      UPDATE holdfast_search_shard SET documents = documents + 1, length = length + new.length WHERE id = '${id}';
-    END`,
+    addedTrigger(id),
     `CREATE TRIGGER IF NOT EXISTS ${table}_removed AFTER DELETE ON ${table} WHEN old.body <> '' BEGIN
       INSERT INTO ${table}_fts (${table}_fts, rowid, terms) VALUES ('delete', old.position, old.terms);
       DELETE FROM ${table}_rank WHERE position = old.position;
