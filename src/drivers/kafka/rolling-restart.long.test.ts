@@ -16,6 +16,7 @@ import type { KafkaOptions } from './options.ts'
 /** Each runs over both clients, all at the same time. */
 const modes: Readonly<Record<string, KafkaOptions>> = {
   records: { groups: 'records' },
+  kafka: { groups: 'kafka' },
 }
 const lanes = 8
 const nodeOn = brokerNodes('test')
