@@ -30,6 +30,12 @@ services:
     image: mysql:9
     environment: { MYSQL_ALLOW_EMPTY_PASSWORD: '1', MYSQL_DATABASE: test }
     ports: ['127.0.0.1:3308:3306']
+  etcd: # HOLDFAST_TEST_ETCD3_6=http://127.0.0.1:2379, and HOLDFAST_TEST_ETCD for the suites of any version
+    image: quay.io/coreos/etcd:v3.6.4
+    command: >-
+      etcd --listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://127.0.0.1:2379
+      --heartbeat-interval=50 --election-timeout=500 --auto-compaction-retention=1h
+    ports: ['127.0.0.1:2379:2379']
   zookeeper: # HOLDFAST_TEST_ZOOKEEPER=zookeeper://127.0.0.1:2181
     image: zookeeper:3.9
     ports: ['127.0.0.1:2181:2181']

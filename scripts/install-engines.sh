@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark kubernetes, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch zipkin spark kubernetes, or all)" >&2
   exit 2
 }
 
@@ -30,6 +30,7 @@ packages_of() {
     prometheus) echo prometheus ;;
     zipkin) echo default-jre-headless maven ;;
     etcd) echo etcd-server ;;
+    etcd3.6) echo etcd=3.6 ;;
     zookeeper) echo zookeeper default-jre-headless ;;
     memcached) echo memcached ;;
     nats) echo nats-server ;;
@@ -65,6 +66,19 @@ install_postgres18() {
   echo 'engines: installed Postgres 18'
 }
 
+# Debian and conda-forge have only etcd 3.4, so 3.6 is built from its Go module.
+install_etcd36() {
+  [ ! -x /usr/local/lib/etcd-3.6/etcd ] || return 0
+  command -v go >/dev/null || { echo 'etcd 3.6 needs a current Go' >&2; exit 1; }
+  sources=$(mktemp -d)
+  printf '%s\n' 'package main' 'import ("os"; "go.etcd.io/etcd/server/v3/etcdmain")' \
+    'func main() { etcdmain.Main(os.Args) }' >"$sources/main.go"
+  (cd "$sources" && go mod init etcd && go get go.etcd.io/etcd/server/v3/etcdmain@v3.6.18 &&
+    CGO_ENABLED=0 go build -o /usr/local/lib/etcd-3.6/etcd .) || { rm -rf "$sources"; exit 1; }
+  rm -rf "$sources"
+  echo 'engines: installed etcd 3.6'
+}
+
 install_litestream() {
   [ ! -x /usr/local/lib/litestream/bin/litestream ] || return 0
   command -v micromamba >/dev/null || { echo 'Litestream needs micromamba' >&2; exit 1; }
@@ -94,7 +108,7 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd zookeeper memcached nats kafka opensearch zipkin spark kubernetes
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch zipkin spark kubernetes
 
 missing=''
 needs_valkey=''
@@ -110,6 +124,7 @@ for name in "$@"; do
       rabbitmq-server=4) install_rabbitmq4; continue ;;
       kubernetes-server) install_kubernetes; continue ;;
       litestream) install_litestream; continue ;;
+      etcd=3.6) install_etcd36; continue ;;
       postgresql=18) install_postgres18; continue ;;
       mysql-server=*) install_mysql "${package#*=}"; continue ;;
     esac

@@ -94,6 +94,7 @@ const servers: Readonly<
     | 'mysql9'
     | 'memcached'
     | 'etcd'
+    | 'etcd3.6'
     | 'zookeeper'
     | 'nats'
     | 's3'
@@ -109,6 +110,7 @@ const servers: Readonly<
   memcached: () => memcachedServer(),
   nats: () => natsServer(),
   etcd: etcdServer,
+  'etcd3.6': () => etcdServer({ engine: 'etcd3.6' }),
   s3: s3Server,
   opensearch: opensearchServer,
   zookeeper: zookeeperServer,

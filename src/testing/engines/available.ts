@@ -35,6 +35,7 @@ export type EngineName =
   | 'prometheus'
   | 'zipkin'
   | 'etcd'
+  | 'etcd3.6'
   | 'zookeeper'
   | 'memcached'
   | 'nats'
@@ -109,6 +110,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     install: 'sudo scripts/install-engines.sh zipkin',
   },
   etcd: { file: 'etcd', packages: ['etcd-server'] },
+  'etcd3.6': {
+    file: 'etcd-3.6/etcd',
+    packages: ['etcd=3.6'],
+    folders: () => ['/usr/local/lib'],
+    install: 'sudo scripts/install-engines.sh etcd3.6',
+  },
   zookeeper: {
     file: 'zookeeper.jar',
     packages: ['zookeeper', 'default-jre-headless'],
@@ -174,7 +181,7 @@ function find({ file, folders }: Program): string | undefined {
 
 /** A server that already runs, from `HOLDFAST_TEST_REDIS=redis://…` and the like. */
 export const runningUrl = (name: EngineName): string | undefined =>
-  process.env[`HOLDFAST_TEST_${name.toUpperCase()}`]
+  process.env[`HOLDFAST_TEST_${name.toUpperCase().replace('.', '_')}`]
 
 export interface Availability {
   readonly available: boolean

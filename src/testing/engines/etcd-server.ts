@@ -11,49 +11,68 @@ import { freePorts } from './ports.ts'
 import { untilOne } from './until.ts'
 import { dataFolder } from './workspace.ts'
 
-/** Starts one etcd server for tests. */
-export async function etcdServer(): Promise<EngineServer> {
-  const running = runningServer('etcd')
+export interface EtcdServerOptions {
+  /** `etcd` is the one on the `PATH`. Default: `etcd`. */
+  readonly engine?: 'etcd' | 'etcd3.6'
+  /** Flags without their dashes, such as `{ 'quota-backend-bytes': '1000000' }`. */
+  readonly settings?: Readonly<Record<string, string>>
+}
+
+/**
+ * Starts one etcd server for tests.
+ * @example
+ * await using server = await etcdServer({ engine: 'etcd3.6' })
+ */
+export async function etcdServer(options: EtcdServerOptions = {}): Promise<EngineServer> {
+  const running = options.settings ? undefined : runningServer(options.engine ?? 'etcd')
   if (running !== undefined) return running
-  const [server] = await etcdCluster(1)
+  const [server] = await etcdCluster(1, options)
   return server as EngineServer
 }
 
 /** A single server that wants certificates of its clients. Its own must name `127.0.0.1`. */
-export async function etcdServerWithTls(tls: Required<Tls>): Promise<EngineServer> {
+export async function etcdServerWithTls(
+  tls: Required<Tls>,
+  options: EtcdServerOptions = {},
+): Promise<EngineServer> {
   const [port = 0, peerPort, healthPort] = await freePorts(3)
   const peerUrl = `http://127.0.0.1:${peerPort}`
-  const secure = { tls, healthUrl: `http://127.0.0.1:${healthPort}` }
-  return startMember({ name: 'holdfast', port, peerUrl, secure }, `holdfast=${peerUrl}`)
+  const member = { name: 'holdfast', port, peerUrl, healthUrl: `http://127.0.0.1:${healthPort}` }
+  return startMember({ ...member, tls }, `holdfast=${peerUrl}`, options)
 }
 
 /** Members of one cluster. Each answers while a majority lives. */
-export async function etcdCluster(size = 3): Promise<readonly EngineServer[]> {
-  const ports = await freePorts(size * 2)
+export async function etcdCluster(
+  size = 3,
+  options: EtcdServerOptions = {},
+): Promise<readonly EngineServer[]> {
+  const ports = await freePorts(size * 3)
   const members = Array.from({ length: size }, (_, index) => ({
     name: `holdfast-${index}`,
-    port: ports[2 * index] ?? 0,
-    peerUrl: `http://127.0.0.1:${ports[2 * index + 1]}`,
+    port: ports[3 * index] ?? 0,
+    peerUrl: `http://127.0.0.1:${ports[3 * index + 1]}`,
+    healthUrl: `http://127.0.0.1:${ports[3 * index + 2]}`,
   }))
   const cluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join()
-  return Promise.all(members.map((member) => startMember(member, cluster)))
+  return Promise.all(members.map((member) => startMember(member, cluster, options)))
 }
 
 interface Member {
   readonly name: string
   readonly port: number
   readonly peerUrl: string
-  readonly secure?: { readonly tls: Required<Tls>; readonly healthUrl: string }
+  readonly healthUrl: string
+  readonly tls?: Required<Tls>
 }
 
 function startMember(
-  { name, port, peerUrl, secure }: Member,
+  { name, port, peerUrl, healthUrl, tls }: Member,
   cluster: string,
+  { engine = 'etcd', settings: own }: EtcdServerOptions,
 ): Promise<EngineServer> {
   const folder = dataFolder('etcd')
-  const url = `${secure ? 'https' : 'http'}://127.0.0.1:${port}`
-  for (const [file, pem] of Object.entries(secure?.tls ?? {}))
-    writeFileSync(join(folder, file), pem)
+  const url = `${tls ? 'https' : 'http'}://127.0.0.1:${port}`
+  for (const [file, pem] of Object.entries(tls ?? {})) writeFileSync(join(folder, file), pem)
   const settings = {
     name,
     'data-dir': folder,
@@ -67,23 +86,25 @@ function startMember(
     // The shortest lease is one and a half election timeouts.
     'heartbeat-interval': '50',
     'election-timeout': '500',
-    ...(secure && {
+    'listen-metrics-urls': healthUrl,
+    'bcrypt-cost': '4',
+    ...(tls && {
       'client-cert-auth': 'true',
       'trusted-ca-file': join(folder, 'ca'),
       'cert-file': join(folder, 'cert'),
       'key-file': join(folder, 'key'),
-      'listen-metrics-urls': secure.healthUrl,
     }),
+    ...own,
   }
   return startServer({
     name: 'etcd',
     url,
     port,
     folder,
-    file: enginePath('etcd'),
+    file: enginePath(engine),
     args: Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
     async answers() {
-      const response = await fetch(`${secure?.healthUrl ?? url}/health`, {
+      const response = await fetch(`${healthUrl}/health`, {
         signal: AbortSignal.timeout(2_000),
       })
       return (await response.text()).includes('"health":"true"')

@@ -14,7 +14,7 @@ export {
   type EngineSuiteOptions,
   engineSuiteWith,
 } from './engine-suite.ts'
-export { etcdCluster, etcdLeader, etcdServer } from './etcd-server.ts'
+export { type EtcdServerOptions, etcdCluster, etcdLeader, etcdServer } from './etcd-server.ts'
 export {
   type KafkaServer,
   type KafkaServerOptions,
@@ -89,4 +89,9 @@ export { type SparkServer, type SparkServerOptions, sparkServer } from './spark/
 export { type CertificateAuthority, certificateAuthority } from './tls/certificate-authority.ts'
 export { keepEngineLogs } from './workspace.ts'
 export { zipkinServer } from './zipkin/zipkin-server.ts'
-export { zookeeperEnsemble, zookeeperLeader, zookeeperServer } from './zookeeper-server.ts'
+export {
+  type ZookeeperServerOptions,
+  zookeeperEnsemble,
+  zookeeperLeader,
+  zookeeperServer,
+} from './zookeeper-server.ts'

@@ -28,11 +28,18 @@ log4j.appender.console.layout=org.apache.log4j.PatternLayout
 log4j.appender.console.layout.ConversionPattern=%d %p %c{1} %m%n
 `
 
+export interface ZookeeperServerOptions {
+  /** Lines of `zoo.cfg`, such as `{ enforceQuota: 'true' }`. */
+  readonly settings?: Readonly<Record<string, string>>
+}
+
 /** Starts one ZooKeeper server for tests. */
-export async function zookeeperServer(): Promise<EngineServer> {
-  const running = runningServer('zookeeper')
+export async function zookeeperServer({
+  settings,
+}: ZookeeperServerOptions = {}): Promise<EngineServer> {
+  const running = settings ? undefined : runningServer('zookeeper')
   if (running !== undefined) return running
-  return startMember(await freePort(), 1, {})
+  return startMember(await freePort(), 1, settings ?? {})
 }
 
 /** A single server that speaks TLS at `securePort`, and wants certificates of its clients there. */
