@@ -1,13 +1,12 @@
 /**
- * etcd client over the JSON gateway: transactions, leases and watches, with no package and no code generation. It moves
+ * etcd client over the JSON gateway or gRPC: transactions, leases and watches, with no package and no code generation. It moves
  * to another server when one does not answer, and logs in again when its token is too old.
  */
 
 import { type HoldfastError, InvalidArgumentError } from '../../errors.ts'
 import { requireRuntime } from '../../ports/arguments.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { unreported } from '../shared/connection/outages.ts'
+import { type Outages, unreported } from '../shared/connection/outages.ts'
 import {
   type Credentials,
   requireCredentials,
@@ -16,12 +15,14 @@ import {
 } from '../shared/credentials.ts'
 import { answerWithinMs, failover } from './protocol/failover.ts'
 import { gateway } from './protocol/gateway.ts'
+import { failureAtQuota, onlyReads } from './protocol/quota.ts'
+import { NoSpaceError } from './protocol/refusals.ts'
 import {
+  getJson,
   type KeyRange,
-  type Operation,
+  readReply,
   type Transaction,
   type TransactionAnswer,
-  type TransactionJson,
   transactionAnswerOf,
   transactionJson,
 } from './protocol/transaction.ts'
@@ -32,6 +33,7 @@ export interface EtcdClient {
    * Runs a transaction at most once. A read-only transaction is retried on another server if its response is lost.
    * @throws {OutcomeUnknownError} No response arrived; it may have taken effect.
    * @throws {UnavailableError} Nothing happened: etcd is unreachable or has no quorum.
+   * @throws {LimitExceededError} Nothing happened: the database has reached its quota.
    * @throws {LeaseLostError} Nothing happened: a `put` names an expired lease.
    */
   transact(transaction: Transaction): Promise<TransactionAnswer>
@@ -64,45 +66,64 @@ export function etcdClient(
   requireRuntime(runtime)
   requireServers('etcd', servers)
   requireCredentials('etcd', credentials)
-  return reportingClient(runtime, servers, credentials, unreported(''))
+  return reportingClient(runtime, servers, credentials, unreported)
 }
 
-/** Every watch and heartbeat goes through the client, so its one outage stands for all of them. */
+/** Every watch and lease renewal goes through the client, so it reports their failures. */
 export function reportingClient(
   runtime: Runtime,
   servers: readonly string[],
   credentials: Credentials,
-  outage: Outage,
+  outages: Outages,
 ): EtcdClient {
   const { timers, random } = runtime
   const first = Math.floor(random.fraction('etcd-server') * servers.length)
   const http = gateway(timers, credentials)
   const asking = failover(timers, first, http, requireUrls(servers, credentials), {
     ...credentials,
-    outage,
+    outage: outages('the connection to etcd'),
   })
   const { ask, close } = asking
+  const [renewing, watching] = [
+    outages('the renewal of leases in etcd'),
+    outages('a watch in etcd'),
+  ]
+  let lastRevision = 0n
+
+  function answerOf(json: object): TransactionAnswer {
+    const answer = readReply(transactionAnswerOf, json)
+    if (answer.revision > lastRevision) lastRevision = answer.revision
+    return answer
+  }
 
   const client: EtcdClient = {
     async transact(transaction) {
       const repeatable = onlyReads(transaction)
       const body = transactionJson(transaction)
-      const json = await ask({ method: 'kv/txn', body, repeatable })
-      return transactionAnswerOf(json as TransactionJson)
+      const before = lastRevision
+      try {
+        return answerOf(await ask({ method: 'kv/txn', body, repeatable }))
+      } catch (error) {
+        if (!(error instanceof NoSpaceError)) throw error
+        throw await failureAtQuota(error, transaction, before, client.get)
+      }
     },
-    get: (keys, options) => client.transact({ compare: [], success: [{ get: keys, ...options }] }),
+    // Not a transaction: at its quota, etcd 3.4 refuses even those that only read.
+    async get(keys, options) {
+      const body = getJson({ get: keys, ...options })
+      const json = await ask({ method: 'kv/range', body, repeatable: true })
+      return answerOf({ ...json, succeeded: true, responses: [{ response_range: json }] })
+    },
     async grant(ttlMs) {
       const body = { TTL: String(Math.ceil(ttlMs / 1_000)) }
       // A second lease does no harm: nobody keeps it alive.
-      const json = await ask({ method: 'lease/grant', body, repeatable: true })
-      const { ID, TTL } = json as { ID: string; TTL: string }
-      return { lease: BigInt(ID), ttlMs: Number(TTL) * 1_000 }
+      return readReply(grantOf, await ask({ method: 'lease/grant', body, repeatable: true }))
     },
     async keepAlive(lease, timeoutMs = answerWithinMs) {
       const body = { ID: String(lease) }
-      const json = await ask({ method: 'lease/keepalive', body, repeatable: true, timeoutMs })
-      const { result } = json as { result?: { TTL?: string } }
-      return Number(result?.TTL ?? 0) > 0
+      const renewal = ask({ method: 'lease/keepalive', body, repeatable: true, timeoutMs })
+      const { TTL = 0 } = (await renewing.track(renewal)) as { TTL?: string }
+      return Number(TTL) > 0
     },
     async revoke(lease) {
       const body = { ID: String(lease) }
@@ -110,7 +131,7 @@ export function reportingClient(
         if ((error as HoldfastError).code !== 'lease-lost') throw error
       })
     },
-    watch: (keys, from, signal) => watchChanges(asking, { keys, from, signal }),
+    watch: (keys, from, signal) => watchChanges(asking, { keys, from, signal, outage: watching }),
     close,
   }
   return client
@@ -128,7 +149,7 @@ export function requireUrls(servers: readonly string[], { tls }: Credentials = {
   })
 }
 
-const onlyReads = (operation: Operation): boolean => {
-  if (!('success' in operation)) return 'get' in operation
-  return [...operation.success, ...(operation.failure ?? [])].every(onlyReads)
-}
+const grantOf = ({ ID, TTL }: { readonly ID: string; readonly TTL: string }) => ({
+  lease: BigInt(ID),
+  ttlMs: Number(BigInt(TTL)) * 1_000,
+})

@@ -51,12 +51,7 @@ export function etcd(
       checkCredentialNames(context, 'etcd()', credentials)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
-      const client = reportingClient(
-        runtime,
-        servers,
-        credentials,
-        outages('the connection to etcd'),
-      )
+      const client = reportingClient(runtime, servers, credentials, outages)
       const leases = etcdLeases(client, { runtime, namespace })
       return {
         leases: withCleanup(runtime, leases),

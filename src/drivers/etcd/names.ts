@@ -32,6 +32,9 @@ export function numberBase(
 ): () => Promise<bigint> {
   const key = keysOf(namespace, 'base')
   async function read(): Promise<bigint> {
+    // Read first: a server at its quota refuses every transaction that contains a write.
+    const [known] = (await client.get({ key })).answers[0]?.found ?? []
+    if (known !== undefined) return BigInt(known.value)
     const start = BigInt(Math.floor(clock.wallMs())) * 1_024n
     const { answers } = await client.transact({
       compare: [{ keys: { key }, of: 'create', is: 'equal', to: 0n }],

@@ -134,6 +134,8 @@ async function* watchEntries(
     isSilent = false
     yield { kind: 'snapshot', entries: present.entries }
     yield* changesSince(runtime, watched, present.revision)
+    // A server that allows reads but refuses watches must not be asked in a tight loop.
+    if (!signal.aborted) await pause.wait({ timeoutMs: retryMs, signal, background: true })
   }
 }
 
@@ -166,7 +168,7 @@ async function* changesSince(
   }
   signal.addEventListener('abort', stop, { once: true })
   tasks.spawn('etcd-registry-watch', async () => {
-    await follow().catch(() => {}) // who reads looks again, and hears why
+    await follow().catch(() => {}) // the client has reported it, and the reader lists again
     hasEnded = true
     changed.notify()
   })

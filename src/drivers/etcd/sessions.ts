@@ -98,6 +98,7 @@ async function open(
     keepAlive,
     close: () => client.revoke(lease),
     // etcd can keep the keys for longer than we believe in them, as after a change of leader.
+    // If this fails, the lease expires by itself.
     lost: () => runtime.tasks.spawn('etcd-revoke', () => client.revoke(lease).catch(() => {})),
     over: forget,
   })

@@ -53,7 +53,7 @@ export function leaseWaits(runtime: Runtime, client: EtcdClient): LeaseWaits {
         if (left >= departures) return
       }
     } catch {
-      // Out of reach, or the changes are no longer kept: who waits asks again.
+      // The client has reported the failure, or the changes were compacted. The waiter asks again.
       await sleep(runtime.timers, pauseMs, { signal, background: true }).catch(() => {})
     }
   }

@@ -7,8 +7,9 @@ import { ClosedError, ConfigurationError } from '../../../errors.ts'
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Credentials } from '../../shared/credentials.ts'
-import type { Gateway, Question } from './gateway.ts'
+import type { Gateway } from './gateway.ts'
 import type { Refusal } from './refusals.ts'
+import type { Question } from './transport.ts'
 
 export interface Call extends Pick<Question, 'method' | 'body'> {
   readonly timeoutMs?: number
@@ -28,6 +29,8 @@ export interface Failover {
   streaming(dead: () => void): () => void
   /** Of the user, if there is one. */
   token(): Promise<string | undefined>
+  /** The next request logs in again, unless that has happened since this token was issued. */
+  forgetToken(token: string | undefined): void
   ask(call: Call): Promise<object>
   close(): void
 }
@@ -50,6 +53,8 @@ export function failover(
   let isClosed = false
   let answers = 0
   let login: Promise<string | undefined> | undefined
+  let issued: string | undefined
+  let isLoggedIn = false
   let probe: Timer | undefined
   const streams = new Set<() => void>()
   const serverAt = (move: number): URL => servers[move % servers.length] as URL
@@ -63,9 +68,18 @@ export function failover(
 
   function token(): Promise<string | undefined> {
     if (user === undefined) return Promise.resolve(undefined)
-    const call = { method: 'auth/authenticate', body: { name: user, password }, repeatable: true }
+    const call: Call = {
+      method: 'auth/authenticate',
+      body: { name: user, password },
+      repeatable: true,
+    }
+    if (login === undefined) isLoggedIn = false
     login ??= ask(call, false).then(
-      (json) => (json as { token?: string }).token,
+      (json) => {
+        issued = (json as { token?: string }).token
+        isLoggedIn = true
+        return issued
+      },
       (error: unknown) => {
         login = undefined
         if (/is not enabled/.test(errorMessage(error))) return undefined // then nobody asks who we are
@@ -73,6 +87,10 @@ export function failover(
       },
     )
     return login
+  }
+
+  function forgetToken(old: string | undefined): void {
+    if (isLoggedIn && old === issued) login = undefined
   }
 
   async function ask(call: Call, withToken: boolean): Promise<object> {
@@ -89,8 +107,8 @@ export function failover(
         return answer.json
       }
       if (answer.elsewhere) moveFrom(from)
-      if (answer.login && user !== undefined && logins < loginsMax) {
-        login = undefined
+      if (answer.login && withToken && user !== undefined && logins < loginsMax) {
+        forgetToken(known)
         logins += 1
       } else if (tries < servers.length && mayRepeat(answer, repeatable)) {
         tries += 1
@@ -108,7 +126,7 @@ export function failover(
     const look = async (): Promise<void> => {
       const from = moves
       if (answers === before) {
-        const question = { server: serverAt(from), method: 'maintenance/status', body: {} }
+        const question = { server: serverAt(from), method: 'maintenance/status', body: {} } as const
         const known = await token().catch(() => undefined) // `ask` has reported it
         const answer = await gateway.ask({ ...question, token: known, timeoutMs: answerWithinMs })
         if ('error' in answer && answer.elsewhere) {
@@ -134,6 +152,7 @@ export function failover(
       return () => void streams.delete(dead)
     },
     token,
+    forgetToken,
     ask: (call) => ask(call, true),
     close() {
       isClosed = true
@@ -145,4 +164,4 @@ export function failover(
 }
 
 const mayRepeat = ({ error, elsewhere }: Refusal, repeatable: boolean): boolean =>
-  elsewhere === true && (repeatable || error.outcome === 'not-applied')
+  elsewhere === true && (repeatable || error.outcome !== 'unknown')

@@ -1,172 +1,148 @@
 /**
- * HTTP client for the JSON gateway of one etcd server: a request that is answered, or a stream of lines. It knows whether
- * a request that failed had left.
+ * Requests to one etcd server at a time: a call that is answered, or a stream of messages. It uses the JSON gateway, and gRPC
+ * where that is not usable. It knows whether a request that failed had left.
  */
 
-import { type ClientRequest, Agent as HttpAgent, type IncomingMessage, request } from 'node:http'
-import { Agent as HttpsAgent, request as secureRequest } from 'node:https'
-import type { TLSSocket } from 'node:tls'
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { serverProblem, validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
+import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
+import { validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
 import { loadTls } from '../../../runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
-import { type Refusal, refusalOf } from './refusals.ts'
-
-export interface Question {
-  readonly server: URL
-  /** `kv/txn` */
-  readonly method: string
-  readonly body: object
-  readonly token: string | undefined
-  readonly timeoutMs: number
-}
+import { grpcTransport } from './grpc-transport.ts'
+import { jsonTransport } from './json-transport.ts'
+import type { Refusal } from './refusals.ts'
+import type { Attempt, Question, Reply, Transport } from './transport.ts'
 
 export interface Gateway {
-  /** @returns the JSON, or why there is none. Never throws. */
-  ask(question: Question): Promise<{ readonly json: object } | Refusal>
-  /** The lines of a stream, until `signal` aborts. `timeoutMs` is for the first of them. */
-  stream(question: Question, signal: AbortSignal): AsyncGenerator<StreamLine, void>
+  /** @returns the message, or why there is none. Never throws. */
+  ask(question: Question): Promise<Reply>
+  /** The messages of a stream, until `signal` aborts. `timeoutMs` is for the first of them. A refusal is the last. */
+  stream(question: Question, signal: AbortSignal): AsyncGenerator<Reply, void>
   close(): void
 }
 
-export interface StreamLine {
-  readonly result?: object
-  readonly error?: { readonly grpc_code?: number; readonly message?: string }
-}
-
-/** Connections for calls to one server; more calls wait for one of them. Streams have their own. */
-const connectionsMax = 64
-
-interface Sent {
-  readonly request: ClientRequest
-  hasLeft(): boolean
-  /** Why the certificate of the server was refused. */
-  problem(): string | undefined
-}
-
 export function gateway(timers: Timers, credentials: Credentials): Gateway {
-  const pool = { keepAlive: true, maxSockets: connectionsMax, scheduling: 'lifo' } as const
-  const plain = { calls: new HttpAgent(pool), streams: new HttpAgent() }
-  const secure = { calls: new HttpsAgent(pool), streams: new HttpsAgent() }
+  const [json, grpc] = [jsonTransport(), grpcTransport()]
+  const overGrpc = new Set<string>()
   const requireValid = validityCheck()
+  const transportTo = ({ origin }: URL): Transport => (overGrpc.has(origin) ? grpc : json)
+  let isClosed = false
 
-  async function send(question: Question, kind: 'calls' | 'streams'): Promise<Sent> {
-    const { server, method, body, token } = question
-    const text = JSON.stringify(body)
-    const isSecure = server.protocol === 'https:'
-    const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
-    if (tls !== undefined) requireValid(tls)
-    const headers = {
-      'content-type': 'application/json',
-      'content-length': Buffer.byteLength(text),
-      // A server that has lost its majority says so at once, and ends its streams.
-      'grpc-metadata-hasleader': 'true',
-      ...(token !== undefined && { authorization: token }),
+  async function prepare(attempt: Attempt): Promise<void> {
+    if (credentials.tls !== undefined) {
+      attempt.tls = await untilAborted(loadTls(credentials.tls, 'server'), attempt.signal)
+      requireValid(attempt.tls)
     }
-    const options = { method: 'POST', headers, ...tls }
-    const url = new URL(`v3/${method}`, server)
-    const sent = isSecure
-      ? secureRequest(url, { ...options, agent: secure[kind] })
-      : request(url, { ...options, agent: plain[kind] })
-    let hasLeft = false
-    let problem: Sent['problem'] | undefined
-    sent.on('socket', (socket) => {
-      socket.setKeepAlive(true, 10_000)
-      if (isSecure && socket.connecting) problem = serverProblem(socket as TLSSocket)
-      if (!socket.connecting) hasLeft = true
-      else socket.once(isSecure ? 'secureConnect' : 'connect', () => (hasLeft = true))
-    })
-    sent.end(text)
-    return { request: sent, hasLeft: () => hasLeft, problem: () => problem?.() }
+    attempt.signal.throwIfAborted()
+    if (isClosed) throw new Error('the client was closed')
+  }
+
+  function begin({ timeoutMs }: Question, background: boolean) {
+    const ended = new AbortController()
+    const { signal } = ended
+    const attempt: Attempt = { signal, tls: undefined, hasLeft: false, problem: undefined }
+    const giveUp = (): void => ended.abort(new Error(`no answer within ${timeoutMs} ms`))
+    return { attempt, ended, timer: timers.schedule(timeoutMs, giveUp, { background }) }
+  }
+
+  async function call(transport: Transport, question: Question): Promise<Reply> {
+    const { attempt, ended, timer } = begin(question, false)
+    try {
+      await prepare(attempt)
+      return await untilAborted(transport.call(question, attempt), attempt.signal)
+    } catch (cause) {
+      const lost = lostOf(question, attempt, cause)
+      ended.abort(cause)
+      return lost
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  async function* listen(question: Question, signal: AbortSignal): AsyncGenerator<Reply, void> {
+    const { attempt, ended, timer } = begin(question, true)
+    const end = (): void => ended.abort(new Error('the stream was ended'))
+    signal.addEventListener('abort', end, { once: true })
+    try {
+      if (signal.aborted) return
+      await prepare(attempt)
+      for await (const reply of transportTo(question.server).stream(question, attempt)) {
+        timer.cancel()
+        yield reply
+      }
+    } catch (cause) {
+      if (!signal.aborted) yield lostOf(question, attempt, cause)
+    } finally {
+      timer.cancel()
+      signal.removeEventListener('abort', end)
+      end()
+    }
+  }
+
+  /** Tries gRPC with a request that changes nothing. @returns the refusal, if gRPC does not work either. */
+  async function switchToGrpc(question: Question, refusal: Refusal): Promise<Refusal | undefined> {
+    const { server } = question
+    const reply = await call(grpc, { ...question, method: 'maintenance/status', body: {} })
+    if ('json' in reply || !reply.isLost) return void overGrpc.add(server.origin)
+    const words = `${refusal.error.message}; gRPC failed too (${reply.error.message})`
+    const Failure = reply.isLost === 'silence' ? UnavailableError : ConfigurationError
+    return { error: new Failure(words, { cause: reply.error }), elsewhere: true }
   }
 
   return {
     async ask(question) {
-      let sent: Sent | undefined
-      const timer = timers.schedule(question.timeoutMs, () => {
-        sent?.request.destroy(new Error(`no answer within ${question.timeoutMs} ms`))
-      })
-      try {
-        sent = await send(question, 'calls')
-        const response = await responseTo(sent.request)
-        const text = await textOf(response)
-        const json = JSON.parse(text) as { code?: number; error?: string }
-        if (response.statusCode === 200) return { json }
-        return refusalOf(json.code, String(json.error))
-      } catch (cause) {
-        return lostOf(question, sent, cause)
-      } finally {
-        timer.cancel()
-      }
+      const reply = await call(transportTo(question.server), question)
+      if ('json' in reply || !reply.needsGrpc) return reply
+      return (await switchToGrpc(question, reply)) ?? call(grpc, question)
     },
 
     async *stream(question, signal) {
-      const sent = await send(question, 'streams')
-      const end = (): void => void sent.request.destroy(new Error('the stream was ended'))
-      signal.addEventListener('abort', end, { once: true })
-      const timer = timers.schedule(question.timeoutMs, end, { background: true })
-      try {
-        if (signal.aborted) end()
-        for await (const line of linesOf(await responseTo(sent.request))) {
-          timer.cancel()
-          yield JSON.parse(line) as StreamLine
+      for await (const reply of listen(question, signal)) {
+        if ('json' in reply) {
+          yield reply
+          continue
         }
-      } catch (cause) {
-        if (!signal.aborted) throw lostOf(question, sent, cause).error
-      } finally {
-        timer.cancel()
-        signal.removeEventListener('abort', end)
-        end()
+        const refusal = reply.needsGrpc ? await switchToGrpc(question, reply) : reply
+        if (refusal === undefined) yield* listen(question, signal)
+        else yield refusal
+        return
       }
     },
 
     close() {
-      for (const agent of [plain, secure].flatMap(({ calls, streams }) => [calls, streams])) {
-        agent.destroy()
-      }
+      isClosed = true
+      json.close()
+      grpc.close()
     },
   }
 }
 
-function lostOf({ server }: Question, sent: Sent | undefined, cause: unknown): Refusal {
-  const { outcome } = cause as { outcome?: string }
-  if (outcome === 'invalid') return { error: cause as Refusal['error'] } // the certificates
+function lostOf({ server }: Question, attempt: Attempt, thrown: unknown): Refusal {
+  const { signal, hasLeft, problem } = attempt
+  const cause: unknown = signal.aborted ? signal.reason : thrown
+  if (cause instanceof ConfigurationError) return { error: cause } // the certificates
   const words = `etcd at ${server.host}`
-  const why = sent?.problem() ?? errorMessage(cause)
+  if (isHttp2Only(cause)) {
+    return { error: new ConfigurationError(`${words} does not accept HTTP/1.1`), needsGrpc: true }
+  }
+  const why = problem?.() ?? errorMessage(cause)
   const error =
-    sent?.hasLeft() && !isCertificateAlert(cause)
-      ? new OutcomeUnknownError(`${words} did not answer`, { cause })
+    hasLeft && !isCertificateAlert(cause)
+      ? new OutcomeUnknownError(`${words} did not answer: ${why}`, { cause })
       : new UnavailableError(`${words} could not be reached: ${why}`, { cause })
-  return { error, elsewhere: true }
+  return { error, elsewhere: true, isLost: signal.aborted ? 'silence' : 'failure' }
+}
+
+/** With `listen-client-http-urls`, the client port serves only gRPC, and starts with an HTTP/2 SETTINGS frame. */
+function isHttp2Only(cause: unknown): boolean {
+  const { code, rawPacket } = Object(cause) as { code?: unknown; rawPacket?: Uint8Array }
+  return code === 'HPE_INVALID_CONSTANT' && rawPacket?.[0] === 0 && rawPacket[3] === 4
 }
 
 /** In TLS 1.3 a server refuses our certificate after the request has left, but before it reads any of it. */
 function isCertificateAlert(cause: unknown): boolean {
-  const { code } = cause as { code?: unknown }
-  return /^ERR_SSL_.*_ALERT_(.*CERTIFICATE|UNKNOWN_CA)/.test(String(code))
-}
-
-function responseTo(sent: ClientRequest): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    sent.on('response', resolve)
-    sent.on('error', reject)
-  })
-}
-
-async function textOf(response: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = []
-  for await (const chunk of response) chunks.push(chunk as Buffer)
-  return Buffer.concat(chunks).toString()
-}
-
-async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
-  response.setEncoding('utf8')
-  let rest = ''
-  for await (const chunk of response) {
-    const lines = (rest + String(chunk)).split('\n')
-    rest = lines.pop() ?? ''
-    for (const line of lines) if (line !== '') yield line
-  }
+  const { code } = Object(cause) as { code?: unknown }
+  return typeof code === 'string' && /^ERR_SSL_.*_ALERT_(.*CERTIFICATE|UNKNOWN_CA)/.test(code)
 }

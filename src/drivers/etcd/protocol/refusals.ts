@@ -1,12 +1,13 @@
 /**
- * Errors of etcd, sorted by "did it happen?". The codes are those of gRPC; behind `unavailable` etcd hides both "nobody
- * leads" and "somebody may have done it", which only its words tell apart.
+ * Errors of etcd, sorted by outcome. The codes are those of gRPC. One code covers both "there is no leader" and "it may have
+ * been applied", so the messages are read too.
  */
 import {
   ConfigurationError,
   type HoldfastError,
   InvalidArgumentError,
   LeaseLostError,
+  LimitExceededError,
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
@@ -16,32 +17,76 @@ export interface Refusal {
   readonly error: HoldfastError
   /** Another server may answer. */
   readonly elsewhere?: boolean
-  /** The token is too old: log in again, then ask again. */
+  /** The token may be too old: log in again, then ask again. */
   readonly login?: boolean
+  /** The JSON gateway did not take the request, but gRPC may. */
+  readonly needsGrpc?: boolean
+  /** No reply of etcd arrived. */
+  readonly isLost?: 'silence' | 'failure'
 }
 
-const oldToken = /invalid auth token|auth store is old|user name is empty/
+/** The database has reached its quota. See `quota.ts` for the outcome of a transaction. */
+export class NoSpaceError extends LimitExceededError {}
+
+const shownCharsMax = 300
 
 export function refusalOf(code: number | undefined, message: string): Refusal {
-  const words = `etcd refused: ${message.replace('etcdserver: ', '')}`
-  if (code === 16 || oldToken.test(message)) {
+  const reason = message.slice(0, shownCharsMax).replace(/^rpc error: .*?desc = /, '')
+  const words = `etcd refused: ${reason.replace('etcdserver: ', '')}`
+  if (/user name is empty/.test(reason)) {
+    const advice = 'authentication is enabled, so give a user and a password'
+    return { error: new ConfigurationError(`${words}; ${advice}`), login: true }
+  }
+  if (code === 16 || /invalid auth token|auth store is old/.test(reason)) {
     return { error: new UnavailableError(words), login: true }
   }
-  if (/no leader/.test(message)) return { error: new UnavailableError(words), elsewhere: true }
-  if (/not enabled|authentication failed|permission denied/.test(message)) {
+  if (/no leader|not supported for learner/.test(reason)) {
+    return { error: new UnavailableError(words), elsewhere: true }
+  }
+  if (code === 7 || /permission denied/.test(reason)) {
+    const advice =
+      'the user needs readwrite on these keys; those of Holdfast start with "holdfast/"'
+    return { error: new ConfigurationError(`${words}; ${advice}`) }
+  }
+  if (/not enabled|authentication failed/.test(reason)) {
     return { error: new ConfigurationError(words) }
   }
-  switch (code) {
-    case 3:
-      return { error: new InvalidArgumentError(words) }
-    case 5:
-      return { error: new LeaseLostError(words) }
-    case 8:
-      return { error: new StoreBusyError(words) }
-    case 11:
-    case 12:
-      return { error: new UnavailableError(words) }
-    default:
-      return { error: new OutcomeUnknownError(words), elsewhere: true }
+  if (/database space exceeded/.test(reason)) {
+    const advice =
+      'compact and defragment it, disarm the NOSPACE alarm, and set auto-compaction-retention'
+    return { error: new NoSpaceError(`${words} (quota-backend-bytes); ${advice}`) }
   }
+  if (/request is too large|received message larger than max/.test(reason)) {
+    return { error: new InvalidArgumentError(`${words} (its setting max-request-bytes)`) }
+  }
+  if (code === 3 || /too large lease TTL/.test(reason)) {
+    return { error: new InvalidArgumentError(words) }
+  }
+  if (code === 5 && /lease/.test(reason)) return { error: new LeaseLostError(words) }
+  if (code === 8 && /too many requests/.test(reason)) return { error: new StoreBusyError(words) }
+  if (code === 5 || code === 11 || code === 12) return { error: new UnavailableError(words) }
+  return { error: new OutcomeUnknownError(words), elsewhere: true }
+}
+
+/** For a response without a gRPC status: from etcd's HTTP server, or from a proxy. */
+export function httpRefusalOf(status: number, body: string): Refusal {
+  const text = body
+    .slice(0, shownCharsMax)
+    .replaceAll(/[\s\p{Cc}]+/gu, ' ')
+    .trim()
+  const words = `etcd or its proxy answered with HTTP ${status}${text && ` "${text}"`}`
+  if (status === 404 || status === 415) {
+    const advice = 'expected the client URL of etcd, with enable-grpc-gateway'
+    return { error: new ConfigurationError(`${words}; ${advice}`), needsGrpc: true }
+  }
+  if (status === 400 && /CommonName/.test(text)) {
+    return { error: new ConfigurationError(words), needsGrpc: true }
+  }
+  if (status === 413)
+    return { error: new InvalidArgumentError(`${words}: the request is too large`) }
+  if (status === 429) return { error: new StoreBusyError(words) }
+  if (status === 408) return { error: new UnavailableError(words), elsewhere: true }
+  if (status >= 300 && status < 500) return { error: new ConfigurationError(words) }
+  // A proxy may have passed the request on before it gave up.
+  return { error: new OutcomeUnknownError(words), elsewhere: true }
 }

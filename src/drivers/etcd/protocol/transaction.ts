@@ -2,6 +2,7 @@
  * Transactions of etcd and their JSON: conditions, then one of two lists of operations, all in one step. In JSON keys and
  * values are base64, and 64-bit numbers are text.
  */
+import { OutcomeUnknownError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
 
 export interface KeyRange {
@@ -88,13 +89,15 @@ function conditionJson({ keys, of, is, to }: Condition): object {
   return { ...rangeJson(keys), ...comparison }
 }
 
+export function getJson(operation: Extract<Operation, { readonly get: KeyRange }>): object {
+  const { get, limit = 0, by = 'key', created = 0n } = operation
+  const order = { sort_target: by.toUpperCase(), sort_order: 'ASCEND' }
+  const only = { min_create_revision: String(created), max_create_revision: String(created) }
+  return { ...rangeJson(get), limit: String(limit), ...order, ...only }
+}
+
 function operationJson(operation: Operation): object {
-  if ('get' in operation) {
-    const { get, limit = 0, by = 'key', created = 0n } = operation
-    const order = { sort_target: by.toUpperCase(), sort_order: 'ASCEND' }
-    const only = { min_create_revision: String(created), max_create_revision: String(created) }
-    return { request_range: { ...rangeJson(get), limit: String(limit), ...order, ...only } }
-  }
+  if ('get' in operation) return { request_range: getJson(operation) }
   if ('put' in operation) {
     const { put, value, lease = 0n } = operation
     return { request_put: { key: base64(put), value: base64(value), lease: String(lease) } }
@@ -126,6 +129,15 @@ export interface TransactionJson {
     readonly response_delete_range?: { readonly deleted?: string }
     readonly response_txn?: TransactionJson
   }[]
+}
+
+/** @throws {OutcomeUnknownError} the message does not have the form that `read` expects. */
+export function readReply<Json, Answer>(read: (json: Json) => Answer, json: object): Answer {
+  try {
+    return read(json as Json)
+  } catch (cause) {
+    throw new OutcomeUnknownError('etcd sent a reply that cannot be read', { cause })
+  }
 }
 
 export function keyValueOf(json: KeyValueJson): KeyValue {

@@ -3,16 +3,18 @@
  * seen, at another server if there is one.
  */
 import { isHoldfastError, UnavailableError } from '../../../errors.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { answerWithinMs, type Failover } from './failover.ts'
-import type { StreamLine } from './gateway.ts'
-import { refusalOf } from './refusals.ts'
+import { type Refusal, refusalOf } from './refusals.ts'
 import {
   type KeyRange,
   type KeyValue,
   type KeyValueJson,
   keyValueOf,
   rangeJson,
+  readReply,
 } from './transaction.ts'
+import type { Reply } from './transport.ts'
 
 export interface WatchStart {
   /** The first revision whose changes are of interest: one more than that of the last answer. */
@@ -32,6 +34,7 @@ interface Watched {
   readonly keys: KeyRange
   readonly from: WatchStart
   readonly signal: AbortSignal
+  readonly outage: Outage
 }
 
 interface WatchLine {
@@ -45,32 +48,49 @@ interface WatchLine {
 
 export async function* watchChanges(
   failover: Failover,
-  { keys, from, signal }: Watched,
+  { keys, from, signal, outage }: Watched,
 ): AsyncGenerator<EtcdChanges, void> {
   let next = from.revision
+  let hasLoggedInAgain = false
   for (let failures = 0; !signal.aborted && !failover.isClosed(); ) {
     const { server, moves } = failover.present()
     const stream = new AbortController()
     const abort = (): void => stream.abort()
     signal.addEventListener('abort', abort, { once: true })
     const ended = failover.streaming(abort)
+    let token: string | undefined
+    let refusal: Refusal | undefined
     try {
-      const token = await failover.token()
+      token = await failover.token()
       const body = { create_request: requestOf(keys, next, from) }
-      const question = { server, method: 'watch', body, token, timeoutMs: answerWithinMs }
-      for await (const line of failover.gateway.stream(question, stream.signal)) {
+      const question = { server, method: 'watch', body, token, timeoutMs: answerWithinMs } as const
+      for await (const reply of failover.gateway.stream(question, stream.signal)) {
+        refusal = refusalIn(reply)
+        if (refusal !== undefined) throw refusal.error
         failures = 0
-        const changes = changesOf(line)
+        hasLoggedInAgain = false
+        outage.recovered()
+        const changes = 'json' in reply ? readReply(changesOf, reply.json) : undefined
         if (changes === undefined) continue
         next = changes.revision + 1n
         yield changes
       }
       if (!stream.signal.aborted) throw new UnavailableError(`etcd at ${server.host} ended a watch`)
     } catch (error) {
+      if (error instanceof HistoryGoneError) throw error
+      // etcd 3.4 cancels a watch with an expired token as "permission denied".
+      const needsLogin = refusal?.login || refusal?.error.code === 'configuration'
+      if (needsLogin && !hasLoggedInAgain) {
+        hasLoggedInAgain = true
+        failover.forgetToken(token)
+        continue
+      }
       failures += 1
       const isPassing = isHoldfastError(error) && error.outcome !== 'invalid'
-      if (!isPassing || error instanceof HistoryGoneError) throw error
-      if (failures > failover.serversCount) throw error
+      if (!isPassing || failures > failover.serversCount) {
+        if (!signal.aborted) outage.failed(error)
+        throw error
+      }
       failover.moveFrom(moves)
     } finally {
       signal.removeEventListener('abort', abort)
@@ -85,12 +105,17 @@ function requestOf(keys: KeyRange, revision: bigint, { only }: WatchStart): obje
   return { ...rangeJson(keys), start_revision: String(revision), ...filters }
 }
 
-/** @returns `undefined` for a line that only says that the watch stands. */
-function changesOf({ result, error }: StreamLine): EtcdChanges | undefined {
-  if (error) throw refusalOf(error.grpc_code, error.message ?? 'the watch failed').error
-  const { header, canceled, compact_revision, cancel_reason, events = [] } = result as WatchLine
-  if (compact_revision !== undefined) throw new HistoryGoneError(compact_revision)
-  if (canceled) throw refusalOf(undefined, cancel_reason ?? 'the watch was cancelled').error
+function refusalIn(reply: Reply): Refusal | undefined {
+  if (!('json' in reply)) return reply
+  const { canceled, compact_revision = '0', cancel_reason } = reply.json as WatchLine
+  if (compact_revision !== '0') return { error: new HistoryGoneError(compact_revision) }
+  return canceled
+    ? refusalOf(undefined, `${cancel_reason ?? 'the watch was cancelled'}`)
+    : undefined
+}
+
+/** @returns `undefined` for a message that only confirms the watch. */
+function changesOf({ header, events = [] }: WatchLine): EtcdChanges | undefined {
   if (events.length === 0) return undefined
   // A key can come twice in one line: the last event counts.
   const last = [...new Map(events.map((event) => [event.kv.key, event])).values()]

@@ -1,0 +1,109 @@
+/**
+ * etcd over gRPC, for servers whose JSON gateway is off or refuses the client's certificate. One HTTP/2 connection to each.
+ */
+import { once } from 'node:events'
+import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2'
+import type { TLSSocket } from 'node:tls'
+import { serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
+import type { Tls } from '../../shared/credentials.ts'
+import { grpcMethods } from './grpc-messages.ts'
+import { frameOf, messagesIn } from './protobuf.ts'
+import { refusalOf } from './refusals.ts'
+import type { Attempt, Question, Reply, Transport } from './transport.ts'
+
+interface Channel {
+  readonly session: ClientHttp2Session
+  readonly tls: Partial<Tls> | undefined
+  readonly problem: Attempt['problem']
+  /** Only open requests keep the process alive. */
+  requests: number
+}
+
+export function grpcTransport(): Transport {
+  const current = new Map<string, Channel>()
+  const sessions = new Set<ClientHttp2Session>()
+
+  function channelTo({ origin, protocol }: URL, tls: Partial<Tls> | undefined): Channel {
+    const known = current.get(origin)
+    const isOpen = known !== undefined && !known.session.closed && !known.session.destroyed
+    if (isOpen && known.tls?.cert === tls?.cert && known.tls?.ca === tls?.ca) return known
+    known?.session.close()
+    const session = connect(origin, { ...tls })
+    session.setMaxListeners(0) // each request waits for the connection
+    session.on('error', () => {}) // each of its requests fails with the error
+    session.on('close', () => sessions.delete(session))
+    sessions.add(session)
+    const problem = protocol === 'https:' ? serverProblem(session.socket as TLSSocket) : undefined
+    const channel = { session, tls, problem, requests: 0 }
+    current.set(origin, channel)
+    return channel
+  }
+
+  async function* stream(question: Question, attempt: Attempt): AsyncGenerator<Reply, void> {
+    const channel = channelTo(question.server, attempt.tls)
+    const { session } = channel
+    channel.requests += 1
+    session.ref()
+    try {
+      attempt.problem = channel.problem
+      if (session.connecting) await once(session, 'connect', { signal: attempt.signal })
+      yield* exchange(session, question, attempt)
+    } finally {
+      channel.requests -= 1
+      if (channel.requests === 0) session.unref()
+      if (channel.requests === 0 && (session.closed || session.connecting)) session.destroy()
+    }
+  }
+
+  return {
+    stream,
+    async call(question, attempt) {
+      // After a timeout the connection may be dead without a sign, so later requests get a new one.
+      const { session } = channelTo(question.server, attempt.tls)
+      attempt.signal.addEventListener('abort', () => session.close(), { once: true })
+      let first: Reply | undefined
+      for await (const reply of stream(question, attempt)) first ??= reply
+      if (first === undefined) throw new TypeError('its reply has no message')
+      return first
+    },
+    close() {
+      for (const session of sessions) session.destroy()
+    },
+  }
+}
+
+async function* exchange(
+  session: ClientHttp2Session,
+  { method, body, token }: Question,
+  attempt: Attempt,
+): AsyncGenerator<Reply, void> {
+  const [path, asked, answered] = grpcMethods[method]
+  const frame = frameOf(asked, body)
+  const headers = {
+    ':method': 'POST',
+    ':path': `/etcdserverpb.${path}`,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+    hasleader: 'true',
+    ...(token !== undefined && { token }),
+  }
+  const request = session.request(headers, { signal: attempt.signal })
+  request.on('error', () => {}) // the loop below throws it, and after the loop the reply is complete
+  attempt.hasLeft = true
+  // A failure without a message has its status in the headers.
+  let ending: IncomingHttpHeaders = {}
+  const keep = (received: IncomingHttpHeaders): void => {
+    ending = received
+  }
+  request.on('response', keep).on('trailers', keep).end(frame)
+  try {
+    for await (const json of messagesIn(request, answered)) yield { json }
+  } catch (error) {
+    if (request.rstCode === constants.NGHTTP2_REFUSED_STREAM) attempt.hasLeft = false
+    // A server that refuses a request before its end may reset the stream after the status.
+    if (Number(ending['grpc-status'] ?? 0) === 0) throw error
+  }
+  const { 'grpc-status': status, 'grpc-message': message = '' } = ending
+  if (status === undefined) throw new TypeError('its reply has no gRPC status')
+  if (status !== '0') yield refusalOf(Number(status), `${message}`)
+}

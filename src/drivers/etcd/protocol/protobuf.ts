@@ -1,0 +1,133 @@
+/**
+ * Protocol Buffers in gRPC frames, to and from the JSON form of etcd's gateway: bytes are base64, 64-bit numbers are text,
+ * and enums are names.
+ */
+import { replyBytesMax, requireReplySize } from './transport.ts'
+
+/** A list is an enum. A function gives a message, which may contain itself. */
+type Kind = 'int64' | 'bool' | 'bytes' | 'string' | readonly string[] | (() => Message)
+type Field = readonly [number: number, kind: Kind, label?: 'repeated']
+export type Message = Readonly<Record<string, Field>>
+
+const wire = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const
+const headBytes = 5
+/** etcd allows 128 operations in a transaction, and each level of nesting is two messages. */
+const depthMax = 300
+
+function varint(value: number | bigint): Buffer {
+  const bytes: number[] = []
+  let rest = BigInt.asUintN(64, BigInt(value))
+  for (; rest > 127n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128)
+  return Buffer.from([...bytes, Number(rest)])
+}
+
+function wireValueOf(kind: Kind, value: unknown): bigint | Buffer {
+  if (typeof kind === 'function') return encode(kind(), value as object)
+  if (typeof kind !== 'string') return BigInt(kind.indexOf(value as string))
+  if (kind === 'int64' || kind === 'bool') return BigInt(value as string | boolean)
+  return Buffer.from(value as string, kind === 'bytes' ? 'base64' : 'utf8')
+}
+
+function encode(message: Message, json: object): Buffer {
+  const parts = Object.entries(json).flatMap(([name, values]) => {
+    const [number, kind] = message[name] as Field
+    return [values].flat().flatMap((one) => {
+      const value = wireValueOf(kind, one)
+      if (typeof value === 'bigint') return [varint(number * 8 + wire.varint), varint(value)]
+      return [varint(number * 8 + wire.bytes), varint(value.length), value]
+    })
+  })
+  return Buffer.concat(parts)
+}
+
+export function frameOf(message: Message, json: object): Buffer {
+  const body = encode(message, json)
+  const head = Buffer.alloc(headBytes)
+  head.writeUInt32BE(body.length, 1)
+  return Buffer.concat([head, body])
+}
+
+const malformed = (): Error => new TypeError('its reply is not a message of etcd')
+
+function* fieldsIn(bytes: Buffer): Generator<readonly [number, bigint | Buffer]> {
+  let at = 0
+  function readVarint(): bigint {
+    for (let value = 0n, shift = 0n; shift < 70n && at < bytes.length; shift += 7n) {
+      const byte = bytes[at++] as number
+      value |= BigInt(byte & 127) << shift
+      if (byte < 128) return value
+    }
+    throw malformed()
+  }
+  function readBytes(length: number): Buffer {
+    at += length
+    if (at > bytes.length) throw malformed()
+    return bytes.subarray(at - length, at)
+  }
+  while (at < bytes.length) {
+    const tag = readVarint()
+    const [number, type] = [Number(tag >> 3n), Number(tag & 7n)]
+    if (type === wire.varint) yield [number, readVarint()]
+    else if (type === wire.bytes) yield [number, readBytes(Number(readVarint()))]
+    else if (type === wire.fixed64) readBytes(8)
+    else if (type === wire.fixed32) readBytes(4)
+    else throw malformed()
+  }
+}
+
+function jsonValueOf(kind: Kind, value: bigint | Buffer, depth: number): unknown {
+  if (typeof value === 'bigint') {
+    if (kind === 'int64') return String(BigInt.asIntN(64, value))
+    if (kind === 'bool') return value !== 0n
+    if (typeof kind === 'object') return kind[Number(value)]
+  } else {
+    if (typeof kind === 'function') return decode(kind(), value, depth + 1)
+    if (kind === 'bytes') return value.toString('base64')
+    if (kind === 'string') return value.toString()
+  }
+  throw malformed()
+}
+
+function decode(message: Message, bytes: Buffer, depth: number): object {
+  if (depth > depthMax) throw malformed()
+  const known = Object.entries(message)
+  const json: Record<string, unknown> = {}
+  for (const [number, value] of fieldsIn(bytes)) {
+    const field = known.find(([, [candidate]]) => candidate === number)
+    if (field === undefined) continue
+    const [name, [, kind, label]] = field
+    const read = jsonValueOf(kind, value, depth)
+    if (label === undefined) json[name] = read
+    else if (Array.isArray(json[name])) json[name].push(read)
+    else json[name] = [read]
+  }
+  return json
+}
+
+/** @throws if a frame is malformed, compressed, incomplete, or declares more than `bytesMax` bytes. */
+export async function* messagesIn(
+  chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
+  message: Message,
+  bytesMax: number = replyBytesMax,
+): AsyncGenerator<object, void> {
+  let parts: Buffer[] = []
+  let length = 0
+  let needed = headBytes
+  for await (const chunk of chunks) {
+    parts.push(chunk)
+    length += chunk.length
+    if (length < needed) continue
+    let rest = Buffer.concat(parts)
+    for (needed = headBytes; rest.length >= headBytes; needed = headBytes) {
+      if (rest[0] !== 0) throw malformed()
+      requireReplySize(rest.readUInt32BE(1), bytesMax)
+      needed += rest.readUInt32BE(1)
+      if (rest.length < needed) break
+      yield decode(message, rest.subarray(headBytes, needed), 0)
+      rest = rest.subarray(needed)
+    }
+    parts = [rest]
+    length = rest.length
+  }
+  if (length > 0) throw malformed()
+}
