@@ -3,7 +3,6 @@
  * writes never are.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
   requireGiven,
@@ -12,27 +11,18 @@ import {
 } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { unreported } from '../shared/connection/outages.ts'
-import {
-  type Credentials,
-  requireCredentials,
-  requireServers,
-  shownServer,
-} from '../shared/credentials.ts'
-import type { Server } from './protocol/connection.ts'
+import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
+import { requireEnsemble } from './protocol/addresses.ts'
+import { belowChroot, sessionChanges } from './protocol/changes.ts'
+import type { JuteReader, JuteWriter } from './protocol/jute.ts'
 import { unless } from './protocol/refusals.ts'
 import {
-  type Access,
-  allChangedOf,
   type Change,
   type Changed,
-  changedOf,
   type Node,
   requestTypes,
   type Stat,
   statOf,
-  typeOf,
-  writeAll,
-  writeChange,
 } from './protocol/requests.ts'
 import { type SessionSettings, ZookeeperSession } from './protocol/session.ts'
 import type { WatchKind } from './protocol/watches.ts'
@@ -77,7 +67,7 @@ export interface ZookeeperOptions extends Credentials {
 /**
  * Creates a low-level ZooKeeper client with one session. It retries reads after a lost response, and never retries
  * writes.
- * @param servers A list of `host:port`.
+ * @param servers A list of `host:port`. With a chroot, as in `zk-1:2181/apps/shop`, all paths are relative to it.
  */
 export function zookeeperClient(
   runtime: Runtime,
@@ -91,25 +81,26 @@ export function zookeeperClient(
   requireServers('zookeeper', servers)
   requireCredentials('zookeeper', credentials)
   requireInteger('sessionMs', sessionMs, 1_000, 115_200_000)
-  const settings = { servers: requireHosts(servers), sessionMs, orLess, credentials }
+  const settings = { ...requireEnsemble(servers), sessionMs, orLess, credentials }
   return sessionClient(runtime, { ...settings, outage: unreported(''), isBackground: false })
 }
 
 export function sessionClient(runtime: Runtime, settings: SessionSettings): ZookeeperClient {
-  const { credentials } = settings
+  const { credentials, chroot } = settings
   const session = new ZookeeperSession(runtime, settings)
-  const access: Access = credentials.user === undefined ? 'anybody' : 'creator'
 
   function read<Answer>(
     type: number,
-    path: string,
-    answerOf: (from: Parameters<typeof statOf>[0]) => Answer,
+    relative: string,
+    answerOf: (from: JuteReader) => Answer,
     watch?: () => void,
   ): Promise<Answer | undefined> {
+    const path = belowChroot(chroot, relative)
     const question = {
       type,
+      path,
       repeatable: true,
-      write: (to: Parameters<typeof writeAll>[0]) => void to.text(path).bool(watch !== undefined),
+      write: (to: JuteWriter) => void to.text(path).bool(watch !== undefined),
       read: answerOf,
       answered(error: number) {
         const kind = watchKindOf(type, error)
@@ -127,24 +118,13 @@ export function sessionClient(runtime: Runtime, settings: SessionSettings): Zook
       return session.sessionId
     },
     validUntilMs: () => session.validUntilMs(),
-    change: (change) =>
-      session.ask({
-        type: typeOf(change),
-        write: (to) => void writeChange(to, change, access),
-        read: (from) => changedOf(from, change),
-      }),
-    changeAll: (changes) =>
-      session.ask({
-        type: requestTypes.multi,
-        write: (to) => void writeAll(to, changes, access),
-        read: (from, zxid) => allChangedOf(from, changes, zxid),
-      }),
+    ...sessionChanges(session, chroot, credentials.user !== undefined),
     get: (path, watch) =>
       read(requestTypes.get, path, (from) => ({ value: from.text(), stat: statOf(from) }), watch),
     exists: (path, watch) => read(requestTypes.exists, path, statOf, watch),
     children: (path, watch) => read(requestTypes.children, path, (from) => from.texts(), watch),
     async sync(path) {
-      const write = (to: Parameters<typeof writeAll>[0]): void => void to.text(path)
+      const write = (to: JuteWriter): void => void to.text(belowChroot(chroot, path))
       await session.ask({ type: requestTypes.sync, repeatable: true, write, read() {} })
     },
     onInterruption(told) {
@@ -159,15 +139,4 @@ export function sessionClient(runtime: Runtime, settings: SessionSettings): Zook
 function watchKindOf(type: number, error: number): WatchKind | undefined {
   if (error !== 0) return type === requestTypes.exists && error === -101 ? 'exist' : undefined
   return type === requestTypes.children ? 'child' : 'data'
-}
-
-/** @throws {InvalidArgumentError} */
-export function requireHosts(servers: readonly string[]): readonly Server[] {
-  return servers.map((server) => {
-    const [, host = '', port = ''] = /^\[?([^\s/@]+?)\]?:(\d{1,5})$/.exec(server) ?? []
-    if (host !== '' && Number(port) > 0 && Number(port) < 65_536)
-      return { host, port: Number(port) }
-    const shown = shownServer(server)
-    throw new InvalidArgumentError(`a server of zookeeper() is ${shown}; expected host:port`)
-  })
 }

@@ -2,6 +2,7 @@
  * ZooKeeper as a driver for `holdfast()`: `leases: zookeeper(['zk-1:2181', 'zk-2:2181', 'zk-3:2181'])`.
  */
 
+import { unescape as unescaped } from 'node:querystring'
 import type { Driver } from '../../ports/driver.ts'
 import { withCleanup } from '../shared/agreement/lease-cleanup.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
@@ -12,8 +13,8 @@ import {
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
-import { requireHosts } from './client.ts'
 import { zookeeperLeases } from './leases.ts'
+import { requireEnsemble } from './protocol/addresses.ts'
 import { zookeeperRecords } from './records.ts'
 import { zookeeperRegistry } from './registry.ts'
 import { zookeeperSessions } from './sessions.ts'
@@ -21,8 +22,8 @@ import { zookeeperSessions } from './sessions.ts'
 /**
  * Creates a driver for leases, registry and records in ZooKeeper. It needs no client package. Features that need
  * records with due times, such as sagas, refuse it at the start.
- * @param servers A list of `host:port`, or a URL: `zookeeper://user:password@zk-1:2181,zk-2:2181`. With a user, only
- * that user can access the znodes.
+ * @param servers A list of `host:port`, or a URL: `zookeeper://user:password@zk-1:2181,zk-2:2181`. A chroot such as
+ * `/apps/shop` may follow the last server. With a user, only that user can access the znodes of the namespace.
  * @example
  * const shop = holdfast({ namespace: 'shop', leases: zookeeper('zk://localhost:2181'), otherwise: postgres(pool) })
  */
@@ -31,17 +32,21 @@ export function zookeeper(
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
-    const named = serversOf(servers, credentials, {
+    const named = serversOf(withScheme(servers), credentials, {
       driver: 'zookeeper()',
       schemes: ['zookeeper', 'zk'],
-      example:
-        'zookeeper://host-1:2181,host-2:2181, without a chroot: the namespace separates applications',
+      example: 'zookeeper://host-1:2181,host-2:2181, optionally with a chroot such as /apps/shop',
+      path: /^[^@]*$/,
       portDefault: 2181,
     })
-    return zookeeper(named.addresses, named.credentials)
+    const chroot = unescaped(named.url.path)
+    return zookeeper(
+      named.addresses.map((address) => address + chroot),
+      named.credentials,
+    )
   }
   requireServers('zookeeper', servers)
-  requireHosts(servers)
+  requireEnsemble(servers)
   requireCredentials('zookeeper', credentials)
   return {
     name: 'zookeeper',
@@ -62,4 +67,10 @@ export function zookeeper(
       }
     },
   }
+}
+
+/** For ZooKeeper's own connection string with a chroot: `zk-1:2181,zk-2:2181/apps/shop`. */
+function withScheme(servers: string): string {
+  if (!/^[^/@"']+\/(?!\/)[^@]*$/.test(servers)) return servers
+  return `zookeeper://${servers.trim().replaceAll(/\s*,\s*/g, ',')}`
 }

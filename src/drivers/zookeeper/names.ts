@@ -1,6 +1,6 @@
 /**
  * Paths in ZooKeeper, and the number on which tokens, versions and incarnations stand. All of it is a format; names are
- * written as in URLs.
+ * written as in URLs. A chroot comes before all of them.
  *
  *     /holdfast/shop/base                              that number
  *     /holdfast/shop/leases/NAME/SHARE.ATTEMPT.NUMBER  an entry in the line of a name: the holder
@@ -21,7 +21,10 @@ import type { Change, Changed, NodeKind } from './protocol/requests.ts'
 export const encoded = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
 export const decoded = (name: string): string => decodeURIComponent(name)
 
-export const rootOf = (namespace: string): string => `/holdfast/${encoded(namespace)}`
+/** The parent of all namespaces, which may belong to different users. */
+const top = '/holdfast'
+
+export const rootOf = (namespace: string): string => `${top}/${encoded(namespace)}`
 
 type Creation = Extract<Change, { readonly create: string }>
 
@@ -45,7 +48,7 @@ export async function ensure(
   path: string,
   kind: NodeKind = 'persistent',
 ): Promise<void> {
-  await createBelow(client, { create: path, value: '', kind }).catch(
+  await createBelow(client, { create: path, value: '', kind, shared: path === top }).catch(
     unless('node-exists', undefined),
   )
 }

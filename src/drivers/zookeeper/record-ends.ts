@@ -1,15 +1,18 @@
 /**
  * Ends of records in ZooKeeper, which deletes nothing by itself: a record says when it ends, and its path stands in a list
- * of that hour. Whoever writes records with an end looks now and then at the lists that are an hour old, and deletes.
+ * of that hour. A process that has written such a record sweeps the lists that are an hour old.
  *
  * Not sooner, because a node that was deleted and made again counts its versions from 0: a write under way could take the
  * new one for the old one.
  */
-import type { Clock } from '../../runtime/clock.ts'
+import type { Clock, Timer } from '../../runtime/clock.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { swept } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
 import { unless } from './protocol/refusals.ts'
 import type { Change, Node } from './protocol/requests.ts'
+import type { ZookeeperSessions } from './sessions.ts'
 
 export interface RecordText {
   /** In ms since 1970; 0: never. */
@@ -30,38 +33,47 @@ export interface RecordEnds {
   listed(client: ZookeeperClient, endsMs: number, path: string): Promise<Change>
   /** @returns how many records were deleted. */
   sweep(client: ZookeeperClient): Promise<number>
-  isSweepDue(): boolean
 }
 
 const hourMs = 3_600_000
 const sweepEveryMs = 600_000
-/** In one sweep, so that it is over soon. */
-const sweptMax = 1_000
+/** Deletions in flight, so that other requests of the session do not wait long. */
+const batchSize = 100
 
 export function recordEnds(root: string, clock: Clock): RecordEnds {
   const lists = `${root}/ends`
   const hours = new Set<number>()
-  let sweptMs = Number.NEGATIVE_INFINITY
 
-  async function sweepList(client: ZookeeperClient, list: string, most: number): Promise<string[]> {
-    const names = ((await client.children(list)) ?? []).slice(0, most)
-    const swept = await Promise.all(
-      names.map(async (name) => {
-        const entry = await client.get(`${list}/${name}`)
-        const path = entry?.value ?? ''
-        const node = path === '' ? undefined : await client.get(path)
-        // It may have a later end by now, which stands in another list.
-        const isDead = node !== undefined && ends.isOver(recordText(node))
-        const { version = 0 } = node?.stat ?? {}
-        if (isDead) await client.change({ delete: path, version }).catch(unlessChanged)
-        await client.change({ delete: `${list}/${name}`, version: -1 }).catch(unlessChanged)
-        return isDead ? [path] : []
-      }),
-    )
-    if (names.length < most) {
-      await client.change({ delete: list, version: -1 }).catch(unlessChanged)
+  /** A record that was written again has another entry, which decides. A deleted one does not say when it ended. */
+  function hasEndedLongAgo(node: Node, entry: Node): boolean {
+    const { endsMs } = recordText(node)
+    if (endsMs === 1) return node.stat.modified <= entry.stat.created
+    return endsMs !== 0 && endsMs <= clock.wallMs() - hourMs
+  }
+
+  /** @returns whether its record was deleted. */
+  async function sweepEntry(client: ZookeeperClient, path: string): Promise<boolean> {
+    const entry = await client.get(path)
+    if (entry === undefined) return false // another process has swept it
+    const node = entry.value === '' ? undefined : await client.get(entry.value)
+    const isDead = node !== undefined && hasEndedLongAgo(node, entry)
+    if (isDead) {
+      await client.change({ delete: entry.value, version: node.stat.version }).catch(unlessChanged)
     }
-    return swept.flat()
+    await client.change({ delete: path, version: -1 }).catch(unlessChanged)
+    return isDead
+  }
+
+  async function sweepList(client: ZookeeperClient, list: string): Promise<number> {
+    const names = (await client.children(list)) ?? []
+    let total = 0
+    for (let first = 0; first < names.length; first += batchSize) {
+      const batch = names.slice(first, first + batchSize)
+      const deleted = await Promise.all(batch.map((name) => sweepEntry(client, `${list}/${name}`)))
+      total += deleted.filter(Boolean).length
+    }
+    await client.change({ delete: list, version: -1 }).catch(unlessChanged)
+    return total
   }
 
   const ends: RecordEnds = {
@@ -77,23 +89,53 @@ export function recordEnds(root: string, clock: Clock): RecordEnds {
       return { create: `${lists}/${hour}/`, value: path, kind: 'sequential' }
     },
 
-    isSweepDue: () => clock.monotonicMs() - sweptMs >= sweepEveryMs,
-
     async sweep(client) {
-      sweptMs = clock.monotonicMs()
       const oldest = Math.floor(clock.wallMs() / hourMs) - 1
       const old = ((await client.children(lists)) ?? []).filter((hour) => Number(hour) <= oldest)
-      let swept = 0
+      const failures: unknown[] = []
+      let total = 0
       for (const hour of old) {
         hours.delete(Number(hour))
-        swept += (await sweepList(client, `${lists}/${hour}`, sweptMax)).length
-        if (swept >= sweptMax) break
+        // A list that cannot be swept must not hold up the later ones.
+        await sweepList(client, `${lists}/${hour}`).then(
+          (count) => (total += count),
+          (error: unknown) => failures.push(error),
+        )
       }
-      return swept
+      if (failures.length > 0) throw failures[0]
+      return total
     },
   }
   return ends
 }
 
-/** Somebody else was first. */
+/** @returns notes a write with an end. From the first one on, this process sweeps every ten minutes until it closes. */
+export function sweeper(
+  ends: RecordEnds,
+  sessions: ZookeeperSessions,
+  { clock, tasks, timers }: Pick<Runtime, 'clock' | 'tasks' | 'timers'>,
+): () => void {
+  const outage = sessions.outages('the sweep of expired records in ZooKeeper')
+  let dueMs = Number.NEGATIVE_INFINITY
+  let timer: Timer | undefined
+  sessions.closed.addEventListener('abort', () => timer?.cancel(), { once: true })
+
+  function start(): void {
+    if (sessions.closed.aborted) return
+    timer?.cancel()
+    dueMs = Number.POSITIVE_INFINITY
+    const client = sessions.lasting()
+    tasks.spawn('zookeeper-sweep', async () => {
+      await swept(outage, ends.sweep(client))
+      if (sessions.closed.aborted) return
+      dueMs = clock.monotonicMs() + sweepEveryMs
+      timer = timers.schedule(sweepEveryMs, start, { background: true })
+    })
+  }
+  return () => {
+    if (clock.monotonicMs() >= dueMs) start()
+  }
+}
+
+/** Another process was first. */
 const unlessChanged = unless(['no-node', 'other-version', 'not-empty'], undefined)

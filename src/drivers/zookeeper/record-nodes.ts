@@ -2,9 +2,7 @@
  * Nodes of records in ZooKeeper: read, written together with their ends, and remembered, so that who wrote a record last
  * writes it again without reading.
  */
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { swept } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
 import { unless } from './protocol/refusals.ts'
@@ -36,8 +34,8 @@ const knownMsMax = 1_800_000
 
 export function recordNodes(
   ends: RecordEnds,
-  { clock, tasks }: Pick<Runtime, 'clock' | 'tasks'>,
-  sweeping: Outage,
+  { clock }: Pick<Runtime, 'clock'>,
+  sweepIfDue: () => void,
 ): RecordNodes {
   const known = new Map<string, KnownNode & { readonly atMs: number }>()
 
@@ -71,11 +69,7 @@ export function recordNodes(
         changes.length > 1 ? await client.changeAll(changes) : [await client.change(change)]
       const stat = done?.stat as Stat
       nodes.remember(path, { stat, endsMs })
-      if (endsMs !== 0 && ends.isSweepDue()) {
-        tasks.spawn('zookeeper-sweep', async () => {
-          await swept(sweeping, ends.sweep(client))
-        })
-      }
+      if (endsMs !== 0) sweepIfDue()
       return stat
     },
 

@@ -28,7 +28,7 @@ import {
 import { createBelow, decoded, encoded, ensure, rootOf } from './names.ts'
 import { NodeRefusedError, unless } from './protocol/refusals.ts'
 import type { Change, Node, Stat } from './protocol/requests.ts'
-import { recordEnds, recordText, textOf } from './record-ends.ts'
+import { recordEnds, recordText, sweeper, textOf } from './record-ends.ts'
 import { recordNodes } from './record-nodes.ts'
 import { recordWatch } from './record-watch.ts'
 import type { ZookeeperSessions } from './sessions.ts'
@@ -41,7 +41,7 @@ const capabilities: RecordCapabilities = {
   forgets: 'never',
   notes:
     'For coordination, not for bulk data: servers keep all of it in memory, and the names of a space must fit into one answer of ' +
-    '1 MB (`jute.maxbuffer`). Records expire by the clocks of the client machines: keep them synchronized.',
+    '64 MiB. Records expire by the clocks of the client machines: keep them synchronized.',
 }
 
 /** Callers of other processes were first so often. */
@@ -56,11 +56,8 @@ export function zookeeperRecords(
   const root = rootOf(namespace)
   const ends = recordEnds(root, clock)
   const inTurn = turnsByKey()
-  const nodes = recordNodes(
-    ends,
-    runtime,
-    sessions.outages('the sweep of expired records in ZooKeeper'),
-  )
+  const sweepIfDue = sweeper(ends, sessions, runtime)
+  const nodes = recordNodes(ends, runtime, sweepIfDue)
   const { read, write, remember } = nodes
   const additions = openOnce(() => ensure(sessions.lasting(), `${root}/additions`))
   const folderOf = (space: string): string => `${root}/records/${encoded(space)}`
@@ -153,6 +150,7 @@ export function zookeeperRecords(
       try {
         const [done] = await client.changeAll(changes)
         remember(path, { stat: done?.stat as Stat, endsMs, sum: String(sum) })
+        if (id !== undefined) sweepIfDue()
         return sum
       } catch (error) {
         if (!(error instanceof NodeRefusedError)) throw error

@@ -21,7 +21,7 @@ const capabilities: RegistryCapabilities = {
   consistency: 'CP',
   notes:
     'Entries of crashed processes stay for a third longer than their time to live, and for up to two ticks of the servers. All names ' +
-    'of a registry are read in one answer, which holds 1 MB unless `jute.maxbuffer` says otherwise.',
+    'of a registry are read in one answer, which holds 64 MiB.',
 }
 
 const entriesMax = 10_000

@@ -7,8 +7,9 @@ import { ClosedError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import type { Credentials } from '../shared/credentials.ts'
-import { requireHosts, sessionClient, type ZookeeperClient } from './client.ts'
+import { sessionClient, type ZookeeperClient } from './client.ts'
 import { numberBase } from './names.ts'
+import { requireEnsemble } from './protocol/addresses.ts'
 import { sureShare } from './protocol/session.ts'
 
 export interface ZookeeperSessions {
@@ -21,6 +22,8 @@ export interface ZookeeperSessions {
   /** On which tokens, versions and incarnations stand. @param through asks this one, the first time. */
   base(through?: ZookeeperClient): Promise<bigint>
   readonly outages: Outages
+  /** Aborts at `close`. */
+  readonly closed: AbortSignal
   close(): Promise<void>
 }
 
@@ -45,12 +48,12 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
   const shared = new Map<number, SharedSession & { enter(): void }>()
   let lasting: ZookeeperClient | undefined
   let base: Promise<bigint> | undefined
-  let isClosed = false
+  const closed = new AbortController()
 
   function openClient(sessionMs: number, orLess: boolean): ZookeeperClient {
-    if (isClosed) throw new ClosedError('the driver of ZooKeeper was closed')
+    if (closed.signal.aborted) throw new ClosedError('the driver of ZooKeeper was closed')
     return sessionClient(runtime, {
-      servers: requireHosts(servers),
+      ...requireEnsemble(servers),
       credentials,
       sessionMs,
       orLess,
@@ -87,6 +90,7 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
   const sessions: ZookeeperSessions = {
     open,
     outages,
+    closed: closed.signal,
     lasting() {
       if (lasting === undefined || lasting.lost.aborted)
         lasting = openClient(lastingSessionMs, true)
@@ -111,7 +115,7 @@ export function zookeeperSessions(place: ZookeeperPlace): ZookeeperSessions {
       return base
     },
     async close() {
-      isClosed = true
+      closed.abort()
       const all = [...shared.values()].map(({ client }) => client)
       if (lasting) all.push(lasting)
       shared.clear()

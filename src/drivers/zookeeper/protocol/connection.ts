@@ -9,6 +9,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { requireValid, serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
+import { frameSplitter } from './frames.ts'
 
 export interface Server {
   readonly host: string
@@ -32,9 +33,6 @@ interface ConnectionSettings {
   /** The socket does not keep the process alive. */
   readonly isBackground: boolean
 }
-
-/** Larger than what servers send with their own settings (`jute.maxbuffer`, 1 MB). */
-const messageBytesMax = 16_777_216
 
 export function openConnection(
   timers: Timers,
@@ -64,8 +62,10 @@ export function openConnection(
       const words = `ZooKeeper at ${host}:${port} could not be reached: ${why}`
       reject(new UnavailableError(words, { cause: failure }))
     })
-    const tooLong = (): void => void socket.destroy(new Error('a message is too long'))
-    socket.on('data', messages(listener, tooLong))
+    socket.on(
+      'data',
+      frameSplitter(listener.message, (error) => socket.destroy(error)),
+    )
     socket.once(tls ? 'secureConnect' : 'connect', () => {
       timer.cancel()
       isOpen = true
@@ -73,26 +73,4 @@ export function openConnection(
       resolve({ send: (frame) => void socket.write(frame), end: () => void socket.destroy() })
     })
   })
-}
-
-/** Cuts the stream into messages, each behind its length. */
-function messages({ message }: ConnectionListener, tooLong: () => void): (bytes: Buffer) => void {
-  let chunks: Buffer[] = []
-  let length = 0
-  let needed = 4
-  return (bytes) => {
-    chunks.push(bytes)
-    length += bytes.length
-    if (length < needed) return
-    let rest = chunks.length === 1 ? bytes : Buffer.concat(chunks)
-    for (;;) {
-      needed = rest.length < 4 ? 4 : 4 + rest.readInt32BE()
-      if (needed < 4 || needed > messageBytesMax) return tooLong()
-      if (rest.length < needed || rest.length < 4) break
-      message(rest.subarray(4, needed))
-      rest = rest.subarray(needed)
-    }
-    chunks = [rest]
-    length = rest.length
-  }
 }

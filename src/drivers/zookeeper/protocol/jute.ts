@@ -2,7 +2,7 @@
  * Jute, the encoding of ZooKeeper's protocol: big-endian numbers, and texts and lists after their length. A length of -1
  * stands for nothing.
  */
-import { UnavailableError } from '../../../errors.ts'
+import { OutcomeUnknownError } from '../../../errors.ts'
 
 export class JuteWriter {
   private readonly parts: Buffer[] = []
@@ -50,7 +50,7 @@ export class JuteWriter {
   }
 }
 
-/** @throws {UnavailableError} the bytes end too early: the other side speaks something else. */
+/** @throws {OutcomeUnknownError} the bytes end too early. The request that they answer may have been applied. */
 export class JuteReader {
   private at = 0
   private readonly from: Buffer
@@ -93,7 +93,7 @@ export class JuteReader {
 
   private take(length: number): Buffer {
     const end = this.at + length
-    if (end > this.from.length) throw new UnavailableError('ZooKeeper sent a truncated message')
+    if (end > this.from.length) throw new OutcomeUnknownError('ZooKeeper sent a truncated message')
     const taken = this.from.subarray(this.at, end)
     this.at = end
     return taken

@@ -1,10 +1,12 @@
 /**
- * Errors of ZooKeeper, sorted by "did it happen?". What its answer names did not happen.
+ * Errors of ZooKeeper, sorted by "did it happen?".
  */
 import {
   ConfigurationError,
   type HoldfastError,
   InvalidArgumentError,
+  LimitExceededError,
+  OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
 } from '../../../errors.ts'
@@ -53,27 +55,61 @@ export function unlessOver<Answer>(answer: Answer): (error: unknown) => Answer {
 }
 
 export const sessionExpired = -112
-export const loginFailed = -115
+const loginFailed = -115
 /** The session lives on another connection: this one is of no use. */
 export const sessionMoved = -118
+const loginRequired = -124
 
-export function refusalOf(code: number): HoldfastError {
+/** The server has refused the whole session, and applies none of its requests. */
+export const refusesSession = (code: number): boolean =>
+  code === loginFailed || code === loginRequired
+
+export function refusalOf(code: number, path?: string): HoldfastError {
   const reason = (reasons as Readonly<Record<number, Reason | undefined>>)[code]
   if (reason !== undefined) return new NodeRefusedError(reason)
-  const words = `ZooKeeper refused with code ${code}`
+  const words = `ZooKeeper refused ${path ? `${JSON.stringify(path.slice(0, 200))} ` : ''}with code ${code}`
   switch (code) {
     case -8:
     case -114:
       return new InvalidArgumentError(`${words}: the arguments or the access list are wrong`)
+    case -6:
+      return new ConfigurationError(
+        `${words}: it lacks this operation; expected ZooKeeper 3.5.5 or newer`,
+      )
     case -102:
+      return new ConfigurationError(
+        `${words}: this user lacks the permission; check the login and the ACLs of that znode and its parent`,
+      )
     case loginFailed:
-      return new ConfigurationError(`${words}: this user lacks the permission`)
+      return new ConfigurationError(`${words}: it does not accept the digest login`)
+    case loginRequired:
+      return new ConfigurationError(
+        `${words}: it requires SASL or another login (sessionRequireClientSASLAuth, enforce.auth.schemes); ` +
+          'this driver has no SASL, and logs in with digest (user, password) or x509 (tls)',
+      )
     case sessionExpired:
       return new SessionOverError('the session of ZooKeeper has expired')
     case -125:
+      return new LimitExceededError(`${words}: the hard quota of znodes or bytes is used up`)
     case -127:
-      return new StoreBusyError(`${words}: a quota is used up, or it is overloaded`)
+      return new StoreBusyError(`${words}: it is overloaded, and has throttled the request`)
+    // System and marshalling errors, a lost connection and timeouts can follow the write.
+    case -1:
+    case -2:
+    case -3:
+    case -4:
+    case -5:
+    case -7:
+    case -122:
+      return new OutcomeUnknownError(`ZooKeeper failed with code ${code}`)
     default:
       return new UnavailableError(words)
   }
+}
+
+/** For a request whose connection ended before its response. */
+export function unanswered(isRead: boolean, sizeBytes: number): HoldfastError {
+  const hint = `; a server closes the connection if a request exceeds its jute.maxbuffer, and this one had ${sizeBytes} bytes`
+  const words = `ZooKeeper did not answer${sizeBytes > 10_000 ? hint : ''}`
+  return isRead ? new UnavailableError(words) : new OutcomeUnknownError(words)
 }

@@ -34,15 +34,38 @@ export type NodeKind =
   | 'container'
 
 export type Change =
-  | { readonly create: string; readonly value: string; readonly kind?: NodeKind }
+  | {
+      readonly create: string
+      readonly value: string
+      readonly kind?: NodeKind
+      /** With a login, and only in `change`: other users who may create nodes in its parent may create nodes in it too. */
+      readonly shared?: boolean
+    }
   /** Version -1: whichever it has. */
   | { readonly set: string; readonly value: string; readonly version: number }
   | { readonly delete: string; readonly version: number }
 
 export type Read = { readonly kind: 'exists' | 'get' | 'children'; readonly path: string }
 
-/** Who may do what: everybody, or only the user who logged in. */
-export type Access = 'anybody' | 'creator'
+export const pathOf = (change: Change): string =>
+  'create' in change ? change.create : 'set' in change ? change.set : change.delete
+
+/** An access list. */
+export type Access = readonly {
+  readonly permissions: number
+  readonly scheme: string
+  readonly id: string
+}[]
+
+export const permissions = { read: 1, create: 4, all: 31 } as const
+
+export function accessOf(from: JuteReader): Access {
+  const access: Access[number][] = []
+  for (let left = from.int(); left > 0; left -= 1) {
+    access.push({ permissions: from.int(), scheme: from.text(), id: from.text() })
+  }
+  return access
+}
 
 export const requestTypes = {
   create: 15,
@@ -50,6 +73,7 @@ export const requestTypes = {
   exists: 3,
   get: 4,
   set: 5,
+  getAccess: 6,
   children: 8,
   sync: 9,
   ping: 11,
@@ -77,10 +101,8 @@ export function typeOf(change: Change): number {
 export function writeChange(to: JuteWriter, change: Change, access: Access): JuteWriter {
   if ('delete' in change) return to.text(change.delete).int(change.version)
   if ('set' in change) return to.text(change.set).text(change.value).int(change.version)
-  const allRights = 31
-  to.text(change.create).text(change.value).int(1).int(allRights)
-  if (access === 'creator') to.text('auth').text('')
-  else to.text('world').text('anyone')
+  to.text(change.create).text(change.value).int(access.length)
+  for (const { permissions, scheme, id } of access) to.int(permissions).text(scheme).text(id)
   return to.int(flags[change.kind ?? 'persistent'])
 }
 
@@ -135,7 +157,7 @@ export function allChangedOf(
   zxid: bigint,
 ): Changed[] {
   const done: Changed[] = []
-  let refusal: number | undefined
+  let refusal: Error | undefined
   for (const change of changes) {
     const type = from.int()
     from.bool()
@@ -150,8 +172,8 @@ export function allChangedOf(
       continue
     }
     const code = from.int()
-    if (code !== 0 && code !== fellWithOther) refusal ??= code
+    if (code !== 0 && code !== fellWithOther) refusal ??= refusalOf(code, pathOf(change))
   }
-  if (refusal !== undefined) throw refusalOf(refusal)
+  if (refusal !== undefined) throw refusal
   return done
 }

@@ -11,7 +11,7 @@ import {
   ClosedError,
   ConfigurationError,
   isHoldfastError,
-  OutcomeUnknownError,
+  LimitExceededError,
   outcomeOf,
   UnavailableError,
 } from '../../../errors.ts'
@@ -24,9 +24,17 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { loadTls } from '../../../runtime/tls/credentials.ts'
 import { type ProcessHold, processHold } from '../../shared/connection/process-hold.ts'
 import type { Credentials } from '../../shared/credentials.ts'
+import type { Ensemble } from './addresses.ts'
 import { type Connection, openConnection, type Server } from './connection.ts'
 import { JuteReader, JuteWriter } from './jute.ts'
-import { refusalOf, SessionOverError, sessionExpired, sessionMoved } from './refusals.ts'
+import {
+  refusalOf,
+  refusesSession,
+  SessionOverError,
+  sessionExpired,
+  sessionMoved,
+  unanswered,
+} from './refusals.ts'
 import { requestTypes } from './requests.ts'
 import { type Watches, watchTable } from './watches.ts'
 
@@ -35,6 +43,8 @@ export const sureShare = 0.75
 
 export interface ZookeeperQuestion<Answer> {
   readonly type: number
+  /** For errors. */
+  readonly path?: string | undefined
   /** Asking twice does no harm. */
   readonly repeatable?: boolean
   write(to: JuteWriter): void
@@ -48,12 +58,13 @@ interface Pending extends ZookeeperQuestion<unknown> {
   readonly untilMs: number
   xid: number
   sentMs: number
+  sends: number
+  sizeBytes: number
   resolve(answer: never): void
   reject(error: Error): void
 }
 
-export interface SessionSettings {
-  readonly servers: readonly Server[]
+export interface SessionSettings extends Ensemble {
   readonly sessionMs: number
   readonly orLess: boolean
   readonly credentials: Credentials
@@ -65,6 +76,8 @@ export interface SessionSettings {
 
 /** How long a call, or the opening of a session, waits for a server. */
 const connectWithinMs = 4_000
+/** A read that ends every connection must not be repeated for ever. */
+const sendsMax = 5
 const retry = { baseMs: 50, capMs: 500, jitter: 'equal' } as const
 const [pingXid, loginXid, watchesXid, eventXid] = [-2, -4, -8, -1]
 
@@ -126,7 +139,8 @@ export class ZookeeperSession {
       const { signal } = this.over
       if (signal.aborted) return reject(overError(signal.reason))
       const untilMs = this.nowMs() + connectWithinMs
-      const pending: Pending = { ...question, untilMs, xid: 0, sentMs: 0, resolve, reject }
+      const unsent = { untilMs, xid: 0, sentMs: 0, sends: 0, sizeBytes: 0 }
+      const pending: Pending = { ...question, ...unsent, resolve, reject }
       if (this.isGreeted) this.send(pending)
       else this.waiting.push(pending)
     })
@@ -155,6 +169,7 @@ export class ZookeeperSession {
   private end(reason: Error): void {
     if (this.over.signal.aborted) return
     this.timer?.cancel()
+    if (reason instanceof UnavailableError) this.settings.outage.failed(reason)
     this.over.abort(reason)
     this.connection?.end()
     this.disconnected()
@@ -175,7 +190,7 @@ export class ZookeeperSession {
           outage.failed(new UnavailableError('the connection was lost'))
       } catch (error) {
         if (outcomeOf(error) === 'invalid') this.end(error as Error)
-        else outage.failed(error)
+        else if (!this.over.signal.aborted) outage.failed(error)
         failures += 1
         this.lastFailure = `: ${errorMessage(error)}`
       }
@@ -191,8 +206,8 @@ export class ZookeeperSession {
     const { credentials, sessionMs, isBackground } = this.settings
     const timeoutMs = this.silentMsMax()
     const tls = credentials.tls && (await loadTls(credentials.tls, 'server'))
-    let closed = (): void => {}
-    const isClosed = new Promise<void>((resolve) => {
+    let closed = (_: Error | undefined): void => {}
+    const isClosed = new Promise<Error | undefined>((resolve) => {
       closed = resolve
     })
     const message = (bytes: Buffer): void => this.receive(bytes)
@@ -208,11 +223,16 @@ export class ZookeeperSession {
     const greeting = new JuteWriter().int(0).long(this.lastZxid).int(sessionMs).long(this.id)
     connection.send(greeting.bytes(this.password).bool(false).frame())
     const timer = timers.schedule(timeoutMs, () => this.isGreeted || connection.end())
-    await isClosed
+    const cause = await isClosed
     timer.cancel()
     const wasGreeted = this.isGreeted
+    // The response that was too long belongs to the oldest request.
+    const isTooLong = cause instanceof LimitExceededError && this.inFlight[0]?.repeatable
+    if (isTooLong) this.inFlight.shift()?.reject(cause)
     this.disconnected()
-    if (!wasGreeted) throw new UnavailableError(`ZooKeeper at ${server.host} did not answer`)
+    if (wasGreeted) return
+    const hint = 'check its quorum, its maxClientCnxns, and whether this port needs tls'
+    throw new UnavailableError(`ZooKeeper at ${server.host} did not answer; ${hint}`, { cause })
   }
 
   private greeted(from: JuteReader): void {
@@ -252,8 +272,11 @@ export class ZookeeperSession {
     this.lastSentMs = pending.sentMs
     const message = new JuteWriter().int(pending.xid).int(pending.type)
     pending.write(message)
+    const frame = message.frame()
+    pending.sends += 1
+    pending.sizeBytes = frame.length - 4
     this.inFlight.push(pending)
-    this.connection?.send(message.frame())
+    this.connection?.send(frame)
   }
 
   private receive(bytes: Buffer): void {
@@ -271,12 +294,13 @@ export class ZookeeperSession {
         this.watches.notify(from)
         return
       }
-      if (xid === pingXid) {
+      if (refusesSession(error) || (xid === loginXid && error !== 0)) {
+        for (const { reject } of this.inFlight.splice(0)) reject(refusalOf(error))
+        this.end(refusalOf(error))
+      } else if (xid === pingXid) {
         this.heardMs = Math.max(this.heardMs, this.pingMs ?? 0)
         this.pingMs = undefined
-      } else if (xid === loginXid) {
-        if (error !== 0) this.end(refusalOf(error))
-      } else if (xid !== watchesXid) {
+      } else if (xid !== watchesXid && xid !== loginXid) {
         this.answer(xid, error, from, zxid)
       }
     } catch {
@@ -296,7 +320,7 @@ export class ZookeeperSession {
     if (error === sessionExpired) this.end(refusalOf(error))
     if (error === sessionMoved) this.connection?.end()
     if (error !== 0) {
-      pending.reject(refusalOf(error))
+      pending.reject(refusalOf(error, pending.path))
       return
     }
     try {
@@ -313,9 +337,10 @@ export class ZookeeperSession {
     this.isGreeted = false
     this.pingMs = undefined
     const lost = this.inFlight.splice(0)
-    this.waiting.unshift(...lost.filter(({ repeatable }) => repeatable))
-    for (const { repeatable, reject } of lost) {
-      if (!repeatable) reject(new OutcomeUnknownError('ZooKeeper did not answer'))
+    const isRepeated = ({ repeatable, sends }: Pending) => repeatable === true && sends < sendsMax
+    this.waiting = [...lost.filter(isRepeated), ...this.waiting]
+    for (const one of lost) {
+      if (!isRepeated(one)) one.reject(unanswered(one.repeatable === true, one.sizeBytes))
     }
     for (const tell of [...this.interrupted]) tell()
   }

@@ -1,0 +1,111 @@
+/**
+ * Writes of a session below its chroot, and the access lists of the nodes that they create.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import { NodeRefusedError, unless } from './refusals.ts'
+import {
+  type Access,
+  accessOf,
+  allChangedOf,
+  type Change,
+  type Changed,
+  changedOf,
+  pathOf,
+  permissions,
+  requestTypes,
+  typeOf,
+  writeAll,
+  writeChange,
+} from './requests.ts'
+import type { ZookeeperSession } from './session.ts'
+
+export interface Changes {
+  change(change: Change): Promise<Changed>
+  changeAll(changes: readonly Change[]): Promise<readonly Changed[]>
+}
+
+const anybody: Access = [{ permissions: permissions.all, scheme: 'world', id: 'anyone' }]
+const creator: Access = [{ permissions: permissions.all, scheme: 'auth', id: '' }]
+
+export const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'))
+export const belowChroot = (chroot: string, path: string): string =>
+  chroot !== '' && path === '/' ? chroot : chroot + path
+
+export function sessionChanges(
+  session: Pick<ZookeeperSession, 'ask'>,
+  chroot: string,
+  isLoggedIn: boolean,
+): Changes {
+  const access = isLoggedIn ? creator : anybody
+
+  function absolute(change: Change): Change {
+    const path = belowChroot(chroot, pathOf(change))
+    if ('create' in change) return { ...change, create: chroot + change.create }
+    return 'set' in change ? { ...change, set: path } : { ...change, delete: path }
+  }
+  const relative = ({ path, stat }: Changed): Changed => ({
+    path: path.slice(chroot.length) || '/',
+    stat,
+  })
+
+  /** The creator gets all rights. Those who may create in the parent may create in the new node, and nothing else is opened. */
+  async function sharedAccess(path: string): Promise<Access> {
+    const parent = parentOf(path) || '/'
+    const question = { type: requestTypes.getAccess, path: parent, repeatable: true }
+    const inherited = await session
+      .ask({ ...question, write: (to) => void to.text(parent), read: accessOf })
+      .catch((error: unknown) => {
+        if (error instanceof ConfigurationError) return [] // the parent is not readable
+        throw error
+      })
+    const { create, read } = permissions
+    // Servers show a digest as `user:x` to all but administrators.
+    const creators = inherited.filter((one) => one.permissions & create && !one.id.endsWith(':x'))
+    const kept = creators.map((one) => ({ ...one, permissions: one.permissions & (create | read) }))
+    return [...creator, ...kept]
+  }
+
+  function send(change: Change, granted: Access): Promise<Changed> {
+    return session.ask({
+      type: typeOf(change),
+      path: pathOf(change),
+      write: (to) => void writeChange(to, change, granted),
+      read: (from) => relative(changedOf(from, change)),
+    })
+  }
+
+  function write(change: Change): Promise<Changed> {
+    if (!(isLoggedIn && 'create' in change && change.shared)) return send(change, access)
+    return sharedAccess(change.create).then((granted) => send(change, granted))
+  }
+
+  /** For a node whose parent is the chroot or above it: creates that parent if it is missing. */
+  async function writeWithParent(change: Change): Promise<Changed> {
+    const parent = parentOf(pathOf(change))
+    try {
+      return await write(change)
+    } catch (error) {
+      if (!(error instanceof NodeRefusedError && error.reason === 'no-node') || !parent) throw error
+    }
+    const creation = { create: parent, value: '', shared: true }
+    await writeWithParent(creation).catch(unless('node-exists', undefined))
+    return write(change)
+  }
+
+  return {
+    change(given) {
+      const change = absolute(given)
+      const isAtTop = 'create' in change && parentOf(change.create) === chroot
+      return isAtTop ? writeWithParent(change) : write(change)
+    },
+    changeAll(given) {
+      const changes = given.map(absolute)
+      return session.ask({
+        type: requestTypes.multi,
+        path: changes[0] && pathOf(changes[0]),
+        write: (to) => void writeAll(to, changes, access),
+        read: (from, zxid) => allChangedOf(from, changes, zxid).map(relative),
+      })
+    },
+  }
+}

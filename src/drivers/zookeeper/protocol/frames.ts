@@ -1,0 +1,42 @@
+/**
+ * Splits the bytes from a ZooKeeper server into messages, each of which follows its length.
+ */
+import { LimitExceededError, UnavailableError } from '../../../errors.ts'
+
+/** Servers do not limit their responses. This holds the names of some million children. */
+export const messageBytesMax = 67_108_864
+
+/** @returns takes the next bytes. After `broken` it ignores them. */
+export function frameSplitter(
+  message: (bytes: Buffer) => void,
+  broken: (error: Error) => void,
+): (bytes: Buffer) => void {
+  let chunks: Buffer[] = []
+  let length = 0
+  let needed = 4
+  let isBroken = false
+  return (bytes) => {
+    if (isBroken) return
+    chunks.push(bytes)
+    length += bytes.length
+    if (length < needed) return
+    let rest = chunks.length === 1 ? bytes : Buffer.concat(chunks)
+    for (needed = 4; rest.length >= 4; needed = 4) {
+      const declared = rest.readInt32BE()
+      isBroken = declared < 0 || declared > messageBytesMax
+      if (isBroken) return broken(lengthError(declared))
+      needed += declared
+      if (rest.length < needed) break
+      message(rest.subarray(4, needed))
+      rest = rest.subarray(needed)
+    }
+    chunks = [rest]
+    length = rest.length
+  }
+}
+
+function lengthError(declared: number): Error {
+  const words = `ZooKeeper announced a response of ${declared} bytes`
+  if (declared < 0) return new UnavailableError(words)
+  return new LimitExceededError(`${words}; expected at most ${messageBytesMax}`)
+}
