@@ -80,16 +80,20 @@ describe.each(Object.entries(drivers))('%s', (name, [make, scheme, path]) => {
     ['no scheme', 'app:hunter@127.0.0.1:1'],
   ])('refuses %s', (_, given) => void errorOf(() => make(given)))
 
-  if (name === 'memcached') return
   it('does not show the password when it is printed', () => {
     expect(shown(make(url('hunter@tail')))).not.toMatch(/hunter|\btail/)
   })
 })
 
-it.each([etcd, zookeeper, kafka])('%o shows no password of a list or of credentials', (make) => {
-  errorOf(() => make(['app:hunter@127.0.0.1:1']))
-  expect(errorOf(() => make('127.0.0.1:1', { user: 'app', password: 4711 }))).not.toContain('4711')
-})
+it.each([etcd, zookeeper, kafka, memcached])(
+  '%o shows no password of a list or of credentials',
+  (make) => {
+    errorOf(() => make(['app:hunter@127.0.0.1:1']))
+    expect(errorOf(() => make('127.0.0.1:1', { user: 'app', password: 4711 }))).not.toContain(
+      '4711',
+    )
+  },
+)
 
 describe('a URL', () => {
   const rules = { driver: 'x()', schemes: ['x'], example: 'x://host', hostsMax: 3 }

@@ -50,7 +50,7 @@ import { ofTopics } from './public-topics.ts'
 import { ofWindows } from './public-windows.ts'
 import { ofWorkloads } from './public-workloads.ts'
 
-const absent = { good: undefined, legal: [], either: ['undefined'] }
+export const absent = { good: undefined, legal: [], either: ['undefined'] }
 
 /** One place among the arguments of a call, or one field of its options. */
 export interface Place {

@@ -23,7 +23,18 @@ import {
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncTransaction } from '../../src/ports/transaction.ts'
 import { compareAndSet, ormDatabase, participant } from '../../src/transactions/index.ts'
-import { any, letters, type Made, name, only, optional, options, row, text } from './public-api.ts'
+import {
+  absent,
+  any,
+  letters,
+  type Made,
+  name,
+  only,
+  optional,
+  options,
+  row,
+  text,
+} from './public-api.ts'
 import { ofEventSourcing } from './public-event-sourcing.ts'
 
 export interface Connection extends SyncTransaction {
@@ -122,7 +133,10 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
       options({ replicas: optional(only(3)) }),
     ]),
     rabbitmq: row(rabbitmq, () => [only('amqp://localhost')]),
-    memcached: row(memcached, () => [only('cache-1:11211')]),
+    memcached: row(memcached, () => [
+      only('cache-1:11211'),
+      options({ tls: absent, user: absent, password: absent }),
+    ]),
     postgres: row(postgres, () => [only(pool), options({ locks: optional(only('advisory')) })]),
     redlock: row(redlock, () => [
       only(masters),

@@ -23,7 +23,9 @@ import {
 import { type Changes, changesMax } from '../shared/cache/change-log.ts'
 import type { Outages } from '../shared/connection/outages.ts'
 import { scopeOf } from '../shared/names.ts'
-import { flagOf, type MemcachedConnection, type Reply } from './client.ts'
+import type { Reply } from './client.ts'
+import { flagOf } from './replies.ts'
+import type { MemcachedServers } from './servers.ts'
 
 const capabilities: CacheCapabilities = {
   valueMaxBytes,
@@ -33,7 +35,7 @@ const capabilities: CacheCapabilities = {
 }
 
 export function memcachedCache(
-  { ask }: Pick<MemcachedConnection, 'ask'>,
+  { ask, serverOf }: Pick<MemcachedServers, 'ask' | 'serverOf'>,
   {
     runtime,
     namespace,
@@ -101,7 +103,7 @@ export function memcachedCache(
       if (added?.code !== 'HD' || found?.code !== 'VA') return answer
       if (!(Number(flagOf(added, 'c')) > 0)) {
         throw new ConfigurationError(
-          'this memcached gives no compare-and-set ids; expected one that runs without -C',
+          'this memcached gives no compare-and-set ids; expected version 1.6.13 or newer, without -C',
         )
       }
       const right = {
@@ -125,7 +127,25 @@ export function memcachedCache(
       change(space, [key], (item) => stored(item, value, retainMs)),
     drop: (space, keys) => change(space, keys, (item) => `md ${item}`),
   }
-  return cacheStore(engine, runtime.timers, outages)
+  const open = (): CacheStore => cacheStore(engine, runtime.timers, outages)
+  return serverOf ? withReadsByServer(open, (key) => serverOf(itemOf(key))) : open()
+}
+
+/** A store batches its reads, and a batch fails as a whole. So each server has a store of its own for them. */
+function withReadsByServer(
+  open: () => CacheStore,
+  serverOf: (key: CacheKey) => string,
+): CacheStore {
+  const readers = new Map<string, CacheStore>()
+  return {
+    ...open(),
+    async read(space, key, claim) {
+      const server = serverOf({ space, key })
+      const reader = readers.get(server) ?? open()
+      readers.set(server, reader)
+      return reader.read(space, key, claim)
+    },
+  }
 }
 
 const secondsOf = (durationMs: number): number => Math.ceil(durationMs / 1_000)

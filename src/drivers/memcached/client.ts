@@ -1,6 +1,6 @@
 /**
- * memcached client for the meta commands (memcached 1.6 and later), which can delete an item only if it is still the one
- * that was read. One connection, on which answers come in the order of the questions.
+ * memcached client for the meta commands, which can delete an item only if it is still the one that was read. It connects
+ * to one server and logs in, and does so again when the connection has ended.
  *
  * Ours, because no client on npm can serve a lock: `memjs` has no compare-and-set, `memcache` drops the ids that it needs,
  * and `memcached` runs the program `ping` when a server is away, which ends the process where there is none.
@@ -9,29 +9,24 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ClosedError,
-  type HoldfastError,
-  InvalidArgumentError,
+  ConfigurationError,
   isHoldfastError,
   OutcomeUnknownError,
   UnavailableError,
 } from '../../errors.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { answerWithin } from '../shared/answer-within.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
-import { addressesOf, connectionUrl, noClientError } from '../shared/connection/url.ts'
-import { shownServer } from '../shared/credentials.ts'
+import type { Credentials } from '../shared/credentials.ts'
+import { failureOf, type ParsedReply, shownReply } from './replies.ts'
+import { openSession, type Session } from './session.ts'
+import { tlsStream } from './tls-stream.ts'
 
-export interface Reply {
-  /** `HD`: done. `VA`: a value. `EN`, `NF`: no such item. `NS`: not stored. `EX`: it has changed. */
-  readonly code: string
-  /** Such as `c17`, the id for compare-and-set, and `t30`, the seconds that are left. */
-  readonly flags: readonly string[]
-  readonly value: string
+export interface Reply extends ParsedReply {
   /**
-   * Which connection it came on. A restarted server counts its compare-and-set ids from 1 again, so that an old id can be
-   * that of somebody else's item: an id holds for one connection.
+   * Which connection it came on. A restarted server counts its compare-and-set ids from 1 again, so an old id can be that
+   * of another item: an id holds for one connection.
    */
   readonly session: number
 }
@@ -41,35 +36,47 @@ export interface MemcachedConnection {
    * Sends commands of ASCII together, and gives a reply for each.
    * @param session sends nothing, and gives no reply, if that connection has ended.
    * @throws {UnavailableError} nothing was sent. @throws {OutcomeUnknownError} no answer came.
+   * @throws {LimitExceededError} the item is too large, or the memory is full.
    */
   ask(commands: readonly string[], session?: number): Promise<readonly Reply[]>
   close(): void
 }
 
-interface Question {
-  readonly replies: Reply[]
-  readonly count: number
-  resolve(replies: readonly Reply[]): void
-  reject(error: HoldfastError): void
-}
-
 const connectWithinMs = 2_000
 const answerWithinMs = 5_000
-const questionsMax = 10_000
 
 export function memcachedConnection(
   address: string,
   { network, timers }: Pick<Runtime, 'network' | 'timers'>,
+  credentials: Credentials = {},
 ): MemcachedConnection {
   const hold = processHold(timers)
   const connected = openOnce(connect)
   let closed = false
   let sessions = 0
 
-  async function connect(): Promise<Session> {
-    const stream = await network.connect(address, { timeoutMs: connectWithinMs, background: true })
+  function inTime<Answer>(session: Session, asked: Promise<Answer>): Promise<Answer> {
+    const giveUp = (): void => session.end('the server stopped responding')
+    return answerWithin(timers, answerWithinMs, hold.during(asked), giveUp)
+  }
+
+  async function connect(): Promise<Session & { readonly number: number }> {
+    const { tls } = credentials
+    const stream = await (tls === undefined
+      ? network.connect(address, { timeoutMs: connectWithinMs, background: true })
+      : tlsStream(timers, address, tls, connectWithinMs))
+    const session = openSession(stream, () => connected.forget())
+    try {
+      await inTime(session, greet(session, address, credentials))
+    } catch (cause) {
+      session.end('the greeting failed')
+      if (cause instanceof ConfigurationError) throw cause
+      const words = `memcached at ${address} did not accept the connection (${errorMessage(cause)})`
+      const hint = 'check whether it needs tls or a client certificate; SASL (-S) is not supported'
+      throw new UnavailableError(`${words}; ${hint}`, { cause })
+    }
     sessions += 1
-    return openSession(stream, sessions, () => connected.forget())
+    return { ...session, number: sessions }
   }
 
   return {
@@ -77,13 +84,19 @@ export function memcachedConnection(
       if (closed) throw new ClosedError('the connection to memcached was closed')
       const current = await connected()
       if (session !== undefined && session !== current.number) return []
-      const giveUp = (): void => current.end('the server stopped responding')
-      const asked = current.ask(commands)
-      return answerWithin(timers, answerWithinMs, hold.during(asked), giveUp).catch((cause) => {
+      const replies = await inTime(current, current.ask(commands)).catch((cause: unknown) => {
         throw isHoldfastError(cause)
           ? cause
           : new OutcomeUnknownError('memcached did not answer', { cause })
       })
+      const failure = failureOf(address, commands, replies)
+      if (failure !== undefined) throw failure
+      return replies.map(({ code, flags, value }) => ({
+        code,
+        flags,
+        value,
+        session: current.number,
+      }))
     },
     close() {
       closed = true
@@ -92,104 +105,23 @@ export function memcachedConnection(
   }
 }
 
-interface Session {
-  readonly number: number
-  ask(commands: readonly string[]): Promise<readonly Reply[]>
-  end(why: string): void
-}
-
-function openSession(stream: ByteStream, number: number, over: () => void): Session {
-  const questions: Question[] = []
-  const [encoder, decoder] = [new TextEncoder(), new TextDecoder('latin1')]
-  let received = ''
-  let isOver = false
-
-  function end(why: string): void {
-    if (isOver) return
-    isOver = true
-    over()
-    stream.destroy()
-    const error = new OutcomeUnknownError(`the connection to memcached ended: ${why}`)
-    for (const question of questions.splice(0)) question.reject(error)
-  }
-  function answer(reply: Reply): void {
-    const [question] = questions
-    if (!question) {
-      end('the server sent an unexpected response')
-      return
+/** A login has the form of a `set`, which a server without logins would store. So it is sent only on demand. */
+async function greet(session: Session, address: string, credentials: Credentials): Promise<void> {
+  const ask = async (command: string) => (await session.ask([command], true))[0] as ParsedReply
+  const server = `memcached at ${address}`
+  let reply = await ask('mn')
+  if (reply.code === 'CLIENT_ERROR') {
+    const { user, password } = credentials
+    if (user === undefined) {
+      throw new ConfigurationError(`${server} needs a user and a password: ${shownReply(reply)}`)
     }
-    question.replies.push(reply)
-    if (question.replies.length < question.count) return
-    questions.shift()
-    question.resolve(question.replies)
+    const login = `${user} ${password}`
+    const { code } = await ask(`set login 0 -1 ${Buffer.byteLength(login)}\r\n${login}`)
+    if (code !== 'STORED')
+      throw new ConfigurationError(`${server} refused the user or the password`)
+    reply = await ask('mn')
   }
-  stream.receive({
-    data(bytes) {
-      received += decoder.decode(bytes)
-      for (let found = nextReply(received); found; found = nextReply(received)) {
-        received = received.slice(found.length)
-        if (/ERROR$/.test(found.reply.code)) {
-          end(`${found.reply.code} ${found.reply.flags.join(' ')}`)
-          return
-        }
-        answer({ ...found.reply, session: number })
-      }
-    },
-    ended: () => end('the server closed it'),
-    failed: (error) => end(errorMessage(error)),
-  })
-
-  return {
-    number,
-    end,
-    ask: (commands) =>
-      new Promise((resolve, reject) => {
-        if (isOver) {
-          reject(new UnavailableError('the connection to memcached has just ended'))
-        } else if (questions.length >= questionsMax) {
-          reject(new UnavailableError(`${questionsMax} requests are already waiting for memcached`))
-        } else {
-          questions.push({ replies: [], count: commands.length, resolve, reject })
-          stream.write(encoder.encode(commands.map((command) => `${command}\r\n`).join('')))
-        }
-      }),
-  }
-}
-
-/** What follows the letter: `17` of `c17`. */
-export function flagOf({ flags }: Reply, letter: string): string {
-  return flags.find((one) => one.startsWith(letter))?.slice(1) ?? ''
-}
-
-/** @returns nothing while a part of it is still on its way. */
-function nextReply(
-  received: string,
-): { readonly reply: Omit<Reply, 'session'>; readonly length: number } | undefined {
-  const lineEnd = received.indexOf('\r\n')
-  if (lineEnd < 0) return undefined
-  const [code = '', ...flags] = received.slice(0, lineEnd).split(' ')
-  const start = lineEnd + 2
-  if (code !== 'VA') return { reply: { code, flags, value: '' }, length: start }
-  const end = start + Number(flags.shift())
-  if (received.length < end + 2) return undefined
-  return { reply: { code, flags, value: received.slice(start, end) }, length: end + 2 }
-}
-
-/** @returns `host:port`. @throws {InvalidArgumentError} */
-export function addressOf(given: string): string {
-  const example = 'host:port, such as "cache-1:11211", or memcached://cache-1:11211'
-  if (typeof given !== 'string') throw noClientError('address of memcached()', given, example)
-  const text = given.trim()
-  if (/^[^\s/@]{1,255}:\d{1,5}$/.test(text)) return text
-  if (!text.includes('://')) {
-    throw new InvalidArgumentError(
-      `address of memcached() is ${shownServer(given)}; expected ${example}`,
-    )
-  }
-  const rules = { schemes: ['memcached', 'memcache'], path: /^\/?$/, parameters: [] }
-  const url = connectionUrl(text, { driver: 'memcached()', example, ...rules })
-  if (url.user === undefined && url.password === undefined) return addressesOf(url, 11211).join()
-  throw new InvalidArgumentError(
-    'the URL of memcached() has a login; expected none: this driver does not support SASL',
-  )
+  if (reply.code === 'MN') return
+  if (shownReply(reply) !== 'ERROR') throw new UnavailableError(shownReply(reply))
+  throw new ConfigurationError(`${server} has no meta commands; expected memcached 1.6.13 or newer`)
 }

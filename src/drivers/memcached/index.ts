@@ -1,1 +1,2 @@
+export type { Credentials, Tls } from '../shared/credentials.ts'
 export { memcached } from './driver.ts'

@@ -22,7 +22,8 @@ import {
 } from '../shared/lease-arguments.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
-import { flagOf, type MemcachedConnection, type Reply } from './client.ts'
+import type { MemcachedConnection, Reply } from './client.ts'
+import { flagOf } from './replies.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'none',

@@ -1,0 +1,86 @@
+/**
+ * Several memcached servers as one connection. Each item belongs to one server, by rendezvous hashing, and does not move
+ * when that server fails: it would return with an old value, or as a second copy of a lock.
+ */
+import { createHash } from 'node:crypto'
+import { errorMessage } from '../../errors/describe-error.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { Credentials } from '../shared/credentials.ts'
+import { type MemcachedConnection, memcachedConnection, type Reply } from './client.ts'
+import { changesItem } from './replies.ts'
+
+export interface MemcachedServers extends MemcachedConnection {
+  /** Absent if there is only one. */
+  readonly serverOf?: (item: string) => string
+}
+
+/** MurmurHash3's finalizer. */
+function mixed(word: number): number {
+  const once = Math.imul(word ^ (word >>> 16), 0x85ebca6b)
+  const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35)
+  return (twice ^ (twice >>> 16)) >>> 0
+}
+
+/** A stored format: all processes must agree. Only the digest in `holdfast:KIND:DIGEST:SUFFIX` counts. */
+export function placement(addresses: readonly string[]): (item: string) => string {
+  const servers = addresses.toSorted().map((address) => {
+    return { address, seed: createHash('sha256').update(address).digest().readInt32BE() }
+  })
+  return (item) => {
+    const digest = Buffer.from(item.split(':', 3)[2] ?? '', 'base64url').readInt32BE()
+    const scores = servers.map(({ seed }) => mixed(digest ^ seed))
+    return servers[scores.indexOf(Math.max(...scores))]?.address ?? ''
+  }
+}
+
+export function memcachedServers(
+  addresses: readonly string[],
+  runtime: Pick<Runtime, 'network' | 'timers'>,
+  credentials: Credentials = {},
+): MemcachedServers {
+  const connections = new Map(
+    addresses.map((address) => [address, memcachedConnection(address, runtime, credentials)]),
+  )
+  const [only] = connections.values()
+  if (only !== undefined && connections.size === 1) return only
+  const serverOf = placement([...connections.keys()])
+
+  return {
+    serverOf,
+    async ask(commands, session) {
+      const owners = commands.map((command) => serverOf(command.split(' ', 2)[1] ?? ''))
+      const commandsOf = (server: string) => commands.filter((_, at) => owners[at] === server)
+      const send = (server: string) =>
+        (connections.get(server) as MemcachedConnection).ask(commandsOf(server), session)
+      const last = owners.at(-1) ?? ''
+      const others = [...new Set(owners)].filter((server) => server !== last)
+      if (others.length === 0) return send(last)
+      // The last command counts a change, which readers must not see before the change itself.
+      const results = await Promise.allSettled(others.map(send))
+      results.push(...(await Promise.allSettled([send(last)])))
+      const asked = [...others, last]
+      const replies = repliesOf(results, asked.map(commandsOf))
+      return owners.map((server) => replies[asked.indexOf(server)]?.shift() as Reply)
+    },
+    close() {
+      for (const connection of connections.values()) connection.close()
+    },
+  }
+}
+
+/** @throws the first failure, with an unknown outcome if another server may have changed an item. */
+function repliesOf(
+  results: readonly PromiseSettledResult<readonly Reply[]>[],
+  commands: readonly (readonly string[])[],
+): Reply[][] {
+  const failed = results.find((result) => result.status === 'rejected')
+  if (failed === undefined) return results.map((one) => ('value' in one ? [...one.value] : []))
+  const isPartial = results.some((result, at) => {
+    const mayBeApplied = result.status === 'fulfilled' || outcomeOf(result.reason) === 'unknown'
+    return result !== failed && mayBeApplied && commands[at]?.some(changesItem)
+  })
+  if (!isPartial) throw failed.reason
+  const words = `only some memcached servers have the change: ${errorMessage(failed.reason)}`
+  throw new OutcomeUnknownError(words, { cause: failed.reason })
+}
