@@ -9,9 +9,11 @@ import { freePorts } from './ports.ts'
 import { dataFolder } from './workspace.ts'
 
 /**
- * Starts a NATS server with JetStream for tests.
+ * Starts a NATS server with JetStream for tests. The environment variable `HOLDFAST_NATS_SERVER` names the program of
+ * another version.
  *
- * @param settings as in the server's configuration file: `{ authorization: { user, password } }`.
+ * @param settings as in the server's configuration file: `{ authorization: { user, password } }`, or
+ * `{ jetstream: false }`.
  */
 export async function natsServer(settings: object = {}): Promise<EngineServer> {
   return runningServer('nats') ?? startMember(settings)
@@ -36,10 +38,11 @@ async function startMember(settings: object): Promise<EngineServer> {
     url: `nats://127.0.0.1:${port}`,
     port,
     folder,
-    file: enginePath('nats'),
+    file: process.env.HOLDFAST_NATS_SERVER || enginePath('nats'),
     args: [
       ...['-a', '127.0.0.1', '-p', String(port), '-m', String(monitorPort)],
-      ...['-js', '-sd', folder, '-c', file],
+      ...(Reflect.get(settings, 'jetstream') === false ? [] : ['-js', '-sd', folder]),
+      ...['-c', file],
     ],
     async answers() {
       const url = `http://127.0.0.1:${monitorPort}/healthz`
