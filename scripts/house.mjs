@@ -249,7 +249,7 @@ export const packagesOf = {
   'src/compat/restored/seal/': /^@noble\/hashes\//,
   'src/compat/data/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
-  'src/drivers/nats/': /^@nats-io\/jetstream\b/, // src/drivers/nats/README.md
+  'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
   'src/runtime/dns/': /^dns-packet$/,
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
   'src/runtime/reading/': /^fzstd$/, // Node 20 has no zstd

@@ -130,7 +130,12 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
     ormDatabase: row(ormDatabase, () => [only(undefined)]),
     nats: row(nats, () => [
       only({ request() {}, status() {} }),
-      options({ replicas: optional(only(3)) }),
+      options({
+        replicas: optional(only(3)),
+        streamSizeBytesMax: optional(only(1_000_000)),
+        domain: optional(only('hub')),
+        format: optional(only('plain')),
+      }),
     ]),
     rabbitmq: row(rabbitmq, () => [only('amqp://localhost')]),
     memcached: row(memcached, () => [

@@ -1,9 +1,14 @@
 /**
- * Message codec: `holdfast1 `, one line of JSON, then the body as it is. Headers of NATS cannot hold a line break, and
- * only the client's package can make them. A message of another program is all body.
+ * The two wire formats. Both are read everywhere.
+ *
+ * - Envelope: `holdfast1 `, one line of JSON, then the body as text. It is the only one that 0.2 reads.
+ * - Plain: the body's bytes, with headers of NATS and the id in `Nats-Msg-Id`, as other programs write and read.
+ *   `Holdfast-Envelope` holds as JSON what headers cannot, and the state of a retry or a dead letter.
  */
+import { bytesOfText, textOfBytes } from '../../ports/data/byte-text.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
-import type { StreamMessage } from './streams.ts'
+import { fitsHeader, type HeaderPairs, isServerHeader, subjectHeader } from './headers.ts'
+import type { StreamMessage, WireMessage } from './streams.ts'
 
 export interface Envelope {
   readonly message: LogEntry
@@ -12,36 +17,124 @@ export interface Envelope {
   /** Attempts before this copy was made. */
   readonly attempts: number
   /** Of a delayed copy, counted from when it was stored. */
-  readonly delayMs?: number
+  readonly delayMs?: number | undefined
   /** Of a dead letter. */
-  readonly reason?: string
+  readonly reason?: string | undefined
+  /** The headers as they arrived. `message` has those of one name joined. */
+  readonly pairs?: HeaderPairs | undefined
 }
+
+type Head = Partial<Omit<Envelope, 'message' | 'pairs'> & Omit<LogEntry, 'body'>>
 
 const mark = 'holdfast1 '
+const markBytes = new TextEncoder().encode(mark)
+const idHeader = 'Nats-Msg-Id'
+const keyHeader = 'Holdfast-Key'
+const headHeader = 'Holdfast-Envelope'
 const decoder = new TextDecoder()
 
-export function encodeEnvelope({ message, ...rest }: Envelope): string {
+export function encodeEnvelope(envelope: Envelope): WireMessage {
+  const { message, publishedAtMs, attempts, delayMs, reason } = envelope
   const { id, key, headers, body } = message
-  return `${mark}${JSON.stringify({ id, key, headers, ...rest })}\n${body}`
+  const head = { id, key, headers, publishedAtMs, attempts, delayMs, reason }
+  return { data: `${mark}${JSON.stringify(head)}\n${body}` }
 }
 
-export function decodeEnvelope({ data, sequence, storedAtMs }: StreamMessage): Envelope {
-  const text = decoder.decode(data)
-  const end = text.startsWith(mark) ? text.indexOf('\n') : -1
-  const head = end < 0 ? undefined : headOf(text.slice(mark.length, end))
-  if (head === undefined) {
-    const message = { id: `nats-${storedAtMs}-${sequence}`, body: text }
-    return { message, publishedAtMs: storedAtMs, attempts: 0 }
+/** @param isDeduplicated `false`: the stream must store it even if it has seen the id. */
+export function encodePlain(envelope: Envelope, isDeduplicated = true): WireMessage {
+  const { message, pairs, publishedAtMs, attempts, delayMs, reason } = envelope
+  const { id, key, body } = message
+  const headers: [string, string][] = []
+  const unfit: [string, string][] = []
+  for (const [name, value] of Object.entries(message.headers ?? {})) {
+    const isOwn = isServerHeader(name) || name === keyHeader || name === headHeader
+    if (isOwn || !fitsHeader(name, value)) unfit.push([name, value])
+    else {
+      const arrived = pairs?.filter(([other]) => other === name) ?? []
+      for (const [, one] of arrived.length > 1 ? arrived : [[name, value] as const])
+        headers.push([name, one])
+    }
   }
-  const { id, key, headers, ...rest } = head
-  const body = text.slice(end + 1)
-  return { ...rest, message: { id, ...(key && { key }), body, ...(headers && { headers }) } }
+  const hasId = isDeduplicated && fitsHeader(idHeader, id)
+  const hasKey = key !== undefined && fitsHeader(keyHeader, key)
+  if (hasId) headers.push([idHeader, id])
+  if (hasKey) headers.push([keyHeader, key])
+  const head = JSON.stringify({
+    id: hasId ? undefined : id,
+    key: hasKey ? undefined : key,
+    headers: unfit.length > 0 ? Object.fromEntries(unfit) : undefined,
+    ...((attempts > 0 || !isDeduplicated) && { attempts, publishedAtMs }),
+    ...{ delayMs, reason },
+  })
+  if (head !== '{}') headers.push([headHeader, head])
+  return { data: bytesOfText(body), headers }
 }
 
-function headOf(line: string): (Omit<Envelope, 'message'> & Omit<LogEntry, 'body'>) | undefined {
+export function decodeEnvelope(stored: StreamMessage): Envelope {
+  const { data, headers } = stored
+  // An envelope can have headers too, from an instrumented connection or a sourced stream.
+  const isPlain = headers.some(([name]) => name === idHeader || name === headHeader)
+  const isMarked = !isPlain && markBytes.every((byte, index) => data[index] === byte)
+  const text = isMarked ? decoder.decode(data) : ''
+  const end = text.indexOf('\n')
+  const head = end < 0 ? undefined : headOf(text.slice(mark.length, end))
+  if (head?.id === undefined || head.attempts === undefined) return decodePlain(stored)
+  return envelopeOf(stored, head, text.slice(end + 1))
+}
+
+/** For a message of an existing stream, whose subjects can differ. */
+export function decodeWithSubject(stored: StreamMessage): Envelope {
+  const envelope = decodeEnvelope(stored)
+  const headers = { ...envelope.message.headers, [subjectHeader]: stored.subject }
+  return { ...envelope, message: { ...envelope.message, headers } }
+}
+
+function decodePlain(stored: StreamMessage): Envelope {
+  const joined = new Map<string, string>()
+  for (const [name, value] of stored.headers) {
+    const before = joined.get(name)
+    joined.set(name, before === undefined ? value : `${before}, ${value}`)
+  }
+  function take(name: string): string | undefined {
+    const value = joined.get(name)
+    joined.delete(name)
+    return value
+  }
+  for (const [name, value] of joined) {
+    if (value.includes('\0')) joined.set(name, textOfBytes(bytesOfText(value)))
+  }
+  const [id, key, line] = [take(idHeader), take(keyHeader), take(headHeader)]
+  const head = (line === undefined ? undefined : headOf(line)) ?? {}
+  const headers = { ...Object.fromEntries(joined), ...head.headers }
+  const whole = {
+    ...{ ...(id && { id }), ...(key && { key }), ...head },
+    ...(Object.keys(headers).length > 0 && { headers }),
+  }
+  return { ...envelopeOf(stored, whole, textOfBytes(stored.data)), pairs: stored.headers }
+}
+
+function envelopeOf({ sequence, storedAtMs }: StreamMessage, head: Head, body: string): Envelope {
+  const { id = `nats-${storedAtMs}-${sequence}`, key, headers } = head
+  const { publishedAtMs = storedAtMs, attempts = 0, delayMs, reason } = head
+  const message = { id, ...(key && { key }), body, ...(headers && { headers }) }
+  return { message, publishedAtMs, attempts, delayMs, reason }
+}
+
+const isText = (value: unknown): boolean => value === undefined || typeof value === 'string'
+const isAmount = (value: unknown): boolean =>
+  value === undefined || (typeof value === 'number' && value >= 0 && Number.isFinite(value))
+
+/** @returns `undefined` if it only looks like ours. */
+function headOf(line: string): Head | undefined {
   try {
     const head = JSON.parse(line)
-    return typeof head.id === 'string' && Number.isInteger(head.attempts) ? head : undefined
+    const { id, key, reason, headers = {}, attempts, publishedAtMs, delayMs } = head
+    const isValid =
+      typeof head === 'object' &&
+      typeof headers === 'object' &&
+      [id, key, reason, ...Object.values(headers)].every(isText) &&
+      [attempts, publishedAtMs, delayMs].every(isAmount)
+    return isValid ? head : undefined
   } catch {
     return undefined
   }

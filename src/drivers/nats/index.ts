@@ -1,2 +1,3 @@
 export type { NatsConnection } from './client.ts'
-export { type NatsOptions, nats } from './driver.ts'
+export { nats } from './driver.ts'
+export type { NatsExisting, NatsOptions } from './options.ts'

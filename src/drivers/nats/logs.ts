@@ -2,6 +2,8 @@
  * Logs in NATS JetStream: one stream for each partition, so that sequences have no gaps and a reader knows what it has
  * missed. An offset is a sequence less one. The first stream's description holds the number of partitions.
  */
+import type { StreamInfo } from '@nats-io/jetstream'
+import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
 import { logDefaults } from '../shared/logs/log-arguments.ts'
@@ -16,33 +18,54 @@ import {
 } from '../shared/logs/offset-log.ts'
 import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups.ts'
 import type { NatsClient } from './client.ts'
-import { decodeEnvelope, encodeEnvelope } from './envelope.ts'
+import { decodeEnvelope, encodeEnvelope, encodePlain } from './envelope.ts'
+import { permissionError } from './refusals.ts'
 import {
   descriptionOf,
   durability,
   type NatsStreams,
   nanosPerMs,
   type Stream,
-  type StreamConfig,
-  type StreamInfo,
   type StreamMessage,
-  streamOf,
+  type StreamSettings,
 } from './streams.ts'
 
 /** Messages of one partition that are asked for at a time, and the bytes after which a page ends. */
 const windowMax = 64
 const pageBytes = 1024 * 1024
 /** The window for duplicates is not used, and must not be longer than the shortest `retainMs`. */
-const fixedConfig: StreamConfig = { allow_direct: true, duplicate_window: 1_000 * nanosPerMs }
+const fixedConfig: StreamSettings = { allow_direct: true, duplicate_window: 1_000 * nanosPerMs }
+
+export function boundsIn({ state: { messages, first_seq, last_seq } }: StreamInfo): OffsetBounds {
+  return { first: messages === 0 ? last_seq : first_seq - 1, end: last_seq }
+}
+
+/** Binary search for the first message from this time on. */
+export async function offsetAt(
+  streams: NatsStreams,
+  stream: Stream,
+  { first, end }: OffsetBounds,
+  timeMs: number,
+): Promise<number> {
+  while (first < end) {
+    const middle = Math.floor((first + end) / 2)
+    const found = await streams.message(stream, middle + 1)
+    if (found !== undefined && found.storedAtMs < timeMs) first = middle + 1
+    else end = middle
+  }
+  return first
+}
 
 export function natsLogs(
   client: NatsClient,
   streams: NatsStreams,
-  { runtime, namespace }: DriverContext,
+  { runtime }: DriverContext,
+  isPlain: boolean,
 ): OffsetLog {
   const { connection } = client
-  const streamFor = (log: string, partition: number) => streamOf(namespace, log, `log-${partition}`)
-  const changesOf = (log: string): string => streamOf(namespace, log, 'changes').subject
+  const encode = isPlain ? encodePlain : encodeEnvelope
+  const streamFor = (log: string, partition: number) => streams.named(log, `log-${partition}`)
+  const changesOf = (log: string): string => streams.named(log, 'changes').subject
 
   function identityOf(log: string, info: StreamInfo): LogIdentity {
     const identity = descriptionOf(info) as LogIdentity
@@ -52,10 +75,7 @@ export function natsLogs(
     )
   }
 
-  async function boundsOf(stream: Stream): Promise<OffsetBounds> {
-    const { messages, first_seq, last_seq } = (await streams.info(stream)).state
-    return { first: messages === 0 ? last_seq : first_seq - 1, end: last_seq }
-  }
+  const boundsOf = async (stream: Stream) => boundsIn(await streams.info(stream))
 
   /** Messages without a gap between them. Only the leader may say that the first one is gone. */
   async function readWindow(stream: Stream, from: number, count: number): Promise<StreamMessage[]> {
@@ -79,7 +99,7 @@ export function natsLogs(
       let bytes = 0;
       last && next < last.sequence && page.length < limit && bytes < pageBytes;
     ) {
-      const fitting = Math.ceil(pageBytes / (page.at(-1) ?? last).data.length)
+      const fitting = Math.ceil(pageBytes / ((page.at(-1) ?? last).data.length + 1))
       const count = Math.min(windowMax, fitting, limit - page.length, last.sequence - next)
       const run = next + 1 === last.sequence ? [last] : await readWindow(stream, next + 1, count)
       // A gap begins a page of its own, which reports it.
@@ -129,11 +149,11 @@ export function natsLogs(
     identity: async (log) => identityOf(log, await streams.info(streamFor(log, 0))),
     async append(log, entries) {
       const publishedAtMs = runtime.clock.wallMs()
-      const sequences = await allAppended(
+      const acks = await allAppended(
         entries.map(({ partition, entry: message }) =>
           streams.publish(
             streamFor(log, partition),
-            encodeEnvelope({ message, publishedAtMs, attempts: 0 }),
+            encode({ message, publishedAtMs, attempts: 0 }),
           ),
         ),
       )
@@ -143,28 +163,23 @@ export function natsLogs(
       } catch {
         // The entries are stored; readers find them with their next look.
       }
-      return sequences.map((sequence) => sequence - 1)
+      return acks.map(({ seq }) => seq - 1)
     },
     read: (log, questions) => Promise.all(questions.map((question) => readPage(log, question))),
     bounds: (log, partitions) =>
       Promise.all(partitions.map((one) => boundsOf(streamFor(log, one)))),
     async offsetAt(log, partition, timeMs) {
       const stream = streamFor(log, partition)
-      let { first, end } = await boundsOf(stream)
-      while (first < end) {
-        const middle = Math.floor((first + end) / 2)
-        const found = await streams.message(stream, middle + 1)
-        if (found !== undefined && found.storedAtMs < timeMs) first = middle + 1
-        else end = middle
-      }
-      return first
+      return offsetAt(streams, stream, await boundsOf(stream), timeMs)
     },
     listen(log, listener) {
       if (connection.isClosed()) return () => {}
       const { message, anything } = announcements(listener)
       const subscription = connection.subscribe(changesOf(log), {
         callback(error, heard) {
-          if (!error) message(Buffer.from(heard.data).toString())
+          if (!error) return void message(Buffer.from(heard.data).toString())
+          const outage = client.outages(`listening for new messages of topic "${log}" in NATS`)
+          outage.failed(permissionError(errorMessage(error), error))
         },
       })
       const stopWatching = client.onChange(anything)

@@ -3,9 +3,9 @@
  * from which the consumers move them when they are due; dead letters lie in a third. Each move is a copy and then an
  * acknowledgement, so a crash can double a message and cannot lose it.
  */
-import { ClosedError } from '../../errors.ts'
+import { CapabilityMissingError, ClosedError, LimitExceededError } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
-import type { QueueCapabilities, Settlement } from '../../ports/queue-store.ts'
+import type { Published, QueueCapabilities, QueueMessage } from '../../ports/queue-store.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
 import {
   requireMessage,
@@ -16,16 +16,11 @@ import {
   requireSupport,
 } from '../shared/queue-arguments.ts'
 import type { NatsClient } from './client.ts'
-import { decodeEnvelope, type Envelope, encodeEnvelope } from './envelope.ts'
-import {
-  type Ending,
-  type StreamConsumer,
-  type StreamConsumerOptions,
-  streamConsumer,
-} from './queue/consumer.ts'
+import type { Destinations } from './existing/destination.ts'
+import { existingSettings, existingStats } from './existing/queue.ts'
 import { deadLetterInspection } from './queue/dead-letters.ts'
-import type { PulledMessage } from './queue/pull.ts'
 import { type QueueStreams, queueStreams } from './queue/queue-streams.ts'
+import { type Receiving, receiving } from './queue/receiving.ts'
 import { durability, type NatsStreams } from './streams.ts'
 
 const capabilities: QueueCapabilities = {
@@ -46,120 +41,93 @@ const capabilities: QueueCapabilities = {
   durability,
 }
 
-const moverOptions = { inFlightMax: 100, ttlMs: 10_000 }
-/** A longer delay is waited for in parts. */
-const waitMsMax = 86_400_000
-const unbegun: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
-
 export function natsQueues(
   client: NatsClient,
   streams: NatsStreams,
-  { runtime, namespace }: DriverContext,
+  context: DriverContext,
+  { existing, isPlain }: { readonly existing: Destinations; readonly isPlain: boolean },
 ): ClosableQueueStore {
-  const { clock } = runtime
+  const { runtime } = context
   const queues = new Map<string, QueueStreams>()
-  const consumers = new Set<StreamConsumer>()
+  const consumers = new Set<Receiving>()
+  const full = new Set<string>()
+  const sending = (queue: string) => client.outages(`sending to queue "${queue}" in NATS`)
   let isClosed = false
 
   function opened(queue: string): QueueStreams {
     requireQueue(queue)
     if (isClosed) throw new ClosedError('the queues were closed')
-    const own = queues.get(queue) ?? queueStreams(streams, runtime, namespace, queue)
+    const own =
+      queues.get(queue) ?? queueStreams(streams, runtime, queue, isPlain || existing.has(queue))
     queues.set(queue, own)
     return own
   }
 
-  const store = (own: QueueStreams, envelope: Envelope, delayMs = 0): Promise<number> =>
-    delayMs > 0
-      ? streams.publish(own.delayed, encodeEnvelope({ ...envelope, delayMs }))
-      : streams.publish(own.ready, encodeEnvelope(envelope))
-
-  function endingOf(own: QueueStreams, pulled: PulledMessage, how: Settlement): Ending {
-    if (how.outcome === 'done') return {}
-    const envelope = decodeEnvelope(pulled)
-    const attempts = envelope.attempts + pulled.deliveries
-    if (how.outcome === 'dead') {
-      const letter = encodeEnvelope({ ...envelope, attempts, reason: how.reason })
-      return { copy: () => streams.publish(own.dead, letter) }
+  async function publish(queue: string, message: QueueMessage): Promise<Published> {
+    const own = opened(queue)
+    requireMessage(message, capabilities)
+    const { delayMs = 0 } = message
+    const theirs = existing.get(queue)
+    if (theirs !== undefined) {
+      // Only Holdfast's consumers move delayed messages, and this stream may have none.
+      if (delayMs > 0) {
+        throw new CapabilityMissingError(
+          `queue "${queue}" is an existing stream of NATS, which does not offer delayMs`,
+        )
+      }
+      theirs.check(message)
+      return (await theirs.send(message)).duplicate ? 'duplicate' : 'stored'
     }
-    const { delayMs, counts = true } = how
-    if (counts && delayMs === 0) return { againInMs: 0 }
-    return {
-      copy: () => store(own, { ...envelope, attempts: attempts - (counts ? 0 : 1) }, delayMs),
-    }
-  }
-
-  function consume(
-    own: QueueStreams,
-    options: Omit<StreamConsumerOptions, 'client' | 'runtime' | 'prepare'>,
-  ): StreamConsumer {
-    async function prepare(): Promise<void> {
-      await own.declare({})
-      await streams.ensureConsumer(options.stream, options.ttlMs)
-    }
-    const consumer = streamConsumer({ ...options, client, runtime, prepare })
-    consumers.add(consumer)
-    return { ...consumer, stop: () => consumer.stop().then(() => void consumers.delete(consumer)) }
-  }
-
-  /** The server keeps the timer of what is not due, so any consumer can move it later. */
-  function moveDelayed(own: QueueStreams): StreamConsumer {
-    function move(pulled: PulledMessage): Ending {
-      const { delayMs = 0, ...envelope } = decodeEnvelope(pulled)
-      const earlyMs = Math.ceil(pulled.storedAtMs + delayMs - clock.wallMs())
-      if (earlyMs > 0) return { againInMs: Math.min(earlyMs, waitMsMax) }
-      return { copy: () => store(own, envelope) }
-    }
-    const mover: StreamConsumer = consume(own, {
-      ...moverOptions,
-      stream: own.delayed,
-      delivered: (receipt) => void mover.end(receipt, move),
-      lost() {},
-    })
-    return mover
+    if (!(await own.admit())) return 'full'
+    const envelope = { message, publishedAtMs: runtime.clock.wallMs(), attempts: 0 }
+    await (delayMs > 0
+      ? own.put(own.delayed, { ...envelope, delayMs })
+      : own.put(own.ready, envelope))
+    return 'stored'
   }
 
   return {
     capabilities,
     inspection: deadLetterInspection(streams, opened),
+    isExisting: (queue) => existing.has(queue),
     async declare(queue, wanted) {
       requireSettings(wanted)
-      return opened(queue).declare(wanted)
+      const own = opened(queue)
+      const theirs = existing.get(queue)
+      return theirs === undefined ? own.declare(wanted) : existingSettings(theirs, wanted)
     },
     async publish(queue, message) {
-      const own = opened(queue)
-      requireMessage(message, capabilities)
-      if (!(await own.admit())) return 'full'
-      await store(own, { message, publishedAtMs: clock.wallMs(), attempts: 0 }, message.delayMs)
-      return 'stored'
+      try {
+        const published = await publish(queue, message)
+        if (full.size > 0 && full.delete(queue)) sending(queue).recovered()
+        return published
+      } catch (error) {
+        if (!(error instanceof LimitExceededError)) throw error
+        // A sender that waits for capacity needs `full`, so a warning names the stream's limit.
+        full.add(queue)
+        sending(queue).failed(error)
+        return 'full'
+      }
     },
     receive(queue, options, receiver) {
       const own = opened(queue)
       requireReceive(options, capabilities)
-      async function settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'> {
-        requireSettlement(how, capabilities)
-        return consumer.end(receipt, (pulled) => endingOf(own, pulled, how))
-      }
-      const consumer = consume(own, {
-        ...options,
-        stream: own.ready,
-        delivered(receipt, pulled, isWanted) {
-          if (!isWanted) return void settle(receipt, unbegun)
-          const { message, attempts, publishedAtMs } = decodeEnvelope(pulled)
-          receiver.delivered({
-            message,
-            receipt,
-            attempt: attempts + pulled.deliveries,
-            publishedAtMs,
-          })
+      const theirs = existing.get(queue)
+      const consumer = receiving({ client, streams, context, own, theirs, options, receiver })
+      consumers.add(consumer)
+      return {
+        async settle(receipt, how) {
+          requireSettlement(how, capabilities)
+          return consumer.settle(receipt, how)
         },
-        lost: (receipt) => receiver.lost(receipt),
-      })
-      const mover = moveDelayed(own)
-      // The mover stops last: its pulls show `stats` that a consumer is alive.
-      return { settle, stop: () => consumer.stop().finally(mover.stop) }
+        stop: () => consumer.stop().then(() => void consumers.delete(consumer)),
+      }
     },
-    stats: async (queue) => opened(queue).stats(),
+    async stats(queue) {
+      const own = opened(queue)
+      const theirs = existing.get(queue)
+      return theirs === undefined ? own.stats() : existingStats(streams, runtime, theirs, own)
+    },
     async cancel(queue) {
       requireQueue(queue)
       requireSupport('cancel()', capabilities.cancel)

@@ -1,95 +1,91 @@
 /**
- * JetStream API: streams, their messages and their one durable consumer. Each stream has one subject.
+ * Streams and their messages, through `@nats-io/jetstream`. Each of Holdfast's own streams has one subject.
  */
+import type {
+  JetStreamManager,
+  JetStreamPublishOptions,
+  PubAck,
+  StoredMsg,
+  StreamConfig,
+  StreamInfo,
+} from '@nats-io/jetstream'
+import { errorMessage } from '../../errors/describe-error.ts'
 import {
   ConfigurationError,
   InvalidArgumentError,
-  OutcomeUnknownError,
-  StoreBusyError,
+  isHoldfastError,
   UnavailableError,
 } from '../../errors.ts'
+import type { DriverContext } from '../../ports/driver.ts'
 import { escapedName } from '../shared/names.ts'
 import type { NatsClient } from './client.ts'
+import { type HeaderPairs, headerPairs, wireHeaders } from './headers.ts'
+import { jetStreamOf } from './jetstream.ts'
+import type { NatsOptions } from './options.ts'
+import { codes, hasCode, jetStreamError } from './refusals.ts'
 
 export interface Stream {
   readonly name: string
+  /** Of an existing stream: a filter, which may have wildcards. */
   readonly subject: string
+  readonly domain: string | undefined
 }
 
-/** Durations are nanoseconds. */
-export interface StreamConfig {
-  readonly retention?: 'workqueue'
-  /** JSON with the settings for which JetStream has no field. */
-  readonly description?: string
-  readonly max_age?: number
-  readonly max_msgs?: number
-  readonly duplicate_window?: number
-  readonly allow_direct?: boolean
-}
+/** Durations are nanoseconds. `description` is JSON with the settings for which JetStream has no field. */
+export type StreamSettings = Partial<StreamConfig>
 
-export interface StreamInfo {
-  readonly config: StreamConfig
-  readonly state: {
-    readonly messages: number
-    readonly first_seq: number
-    readonly last_seq: number
-  }
-}
-
-export interface ConsumerInfo {
-  readonly config: { readonly ack_wait: number }
-  readonly delivered: { readonly stream_seq: number }
-  readonly num_ack_pending: number
-  readonly num_pending: number
-  /** Open pull requests. */
-  readonly num_waiting: number
+export interface WireMessage {
+  readonly data: string | Uint8Array
+  readonly headers?: HeaderPairs
 }
 
 export interface StreamMessage {
   /** Counts from 1. */
   readonly sequence: number
+  readonly subject: string
   readonly data: Uint8Array
+  readonly headers: HeaderPairs
   /** Wall time of the server. */
   readonly storedAtMs: number
 }
 
 export interface NatsStreams {
+  /** One of Holdfast's own streams. @throws {InvalidArgumentError} the name is too long. */
+  named(name: string, part: string): Stream
+  /** Calls the API of the stream's domain. @param action completes "JetStream refused to …". */
+  call<Answer>(
+    stream: Stream,
+    action: string,
+    ask: (manager: JetStreamManager) => Promise<Answer>,
+  ): Promise<Answer>
   info(stream: Stream): Promise<StreamInfo>
+  find(stream: Stream): Promise<StreamInfo | undefined>
   /** Creates the stream with `config` if there is none. */
-  ensure(stream: Stream, config: StreamConfig): Promise<StreamInfo>
+  ensure(stream: Stream, config: StreamSettings): Promise<StreamInfo>
   /** Changes what differs, and keeps what an operator has set. */
-  update(stream: Stream, found: StreamInfo, wanted: StreamConfig): Promise<void>
-  /** @returns its sequence. */
-  publish(stream: Stream, data: string): Promise<number>
+  update(stream: Stream, found: StreamInfo, wanted: StreamSettings): Promise<void>
+  /** Sends within the call, so messages keep their order. */
+  publish(stream: Stream, message: WireMessage): Promise<PubAck>
   /** Asks the leader for the first message from this sequence on, or for the last of all. */
   message(stream: Stream, from: number | 'last'): Promise<StreamMessage | undefined>
   /** Asks any replica, which is cheaper. `undefined` proves nothing: the replica may lag. */
   replicaMessage(stream: Stream, sequence: number): Promise<StreamMessage | undefined>
   remove(stream: Stream, sequence: number): Promise<void>
-  consumer(stream: Stream): Promise<ConsumerInfo | undefined>
-  /** Creates the consumer, or raises its lease to `ttlMs`. */
-  ensureConsumer(stream: Stream, ttlMs: number): Promise<void>
 }
 
-export const consumerName = 'holdfast'
 export const nanosPerMs = 1_000_000
 export const durability: string =
   "the death of a minority of the stream's replicas; a power cut only with sync_interval: always"
 
 const nameLengthMax = 240
-const noStream = [10059]
-const streamExists = [10058, 10065]
-const noConsumer = [10014]
-const noMessage = [10037, 10043, 10057]
-/** Out of memory or storage, in the server or the account. */
-const noRoom = [10002, 10023, 10028, 10047]
-/** JetStream is off, or refuses the configuration of a stream. */
-const misconfigured = [10039, 10052, 10074, 10076]
-/** Too few servers are up for the replicas. */
-const noPeers = 10005
+/** Where the account requires `max_bytes` and no option gives it: at most this size, and this share of the account. */
+const chosenSizeBytes = 256 * 1024 * 1024
+const chosenShare = 1 / 64
+/** A replica adds these to its answer. */
+const replicaHeader = /^Nats-(Stream|Subject|Sequence|Time-Stamp)$/
 
 /** The names are a format. @throws {InvalidArgumentError} too long for a folder of the server. */
-export function streamOf(namespace: string, name: string, part: string): Stream {
+function streamOf(namespace: string, name: string, part: string): Omit<Stream, 'domain'> {
   const words = ['holdfast', escapedName(namespace), escapedName(name), part]
   const { length } = words.slice(0, -1).join('__')
   if (length > nameLengthMax) {
@@ -100,7 +96,7 @@ export function streamOf(namespace: string, name: string, part: string): Stream 
   return { name: words.join('__'), subject: words.join('.') }
 }
 
-/** @throws {ConfigurationError} somebody has overwritten it. */
+/** @throws {ConfigurationError} another program has overwritten it. */
 export function descriptionOf({ config: { description = '{}' } }: StreamInfo): object {
   try {
     return { ...JSON.parse(description) }
@@ -112,89 +108,121 @@ export function descriptionOf({ config: { description = '{}' } }: StreamInfo): o
   }
 }
 
-interface ApiError {
-  readonly code: number
-  readonly err_code: number
-  readonly description: string
-}
-
-function apiError(subject: string, { code, err_code: number, description }: ApiError): Error {
-  const text = `JetStream answered ${subject} with: ${description} (${number})`
-  if (noRoom.includes(number)) return new StoreBusyError(text)
-  if (code === 404 || number === noPeers) return new UnavailableError(text)
-  if (code === 400 || misconfigured.includes(number)) return new ConfigurationError(text)
-  return new OutcomeUnknownError(text)
-}
-
-const decoder = new TextDecoder()
-
-export function natsStreams(client: NatsClient, replicas: () => number): NatsStreams {
-  /** @returns `undefined` for the `expected` errors. */
-  async function ask<Answer>(subject: string, data: string, expected: readonly number[] = []) {
-    const answer = JSON.parse(decoder.decode((await client.request(subject, data)).data))
-    const { error } = answer as { readonly error?: ApiError }
-    if (error === undefined) return answer as Answer
-    if (expected.includes(error.err_code)) return undefined
-    throw apiError(subject, error)
+/** For `catch`: `undefined` for these answers of JetStream. */
+export const absentOn =
+  (expected: readonly number[]) =>
+  (error: unknown): undefined => {
+    if (!hasCode(error, expected)) throw error
   }
-  const api = <Answer>(path: string, body?: object, expected?: readonly number[]) =>
-    ask<Answer>(`$JS.API.${path}`, body === undefined ? '' : JSON.stringify(body), expected)
-  const info = async ({ name }: Stream) => (await api(`STREAM.INFO.${name}`)) as StreamInfo
-  const consumer = ({ name }: Stream) =>
-    api<ConsumerInfo>(`CONSUMER.INFO.${name}.${consumerName}`, undefined, noConsumer)
+
+function messageOf(stored: StoredMsg): StreamMessage {
+  const { seq: sequence, subject, data, timestamp } = stored
+  // Older replicas write `2026-01-02 03:04:05.678 +0000 UTC`.
+  const storedAtMs = Date.parse(timestamp.replace(' +0000 UTC', 'Z').replace(' ', 'T'))
+  return { sequence, subject, data, headers: headerPairs(() => stored.header), storedAtMs }
+}
+
+/** JetStream reserves `max_bytes` for each stream, and a topic has many streams. */
+async function fittingSize(manager: JetStreamManager, replicas: number): Promise<number> {
+  const account = await manager.getAccountInfo()
+  const tiers: Partial<Record<string, Pick<typeof account, 'limits'>>> = { ...account.tiers }
+  const { storage_max_stream_bytes, max_storage } = (tiers[`R${replicas}`] ?? account).limits
+  const sizes = [chosenSizeBytes, storage_max_stream_bytes, (max_storage * chosenShare) / replicas]
+  return Math.ceil(Math.min(...sizes.filter((size) => size > 0)))
+}
+
+export function natsStreams(
+  client: NatsClient,
+  { namespace, observer }: DriverContext,
+  { replicas, domain, streamSizeBytesMax }: NatsOptions,
+): NatsStreams {
+  const { publisher, manager } = jetStreamOf(client)
+  let isSizeReported = false
+
+  const call: NatsStreams['call'] = (stream, action, ask) =>
+    manager(stream.domain)
+      .then(ask)
+      .catch((error: unknown) => {
+        throw jetStreamError(`${action} stream ${stream.name}`, error, false)
+      })
+  const info = (stream: Stream): Promise<StreamInfo> =>
+    call(stream, 'describe', ({ streams }) => streams.info(stream.name))
+  const find = (stream: Stream) => info(stream).catch(absentOn(codes.noStream))
+
+  async function create(stream: Stream, config: StreamSettings): Promise<StreamInfo> {
+    const { name, subject } = stream
+    const { num_replicas = 1, max_bytes } = config
+    try {
+      const whole = { ...config, name, subjects: [subject] }
+      return await call(stream, 'create', ({ streams }) => streams.add(whole))
+    } catch (error) {
+      if (hasCode(error, codes.streamExists)) return info(stream)
+      if (hasCode(error, codes.subjectsOverlap)) {
+        // Also the answer while another process creates the same stream.
+        const found = await find(stream)
+        if (found !== undefined) return found
+        throw new UnavailableError(errorMessage(error), { cause: error })
+      }
+      // A leaf node names a cluster even if it is alone.
+      if (hasCode(error, codes.notClustered) && replicas === undefined && num_replicas > 1) {
+        return create(stream, { ...config, num_replicas: 1 })
+      }
+      if (!hasCode(error, codes.maxBytesRequired) || max_bytes !== undefined) throw error
+      const sizeBytes = await call(stream, 'size', (api) => fittingSize(api, num_replicas))
+      if (!isSizeReported) observer.event('streamSizeChosen', { sizeBytes })
+      isSizeReported = true
+      return create(stream, { ...config, max_bytes: sizeBytes })
+    }
+  }
 
   return {
+    named: (name, part) => ({ ...streamOf(namespace, name, part), domain }),
+    call,
     info,
-    consumer,
+    find,
     async ensure(stream, config) {
-      const { name, subject } = stream
-      const found = await api<StreamInfo>(`STREAM.INFO.${name}`, undefined, noStream)
+      const found = await find(stream)
       if (found !== undefined) return found
-      const whole = {
-        name,
-        subjects: [subject],
+      const mayBeCluster = domain !== undefined || Boolean(client.connection.info?.cluster)
+      return create(stream, {
         storage: 'file',
-        num_replicas: replicas(),
+        num_replicas: replicas ?? (mayBeCluster ? 3 : 1),
+        ...(streamSizeBytesMax !== undefined && { max_bytes: streamSizeBytesMax }),
         ...config,
-      }
-      return (await api<StreamInfo>(`STREAM.CREATE.${name}`, whole, streamExists)) ?? info(stream)
+      })
     },
-    async update({ name }, { config }, wanted) {
+    async update(stream, { config }, wanted) {
       if (Object.entries(wanted).every(([key, value]) => Reflect.get(config, key) === value)) return
-      await api(`STREAM.UPDATE.${name}`, { ...config, ...wanted })
+      await call(stream, 'update', ({ streams }) => streams.update(stream.name, wanted))
     },
-    publish: async ({ subject }, data) => ((await ask(subject, data)) as { seq: number }).seq,
-    async message({ name, subject }, from) {
-      type Found = { message: { seq: number; data?: string; time: string } }
-      const which =
-        from === 'last' ? { last_by_subj: subject } : { seq: from, next_by_subj: subject }
-      const found = await api<Found>(`STREAM.MSG.GET.${name}`, which, noMessage)
-      if (found === undefined) return undefined
-      const { seq, data = '', time } = found.message
-      return { sequence: seq, data: Buffer.from(data, 'base64'), storedAtMs: Date.parse(time) }
+    publish({ name, subject }, { data, headers }) {
+      const options =
+        headers && ({ headers: wireHeaders(headers) } as unknown as JetStreamPublishOptions)
+      return publisher.publish(subject, data, options).catch((error: unknown) => {
+        throw jetStreamError(`store a message in stream ${name}`, error, true)
+      })
     },
-    async replicaMessage({ name }, sequence) {
-      const subject = `$JS.API.DIRECT.GET.${name}`
-      const { data, headers } = await client.request(subject, `{"seq":${sequence}}`)
-      if (headers === undefined || headers.code > 0) return undefined
-      // Older servers write `2026-01-02 03:04:05.678 +0000 UTC`.
-      const time = headers.get('Nats-Time-Stamp').replace(' +0000 UTC', 'Z').replace(' ', 'T')
-      return { sequence, data, storedAtMs: Date.parse(time) }
+    async message(stream, from) {
+      const { name, subject } = stream
+      const next = { seq: Number(from), next_by_subj: subject }
+      const which = from === 'last' ? { last_by_subj: subject } : next
+      const found = await call(stream, 'read', ({ streams }) => streams.getMessage(name, which))
+      return found === null ? undefined : messageOf(found)
     },
-    async remove({ name }, sequence) {
-      await api(`STREAM.MSG.DELETE.${name}`, { seq: sequence, no_erase: true }, noMessage)
+    async replicaMessage(stream, seq) {
+      const { direct } = await manager(stream.domain)
+      const found = await direct.getMessage(stream.name, { seq }).catch((error: unknown) => {
+        if (isHoldfastError(error)) throw error
+        return null // the caller asks the leader, and reports its failure
+      })
+      if (found === null) return undefined
+      const message = messageOf(found)
+      return { ...message, headers: message.headers.filter(([name]) => !replicaHeader.test(name)) }
     },
-    async ensureConsumer(stream, ttlMs) {
-      const found = await consumer(stream)
-      if (found !== undefined && found.config.ack_wait >= ttlMs * nanosPerMs) return
-      const config = {
-        ...{ durable_name: consumerName, ack_policy: 'explicit', deliver_policy: 'all' },
-        ...{ max_ack_pending: -1, max_deliver: -1, max_waiting: 10_000 },
-        ...found?.config,
-        ack_wait: ttlMs * nanosPerMs,
-      }
-      const { name } = stream
-      await api(`CONSUMER.DURABLE.CREATE.${name}.${consumerName}`, { stream_name: name, config })
+    async remove(stream, sequence) {
+      await call(stream, 'delete a message of', ({ streams }) =>
+        streams.deleteMessage(stream.name, sequence, false),
+      ).catch(absentOn(codes.noMessage))
     },
   }
 }

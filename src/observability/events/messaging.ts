@@ -30,6 +30,12 @@ export const messages: Section = {
   logsComposed: info(
     'the broker stores the messages of topics; {added} are in records, which all processes must share, at a read and a small write for each commit',
   ),
+  streamSizeChosen: warn(
+    'the NATS account requires max_bytes, so new streams are limited to {sizeBytes} bytes each; set streamSizeBytesMax of nats() to choose the size',
+  ),
+  deliveriesLimited: warn(
+    'consumer {consumer} of the NATS stream {stream} has max_deliver {deliveriesMax}; Holdfast copies a message that reaches it, so that attemptsMax decides and the message can become a dead letter',
+  ),
   claimFailed: warn('{queue}: could not fetch messages[: {error}][; {next}]'),
   workDropped: error('{queue}: the queue is full, so the oldest were dropped: {dropped} × {what}'),
   partitionDelayed: warn(

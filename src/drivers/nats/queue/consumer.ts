@@ -7,10 +7,12 @@
 import { outcomeOf } from '../../../errors.ts'
 import type { ReceiveOptions } from '../../../ports/queue-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
+import type { PullSource } from '../durables.ts'
 import { nanosPerMs, type Stream } from '../streams.ts'
 import { type PulledMessage, pull } from './pull.ts'
 
@@ -18,14 +20,21 @@ export type Ending =
   /** The stream keeps the message and delivers it again. */
   | { readonly againInMs: number }
   /** The stream drops the message, but only after `copy` has stored it elsewhere. */
-  | { readonly copy?: () => Promise<unknown> }
+  | {
+      readonly copy?: () => Promise<unknown>
+      /** If the copy can never be stored, the stream keeps the message and delivers it again after this time. */
+      readonly otherwiseInMs?: number
+    }
+
+/** `side` is polled between the pulls from `main`, so that the two share the capacity. */
+export type Sources = { readonly main: PullSource; readonly side?: PullSource | undefined }
 
 export interface StreamConsumerOptions extends ReceiveOptions {
   readonly client: NatsClient
   readonly runtime: Runtime
   readonly stream: Stream
-  /** Makes sure that the durable consumer exists, with a lease of at least `ttlMs`. */
-  prepare(): Promise<void>
+  /** Makes sure that the durable consumers exist. */
+  prepare(): Promise<Sources>
   /** @param isWanted `false`: it came after `stop`, or without room. It must be ended all the same. */
   delivered(receipt: string, message: PulledMessage, isWanted: boolean): void
   lost(receipt: string): void
@@ -52,20 +61,28 @@ const pullMsMax = 5_000
 const sureShare = 0.95
 /** Two consumers that raise the lease at once can leave the shorter one, so each looks again. */
 const prepareEveryMs = 30_000
+const sidePollMs = 250
+const refusedCopyMs = 30_000
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
-  const { client, stream, inFlightMax, ttlMs } = options
+  const { client, stream, inFlightMax } = options
   const { clock, timers, random } = options.runtime
   const inFlight = new Map<string, InFlight>()
   const changed = notifier(timers)
   const stopping = new AbortController()
   const ended = new AbortController()
-  const renewEveryMs = Math.floor(ttlMs / 4)
   const name = random.id('nats-consumer')
   const pulling = client.outages(`the consumer of the NATS stream ${stream.name}`)
   const renewing = client.outages(`the heartbeat for messages of the NATS stream ${stream.name}`)
   const settling = client.outages(`acknowledging messages of the NATS stream ${stream.name}`)
+  const copying = client.outages(
+    `copying retries and dead letters of the NATS stream ${stream.name}`,
+  )
+  /** Shorter than asked for if the server's lease is. */
+  let ttlMs = options.ttlMs
+  let renewEveryMs = Math.floor(ttlMs / 4)
+  let isKeeping = false
   let receipts = 0
   let isClosed = false
 
@@ -76,35 +93,66 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
 
   function accept(message: PulledMessage, leasedAtMs: number): void {
     const entry: InFlight = { message, leasedAtMs, state: 'held' }
-    if (leftMs(entry) <= renewEveryMs) return // the process stood still: the message comes again
+    if (leftMs(entry) <= renewEveryMs) return // the process stood still: the message is redelivered
     const isWanted = !stopping.signal.aborted && inFlight.size < inFlightMax
     const receipt = `${name}:${receipts++}`
     inFlight.set(receipt, entry)
     options.delivered(receipt, message, isWanted)
   }
 
+  async function prepare(): Promise<Sources> {
+    const sources = await options.prepare()
+    ttlMs = Math.min(options.ttlMs, sources.main.leaseMs, sources.side?.leaseMs ?? options.ttlMs)
+    renewEveryMs = Math.max(1, Math.floor(ttlMs / 4))
+    if (!isKeeping) void keepLeases()
+    isKeeping = true
+    return sources
+  }
+
+  /** @returns how many messages came; `undefined`: there was no capacity. */
+  async function pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
+    const { signal } = stopping
+    await new Promise<void>((resolve) => timers.defer(resolve)) // one pull for the capacity freed in a turn
+    changed.clear()
+    const count = Math.min(pullMax, inFlightMax - inFlight.size)
+    const askedMs = clock.monotonicMs()
+    const arrived = (message: PulledMessage): void => accept(message, askedMs)
+    if (signal.aborted) return undefined
+    if (count > 0) return pull(client, timers, { source, count, waitMs, signal, arrived })
+    await changed.wait({ signal, timeoutMs: pullMsMax })
+    return undefined
+  }
+
   async function fill(): Promise<void> {
     const { signal } = stopping
-    const waitMs = Math.min(renewEveryMs, pullMsMax)
+    let sources: Sources | undefined
+    let sideAtMs = 0
+    let isSideBusy = false
+    let wasSide = false
     for (let failures = 0, prepareAtMs = 0, prepares = 0; !signal.aborted; ) {
       try {
-        if (failures > 0 || clock.monotonicMs() >= prepareAtMs) {
-          await options.prepare()
+        if (sources === undefined || failures > 0 || clock.monotonicMs() >= prepareAtMs) {
+          sources = await prepare()
           prepareAtMs = clock.monotonicMs() + Math.min(100 * 4 ** prepares++, prepareEveryMs)
         }
-        await new Promise<void>((resolve) => timers.defer(resolve)) // one pull for the room of a turn
-        if (signal.aborted) return
-        changed.clear()
-        const count = Math.min(pullMax, inFlightMax - inFlight.size)
-        const askedMs = clock.monotonicMs()
-        const arrived = (message: PulledMessage): void => accept(message, askedMs)
-        if (count > 0) await pull(client, timers, { stream, count, waitMs, signal, arrived })
-        else await changed.wait({ signal, timeoutMs: waitMs })
+        const { main, side } = sources
+        if (side !== undefined && !wasSide && (isSideBusy || clock.monotonicMs() >= sideAtMs)) {
+          const got = await pullFrom(side, 0)
+          if (got === undefined) continue
+          isSideBusy = got > 0
+          sideAtMs = clock.monotonicMs() + sidePollMs
+          wasSide = true
+          continue
+        }
+        const waitMs = Math.min(renewEveryMs, side === undefined ? pullMsMax : sidePollMs)
+        if ((await pullFrom(main, side && isSideBusy ? 0 : waitMs)) === undefined) continue
+        wasSide = false
         failures = 0
         pulling.recovered()
       } catch (error) {
         if (!signal.aborted) pulling.failed(error)
-        await sleep(timers, pauseMs(++failures), { signal }).catch(() => {})
+        wasSide = !wasSide // a source that fails must not stop the other
+        await sleep(timers, pauseMs(++failures), { signal }).catch(() => {}) // rejects only on stop
       }
     }
   }
@@ -140,34 +188,45 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     }
   }
 
-  /** Repeats the step while the message is ours. @returns whether it succeeded. */
-  async function whileHeld(entry: InFlight, step: () => Promise<unknown>): Promise<boolean> {
+  /** Repeats the step while the message is ours. `refused`: repeating cannot help. */
+  async function whileHeld(
+    entry: InFlight,
+    outage: Outage,
+    step: () => Promise<unknown>,
+  ): Promise<'done' | 'refused' | 'lost'> {
     for (let failures = 1; leftMs(entry) > 0; failures++) {
       try {
-        await settling.track(step())
-        return true
-      } catch {
+        await outage.track(step())
+        return 'done'
+      } catch (error) {
         // `track` has reported it.
+        if (outcomeOf(error) === 'invalid') return 'refused'
         if (isClosed) break
         await sleep(timers, pauseMs(failures))
       }
     }
-    return false
+    return 'lost'
+  }
+
+  async function giveBack(entry: InFlight, delayMs: number): Promise<boolean> {
+    const word = delayMs > 0 ? `-NAK {"delay":${delayMs * nanosPerMs}}` : '-NAK'
+    const step = () =>
+      client.request(entry.message.reply, word).catch((error) => {
+        // A repeat could take the message from its next consumer. At worst it waits for the end of its lease.
+        if (outcomeOf(error) !== 'unknown') throw error
+      })
+    return (await whileHeld(entry, settling, step)) === 'done'
   }
 
   async function acknowledge(entry: InFlight, ending: Ending): Promise<boolean> {
-    const { reply } = entry.message
-    if ('againInMs' in ending) {
-      const delay = ending.againInMs * nanosPerMs
-      return whileHeld(entry, () =>
-        client.request(reply, delay > 0 ? `-NAK {"delay":${delay}}` : '-NAK').catch((error) => {
-          // A repeat could take the message from its next consumer. At worst it waits for the end of its lease.
-          if (outcomeOf(error) !== 'unknown') throw error
-        }),
-      )
+    if ('againInMs' in ending) return giveBack(entry, ending.againInMs)
+    const { copy, otherwiseInMs } = ending
+    const copied = copy === undefined ? 'done' : await whileHeld(entry, copying, copy)
+    if (copied === 'refused') {
+      return (await giveBack(entry, otherwiseInMs ?? refusedCopyMs)) && otherwiseInMs !== undefined
     }
-    if (ending.copy !== undefined && !(await whileHeld(entry, ending.copy))) return false
-    return whileHeld(entry, () => client.request(reply, '+ACK'))
+    const step = () => client.request(entry.message.reply, '+ACK')
+    return copied === 'done' && (await whileHeld(entry, settling, step)) === 'done'
   }
 
   const end: StreamConsumer['end'] = async (receipt, how) => {
@@ -182,7 +241,6 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   }
 
   async function run(): Promise<void> {
-    void keepLeases()
     await fill()
     while (inFlight.size > 0) await changed.wait()
     ended.abort()

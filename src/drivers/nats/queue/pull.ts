@@ -1,14 +1,22 @@
 /**
- * Pull request: asks the durable consumer of a stream for some messages, and ends when they have come or its time is over.
+ * Pull request: asks a durable consumer for some messages, and ends when they have come or its time is over. The README
+ * says why this is not the library's `fetch`.
  */
-import { UnavailableError } from '../../../errors.ts'
+import type { JsMsg } from '@nats-io/jetstream'
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import type { NatsClient } from '../client.ts'
-import { consumerName, nanosPerMs, type Stream, type StreamMessage } from '../streams.ts'
+import type { NatsClient, NatsMessage } from '../client.ts'
+import type { PullSource } from '../durables.ts'
+import { headerPairs } from '../headers.ts'
+import { apiPrefixOf } from '../jetstream.ts'
+import { permissionError } from '../refusals.ts'
+import { nanosPerMs, type StreamMessage } from '../streams.ts'
 
 export interface PulledMessage extends StreamMessage {
+  readonly source: PullSource
   /** Takes the acknowledgement. */
   readonly reply: string
   /** This one included. */
@@ -16,66 +24,97 @@ export interface PulledMessage extends StreamMessage {
 }
 
 export interface PullRequest {
-  readonly stream: Stream
+  readonly source: PullSource
   readonly count: number
+  /** 0: only what is there. */
   readonly waitMs: number
-  readonly signal: AbortSignal
+  readonly signal?: AbortSignal
   arrived(message: PulledMessage): void
 }
 
 /** The server drops a connection for which 64 MB wait. */
 const bytesMax = 16 * 1024 * 1024
 const graceMs = 2_000
-const expiredStatus = 408
+/** No messages, and none in time. */
+const emptyStatuses = [404, 408]
 
-/** @throws {UnavailableError} nothing came, and the server did not say that there is nothing. */
+/**
+ * Asks for no more than the consumer's limits allow.
+ * @returns how many messages came.
+ * @throws nothing came, and the server did not say that there is nothing.
+ */
 export async function pull(
   client: NatsClient,
   timers: Timers,
   request: PullRequest,
-): Promise<void> {
-  const { stream, count, waitMs, signal, arrived } = request
+): Promise<number> {
+  const { source, signal, arrived } = request
+  const { stream, name } = source
+  const count = Math.min(request.count, source.countMax)
+  const waitMs = Math.min(request.waitMs, source.waitMsMax)
+  const subject = `${apiPrefixOf(stream.domain)}.CONSUMER.MSG.NEXT.${stream.name}.${name}`
   const ended = notifier(timers)
   const inbox = client.inbox()
   let got = 0
-  let status: number | undefined
-  const isComplete = (): boolean => got === count || status !== undefined
+  let end: Error | 'empty' | undefined
+  function endWith(why: Error | 'empty'): void {
+    end ??= why
+    ended.notify()
+  }
   const subscription = client.connection.subscribe(inbox, {
     callback(error, message) {
-      if (error) status = 0
-      else if (!message.reply) status = message.headers?.code ?? 0
+      if (error) endWith(permissionError(errorMessage(error), error))
+      else if (!message.reply) endWith(statusOf(source, message))
       else {
-        got += 1
-        arrived(pulledMessage(message.reply, message.data))
+        arrived(pulledMessage(source, message))
+        if (++got === count) ended.notify()
       }
-      if (isComplete()) ended.notify()
     },
   })
-  const stopWatching = client.onChange(ended.notify)
+  const stops = [client.onChange(ended.notify), client.onRefusal(subject, endWith)]
   try {
-    const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream.name}.${consumerName}`
-    const body = { batch: count, max_bytes: bytesMax, expires: waitMs * nanosPerMs }
+    const time = waitMs > 0 ? { expires: Math.ceil(waitMs * nanosPerMs) } : { no_wait: true }
+    const body = { batch: count, max_bytes: Math.min(bytesMax, source.bytesMax), ...time }
     client.connection.publish(subject, JSON.stringify(body), { reply: inbox })
     await ended.wait({ timeoutMs: waitMs + graceMs, signal })
     // A message that is under way would otherwise wait for the end of its lease.
-    if (!isComplete())
-      await settledWithin(
-        timers,
-        graceMs,
-        subscription.drain().catch(() => {}),
-      )
+    if (got < count && end === undefined) {
+      const drained = subscription.drain().catch(() => {}) // the error below reports it
+      await settledWithin(timers, graceMs, drained)
+    }
   } finally {
-    stopWatching()
+    for (const stop of stops) stop()
     subscription.unsubscribe()
   }
-  if (got > 0 || status === expiredStatus) return
-  throw new UnavailableError(`a pull from ${stream.name} ended with status ${status ?? 'none'}`)
+  if (got > 0 || end === 'empty') return got
+  throw (
+    end ?? new UnavailableError(`consumer ${name} of stream ${stream.name} did not answer a pull`)
+  )
 }
 
-/** `$JS.ACK.[domain.account.]stream.consumer.deliveries.sequence.delivery.nanoseconds.pending` */
-function pulledMessage(reply: string, data: Uint8Array): PulledMessage {
+function statusOf({ stream, name }: PullSource, message: NatsMessage): Error | 'empty' {
+  const { code = 0, description = '' } = (message.headers ?? {}) as {
+    readonly code?: number
+    readonly description?: string
+  }
+  if (emptyStatuses.includes(code)) return 'empty'
+  const Failure =
+    code === 400 || /exceed/i.test(description) ? ConfigurationError : UnavailableError
+  return new Failure(
+    `consumer ${name} of stream ${stream.name} refused a pull: ${description || 'no responders'} (${code})`,
+  )
+}
+
+/** The reply subject is `$JS.ACK.[domain.account.]stream.consumer.deliveries.sequence.delivery.nanoseconds.pending`. */
+function pulledMessage(source: PullSource, message: NatsMessage): PulledMessage {
+  const { reply = '', data } = message
   const words = reply.split('.')
   const [deliveries, sequence, , nanos = ''] = words.slice(words.length === 9 ? 4 : 6)
-  const storedAtMs = Number(nanos.slice(0, -6))
-  return { reply, data, deliveries: Number(deliveries), sequence: Number(sequence), storedAtMs }
+  const whole = message as unknown as Pick<JsMsg, 'subject' | 'headers'>
+  return {
+    ...{ source, reply, data, subject: whole.subject, headers: headerPairs(() => whole.headers) },
+    deliveries: Number(deliveries),
+    sequence: Number(sequence),
+    storedAtMs: Number(nanos.slice(0, -6)),
+  }
 }

@@ -3,18 +3,14 @@
  * one deletes messages, and a full stream would refuse the copy that a retry makes.
  */
 
+import type { StreamInfo } from '@nats-io/jetstream'
 import type { QueueSettings, QueueStats } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
-import { decodeEnvelope } from '../envelope.ts'
-import {
-  descriptionOf,
-  type NatsStreams,
-  type Stream,
-  type StreamInfo,
-  streamOf,
-} from '../streams.ts'
+import { findDurable, ownDurable } from '../durables.ts'
+import { decodeEnvelope, type Envelope, encodeEnvelope, encodePlain } from '../envelope.ts'
+import { descriptionOf, type NatsStreams, type Stream } from '../streams.ts'
 
 export interface QueueStreams {
   readonly ready: Stream
@@ -24,6 +20,10 @@ export interface QueueStreams {
   declare(wanted: Partial<QueueSettings>): Promise<QueueSettings>
   /** Counts one more message. @returns `false`: the queue is full. */
   admit(): Promise<boolean>
+  /** Stores the message in one of the three streams. */
+  put(stream: Stream, envelope: Envelope): Promise<unknown>
+  /** Whether no consumer runs. */
+  isUnattended(): Promise<boolean>
   stats(): Promise<QueueStats>
 }
 
@@ -32,17 +32,21 @@ const lookEveryMs = 1_000
 const pullGapMs = 100
 /** Each costs a request. */
 const delayedReadMax = 100
-const retention = 'workqueue'
+/** If the stream has a size limit, it refuses messages and drops none. */
+const kept = { discard: 'new' } as const
+const work = { ...kept, retention: 'workqueue' } as const
+/** Only other programs send more. As Base64 in an envelope it might no longer fit `max_payload`. */
+const envelopeBodyMax = 262_144
 
 export function queueStreams(
   streams: NatsStreams,
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
-  namespace: string,
   queue: string,
+  isPlain: boolean,
 ): QueueStreams {
-  const ready = streamOf(namespace, queue, 'ready')
-  const delayed = streamOf(namespace, queue, 'delayed')
-  const dead = streamOf(namespace, queue, 'dead')
+  const ready = streams.named(queue, 'ready')
+  const delayed = streams.named(queue, 'delayed')
+  const dead = streams.named(queue, 'dead')
   let room = 0
   let lookAtMs = 0
   let looking: Promise<boolean> | undefined
@@ -53,9 +57,9 @@ export function queueStreams(
   })
   const ensure = () =>
     Promise.all([
-      streams.ensure(ready, { retention }),
-      streams.ensure(delayed, { retention }),
-      streams.ensure(dead, {}),
+      streams.ensure(ready, work),
+      streams.ensure(delayed, work),
+      streams.ensure(dead, kept),
     ])
 
   async function look(): Promise<boolean> {
@@ -70,9 +74,15 @@ export function queueStreams(
   }
 
   /** Each consumer also pulls from the delayed stream, even while all its handlers are busy. */
-  async function hasConsumer(): Promise<boolean> {
-    const isPulled = async () => ((await streams.consumer(delayed))?.num_waiting ?? 0) > 0
-    return (await isPulled()) || sleep(timers, pullGapMs).then(isPulled)
+  async function isUnattended(): Promise<boolean> {
+    const isIdle = async () => !(await findDurable(streams, ownDurable(delayed)))?.num_waiting
+    return (await isIdle()) && sleep(timers, pullGapMs).then(isIdle)
+  }
+
+  /** Ids are deduplicated in records. The stream would also drop a retry, and a message that follows a cancelled one. */
+  async function putPlain(stream: Stream, envelope: Envelope): Promise<void> {
+    const { duplicate } = await streams.publish(stream, encodePlain(envelope))
+    if (duplicate) await streams.publish(stream, encodePlain(envelope, false))
   }
 
   /** The times at which the first delayed messages fell due. */
@@ -101,6 +111,11 @@ export function queueStreams(
       }
       return { lengthMax, retainMs }
     },
+    isUnattended,
+    put: (stream, envelope) =>
+      isPlain || envelope.message.body.length > envelopeBodyMax
+        ? putPlain(stream, envelope)
+        : streams.publish(stream, encodeEnvelope(envelope)),
     async admit() {
       if (room <= 0 || clock.monotonicMs() >= lookAtMs) looking ??= look()
       if (looking !== undefined && !(await looking)) return false
@@ -108,23 +123,26 @@ export function queueStreams(
       return true
     },
     async stats() {
-      const [all, later, letters] = await ensure()
-      const consumer = await streams.consumer(ready)
+      const counts = [ready, delayed, dead].map(
+        async (one) => (await streams.find(one))?.state.messages,
+      )
+      const [all, later = 0, letters = 0] = await Promise.all(counts)
+      const consumer = await findDurable(streams, ownDurable(ready))
       const held = consumer?.num_ack_pending ?? 0
-      // Without a consumer, nobody moves what is due, and nobody has what was delivered.
-      const isUnattended = held + later.state.messages > 0 && !(await hasConsumer())
-      const due = isUnattended ? await dueTimes() : []
-      const abandoned = isUnattended ? held : 0
+      // Without a consumer, due messages are not moved, and delivered ones are not in flight.
+      const isIdle = held + later > 0 && (await isUnattended())
+      const due = isIdle && later > 0 ? await dueTimes() : []
+      const abandoned = isIdle ? held : 0
       const from = abandoned > 0 ? 1 : (consumer?.delivered.stream_seq ?? 0) + 1
-      const oldest = await streams.message(ready, from)
+      const oldest = all ? await streams.message(ready, from) : undefined
       const nowMs = clock.wallMs()
       return {
-        ready: (consumer?.num_pending ?? all.state.messages) + due.length + abandoned,
+        ready: (consumer?.num_pending ?? all ?? 0) + due.length + abandoned,
         oldestMs: nowMs - Math.min(nowMs, oldest?.storedAtMs ?? nowMs, ...due),
-        delayed: Math.max(0, later.state.messages - due.length),
+        delayed: Math.max(0, later - due.length),
         inFlight: held - abandoned,
         blocked: 0,
-        dead: letters.state.messages,
+        dead: letters,
       }
     },
   }

@@ -1,0 +1,86 @@
+/**
+ * Keeps a group's durable consumer at the group's checkpoint: pulls what has been handled, and acknowledges it. Streams
+ * with interest or work-queue retention then remove those messages, and the tools of NATS show the group's lag.
+ */
+import { notifier } from '../../../runtime/notifier.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { NatsClient } from '../client.ts'
+import { type Durable, sourceOf } from '../durables.ts'
+import { pull } from '../queue/pull.ts'
+import type { Destination } from './destination.ts'
+
+export interface Acknowledger {
+  /** All messages up to this sequence are handled. */
+  advance(sequence: number): void
+  /** Resolves after a last attempt. What is left is acknowledged by the next holder of the partition. */
+  stop(): Promise<void>
+}
+
+const pullMax = 256
+/** For what an earlier holder pulled and did not acknowledge, which is redelivered after `ack_wait`. */
+const checkEveryMs = 5_000
+
+export function acknowledger(
+  client: NatsClient,
+  { timers }: Runtime,
+  durable: Durable,
+  open: () => ReturnType<Destination['open']>,
+): Acknowledger {
+  const outage = client.outages(
+    `acknowledging to consumer ${durable.name} of the NATS stream ${durable.stream.name}`,
+  )
+  const changed = notifier(timers)
+  /** Reply subjects by sequence. A pull can go past the checkpoint; those wait here. */
+  const pulled = new Map<number, string>()
+  let handled = 0
+  let isStopping = false
+
+  async function acknowledge(): Promise<void> {
+    const due = [...pulled].filter(([sequence]) => sequence <= handled)
+    await Promise.all(due.map(([, reply]) => client.request(reply, '+ACK')))
+    for (const [sequence] of due) pulled.delete(sequence)
+  }
+
+  async function catchUp(): Promise<void> {
+    await acknowledge()
+    const info = await open()
+    const source = sourceOf(durable, info)
+    let delivered = info.delivered.stream_seq
+    let strays = info.ack_floor.stream_seq < handled ? info.num_ack_pending - pulled.size : 0
+    while (delivered < handled || strays > 0) {
+      const count = Math.min(pullMax, Math.max(0, handled - delivered) + Math.max(0, strays))
+      const got = await pull(client, timers, {
+        ...{ source, count, waitMs: 0 },
+        arrived({ sequence, reply }) {
+          pulled.set(sequence, reply)
+          delivered = Math.max(delivered, sequence)
+        },
+      })
+      await acknowledge()
+      if (got === 0 || isStopping) return
+      strays -= got
+    }
+  }
+
+  async function run(): Promise<void> {
+    for (let isLast = false; !isLast; ) {
+      await changed.wait({ timeoutMs: checkEveryMs })
+      changed.clear()
+      isLast = isStopping
+      await catchUp().then(outage.recovered, outage.failed)
+    }
+  }
+  const running = run()
+
+  return {
+    advance(sequence) {
+      handled = Math.max(handled, sequence)
+      changed.notify()
+    },
+    stop() {
+      isStopping = true
+      changed.notify()
+      return running
+    },
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * An existing stream, as queues and topics share it: checking it, sending to it, and finding its durable consumers.
+ * Sending needs no permission but that for the subject.
+ */
+import type { ConsumerConfig, ConsumerInfo, PubAck, StreamInfo } from '@nats-io/jetstream'
+import { ConfigurationError, InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
+import { shownValue } from '../../../ports/arguments.ts'
+import type { LogEntry } from '../../../ports/log-store.ts'
+import { escapedName } from '../../shared/names.ts'
+import { type Durable, ensureDurable, findDurable } from '../durables.ts'
+import { encodePlain } from '../envelope.ts'
+import { fitsHeader, isServerHeader, subjectHeader } from '../headers.ts'
+import { isSubject, type NatsExisting } from '../options.ts'
+import { ifPermitted, isNoResponders } from '../refusals.ts'
+import type { NatsStreams, Stream } from '../streams.ts'
+import { covers, hasWildcard, overlaps } from './subjects.ts'
+
+export interface Destination {
+  readonly stream: Stream
+  /** @throws {ConfigurationError} the stream is missing, or does not have the subject. */
+  info(): Promise<StreamInfo>
+  /** @throws {InvalidArgumentError} the message has no subject, or a header that cannot be sent. */
+  check(message: LogEntry): void
+  /** For a message that has passed `check`. */
+  send(message: LogEntry): Promise<PubAck>
+  /** That of the queue, or of a group of the topic. */
+  durable(group?: string): Durable & { readonly isOurs: boolean }
+  /** Finds an existing consumer, or makes ours with `config`. @throws {ConfigurationError} it cannot be used. */
+  open(
+    group: string | undefined,
+    ttlMs: number,
+    config?: Partial<ConsumerConfig>,
+  ): Promise<ConsumerInfo>
+}
+
+export type Destinations = ReadonlyMap<string, Destination>
+
+/** @returns why the consumer cannot serve. */
+function objectionTo({ config }: ConsumerInfo, isGroup: boolean): string | undefined {
+  if (config.deliver_subject) return 'is a push consumer; expected a pull consumer'
+  if (config.ack_policy !== 'explicit' && !(isGroup && config.ack_policy === 'all')) {
+    return `has the ack_policy ${config.ack_policy}; expected explicit`
+  }
+  if (!isGroup && config.headers_only) return 'delivers only headers; expected bodies too'
+  return undefined
+}
+
+export function destination(
+  streams: NatsStreams,
+  namespace: string,
+  name: string,
+  given: NatsExisting,
+  driverDomain: string | undefined,
+): Destination {
+  const { subject = '>', domain = driverDomain } = given
+  const stream: Stream = { name: given.stream, subject, domain }
+  const groups = new Map(Object.entries(given.groups ?? {}))
+  const isWildcard = hasWildcard(subject)
+  const label = `stream ${stream.name} of NATS, which the option existing names for "${name}",`
+
+  async function info(): Promise<StreamInfo> {
+    const found = await streams.find(stream)
+    if (found === undefined) throw new ConfigurationError(`${label} does not exist`)
+    const { subjects = [], sources, mirror, subject_transform } = found.config
+    const hasOthers = Boolean(sources?.length || mirror || subject_transform)
+    if (hasOthers || subjects.some((one) => overlaps(one, subject))) return found
+    throw new ConfigurationError(
+      `${label} has the subjects ${subjects.join(', ')}; expected ${subject}`,
+    )
+  }
+
+  function durable(group?: string): ReturnType<Destination['durable']> {
+    if (group !== undefined && given.consumer !== undefined && given.groups === undefined) {
+      throw new ConfigurationError(
+        `the option existing has a consumer for the topic "${name}", whose groups cannot share one; expected groups: { ${JSON.stringify(group)}: "${given.consumer}" }`,
+      )
+    }
+    const named = group === undefined ? given.consumer : groups.get(group)
+    const words = ['holdfast', namespace, name, ...(group === undefined ? [] : [group])]
+    return { stream, name: named ?? words.map(escapedName).join('__'), isOurs: named === undefined }
+  }
+
+  /** @returns how the consumer reads other messages than `subject` selects. */
+  async function filterMismatch({ config }: ConsumerInfo): Promise<string | undefined> {
+    const filters = config.filter_subjects ?? [config.filter_subject || '>']
+    if (filters.length === 1 && filters[0] === subject) return undefined
+    const { subjects = [] } = (await ifPermitted(info()))?.config ?? {}
+    const isInBoth = (one: string) =>
+      covers(subject, one) && filters.some((own) => covers(own, one))
+    if (subjects.length > 0 && subjects.every(isInBoth)) return undefined
+    return `reads ${filters.join(' and ')}; expected the subject of the option, ${subject}`
+  }
+
+  return {
+    stream,
+    info,
+    durable,
+    check({ headers = {} }) {
+      for (const [header, value] of Object.entries(headers)) {
+        if (header === subjectHeader || (fitsHeader(header, value) && !isServerHeader(header)))
+          continue
+        throw new InvalidArgumentError(
+          `header ${shownValue(header)} cannot be sent to stream ${stream.name}; expected an ASCII name without spaces, colons or the prefix Nats-, and one line without white space around it`,
+        )
+      }
+      const to = headers[subjectHeader]
+      if (!isWildcard || (isSubject(to) && !hasWildcard(to) && covers(subject, to))) return
+      throw new InvalidArgumentError(
+        `header ${subjectHeader} of a message for "${name}" is ${shownValue(to)}; expected a subject that matches ${subject}`,
+      )
+    },
+    async send(entry) {
+      const { [subjectHeader]: named = subject, ...headers } = entry.headers ?? {}
+      const to = isWildcard ? named : subject
+      const wire = encodePlain({ message: { ...entry, headers }, publishedAtMs: 0, attempts: 0 })
+      const ack = await streams.publish({ ...stream, subject: to }, wire).catch(async (error) => {
+        if (isNoResponders(error)) await ifPermitted(info())
+        throw error
+      })
+      if (ack.stream === stream.name) return ack
+      throw new OutcomeUnknownError(
+        `the message on ${to} was confirmed by ${shownValue(ack.stream)}; expected stream ${stream.name}`,
+      )
+    },
+    async open(group, ttlMs, config) {
+      const own = durable(group)
+      if (own.isOurs) await ifPermitted(info())
+      const filter = subject === '>' ? {} : { filter_subject: subject }
+      const found = own.isOurs
+        ? await ensureDurable(streams, own, ttlMs, { ...filter, ...config })
+        : await findDurable(streams, own)
+      if (found === undefined) throw new ConfigurationError(`${label} has no consumer ${own.name}`)
+      const isGroup = group !== undefined
+      // A group reads by `subject`, and acknowledges all that its consumer has up to there.
+      const objection =
+        objectionTo(found, isGroup) ??
+        (isGroup || own.isOurs ? await filterMismatch(found) : undefined)
+      if (objection === undefined) return found
+      throw new ConfigurationError(`consumer ${own.name} of ${label} ${objection}`)
+    },
+  }
+}

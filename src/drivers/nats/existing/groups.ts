@@ -1,0 +1,172 @@
+/**
+ * The log store, with topics on existing streams. Their groups keep membership and checkpoints in records like all others,
+ * and each has a durable consumer besides. That consumer says where a new group begins, makes the stream retain what the
+ * group has not handled, and follows the checkpoint.
+ */
+import type { ConsumerConfig, ConsumerInfo } from '@nats-io/jetstream'
+import { CapabilityMissingError } from '../../../errors.ts'
+import type { DriverContext } from '../../../ports/driver.ts'
+import type { JoinOptions, Partition } from '../../../ports/log-store.ts'
+import type { RecordStore } from '../../../ports/record-store.ts'
+import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { requireGroup, requireJoin } from '../../shared/logs/log-arguments.ts'
+import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
+import {
+  type OffsetLog,
+  offsetLogStore,
+  offsetOf,
+  positionOf,
+} from '../../shared/logs/offset-log.ts'
+import { recordGroups } from '../../shared/logs/record-groups.ts'
+import type { NatsClient } from '../client.ts'
+import { findDurable } from '../durables.ts'
+import type { NatsStreams } from '../streams.ts'
+import { acknowledger } from './acknowledger.ts'
+import type { Destination, Destinations } from './destination.ts'
+import { existingLog } from './log.ts'
+
+export interface ExistingLogsOptions {
+  readonly client: NatsClient
+  readonly streams: NatsStreams
+  readonly context: DriverContext
+  readonly existing: Destinations
+}
+
+/** Only how long a message that was pulled and not acknowledged waits for the next attempt. */
+const ackWaitMs = 10_000
+const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
+
+/** The sequence up to which the consumer needs nothing more. */
+const floorOf = (info: ConsumerInfo): number =>
+  (info.num_ack_pending > 0 ? info.ack_floor : info.delivered).stream_seq
+
+/** A work-queue stream accepts only consumers that begin at its start. */
+async function openDurable(
+  theirs: Destination,
+  group: string,
+  begin: JoinOptions['begin'],
+): Promise<ConsumerInfo> {
+  const config: Partial<ConsumerConfig> = { headers_only: true }
+  const isLater = begin === 'newest' || begin instanceof Date
+  if (isLater && (await theirs.info()).config.retention !== 'workqueue') {
+    config.deliver_policy = begin === 'newest' ? 'new' : 'by_start_time'
+    if (begin instanceof Date) config.opt_start_time = begin.toISOString()
+  }
+  return theirs.open(group, ackWaitMs, config)
+}
+
+export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): ClosableLogStore {
+  const { client, streams, context, existing } = options
+  const { runtime } = context
+  const logs = new Map(
+    [...existing].map(([name, one]) => [name, existingLog(streams, runtime.timers, one)]),
+  )
+  const of = (log: string) => logs.get(log) ?? own
+  const broker: OffsetLog = {
+    capabilities: own.capabilities,
+    declare: (log, wanted) => of(log).declare(log, wanted),
+    identity: (log) => of(log).identity(log),
+    append: (log, entries) => of(log).append(log, entries),
+    read: (log, questions) => of(log).read(log, questions),
+    bounds: (log, partitions) => of(log).bounds(log, partitions),
+    offsetAt: (log, partition, timeMs) => of(log).offsetAt(log, partition, timeMs),
+    listen: (log, listener) => of(log).listen(log, listener),
+  }
+  const store = offsetLogStore(broker, context)
+  const closed = new AbortController()
+
+  async function records(): Promise<RecordStore> {
+    const found = await context.records?.()
+    if (found === undefined) throw new CapabilityMissingError('groups on this broker need records')
+    return found
+  }
+  const { progress } = recordGroups({ records, identity: broker.identity, ends: async () => [] })
+
+  function joinExisting(
+    theirs: Destination,
+    ...[log, group, join, work]: Parameters<ClosableLogStore['join']>
+  ) {
+    requireGroup(group)
+    requireJoin(join, store.capabilities, work)
+    const durable = theirs.durable(group)
+    const outage = client.outages(
+      `consumer ${durable.name} of the NATS stream ${theirs.stream.name}`,
+    )
+    const open = () => openDurable(theirs, group, join.begin)
+
+    async function beginning(part: Partition): Promise<{ after: string; isNew: boolean }> {
+      const floor = positionOf(0, floorOf(await open()))
+      const [checkpoint] = (await progress(log, group)).checkpoints
+      if (checkpoint === undefined) await part.commit(floor)
+      return { after: checkpoint ?? floor, isNew: checkpoint === undefined }
+    }
+
+    async function workOn(part: Partition): Promise<void> {
+      // A failure gives the partition back, and it is assigned again after a pause.
+      let { after, isNew } = await outage.track(beginning(part))
+      const acks = acknowledger(client, runtime, durable, open)
+      acks.advance(offsetOf(after))
+      try {
+        await work({
+          ...part,
+          async read(page) {
+            const signal = page.signal ? AbortSignal.any([part.revoked, page.signal]) : part.revoked
+            const read = await store.read(log, 0, after, { ...page, signal })
+            const missed = read.missed && !isNew
+            if (read.entries.length > 0) isNew = false
+            after = read.next
+            return { ...read, missed }
+          },
+          async commit(position) {
+            const isOurs = await part.commit(position)
+            if (isOurs) acks.advance(offsetOf(position))
+            return isOurs
+          },
+        })
+      } finally {
+        await acks.stop()
+      }
+    }
+
+    const member = store.join(log, group, { ...join, begin: 'oldest' }, workOn)
+    const left = new AbortController()
+    const signal = AbortSignal.any([left.signal, closed.signal])
+    const retry = { outage, signal, backoff, stream: 'nats-group', background: true }
+    // It rejects only when the member leaves, and has reported each failure.
+    const opened = retryUntilDone(runtime, retry, open).catch(() => {})
+    return {
+      joined: member.joined.then(async () => void (await opened)),
+      leave() {
+        left.abort()
+        return member.leave()
+      },
+    }
+  }
+
+  return {
+    ...store,
+    close() {
+      closed.abort()
+      return store.close()
+    },
+    isExisting: (log) => existing.has(log),
+    async append(log, entry) {
+      // Here, so that it fails alone and not with the others of its batch.
+      existing.get(log)?.check(entry)
+      return store.append(log, entry)
+    },
+    join(log, ...rest) {
+      const theirs = existing.get(log)
+      return theirs === undefined ? store.join(log, ...rest) : joinExisting(theirs, log, ...rest)
+    },
+    async stats(log, group) {
+      const stats = await store.stats(log, group)
+      const theirs = existing.get(log)
+      const info = theirs && (await findDurable(streams, theirs.durable(group)))
+      if (info === undefined) return stats
+      // Sequences also count the messages of other subjects.
+      const waiting = Math.min(stats.waiting, info.num_pending + info.num_ack_pending)
+      return { ...stats, waiting, oldestMs: waiting > 0 ? stats.oldestMs : 0 }
+    },
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * An existing stream as a log of one partition. It is read by sequence, which uses up no delivery. Gaps are normal,
+ * because the stream may have other subjects.
+ */
+import type { StreamInfo } from '@nats-io/jetstream'
+import type { Timer, Timers } from '../../../runtime/clock.ts'
+import { logDefaults } from '../../shared/logs/log-arguments.ts'
+import {
+  allAppended,
+  type OffsetLog,
+  type OffsetPage,
+  type OffsetQuestion,
+  requireWithinLog,
+} from '../../shared/logs/offset-log.ts'
+import { decodeWithSubject } from '../envelope.ts'
+import { boundsIn, offsetAt } from '../logs.ts'
+import { ifPermitted } from '../refusals.ts'
+import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
+import type { Destination } from './destination.ts'
+import { covers } from './subjects.ts'
+
+/** Requests at a time, and the bytes after which a page ends. */
+const windowMax = 64
+const pageBytes = 1024 * 1024
+/** Other programs do not announce their messages. */
+const pollMs = 250
+
+export function existingLog(
+  streams: NatsStreams,
+  timers: Timers,
+  theirs: Destination,
+): Omit<OffsetLog, 'capabilities'> {
+  const { stream } = theirs
+
+  /** Only then is a removed message known to be one that the reader wanted. */
+  const isWhole = ({ config: { retention, subjects = [] } }: StreamInfo): boolean =>
+    retention === 'limits' &&
+    (stream.subject === '>' ||
+      (subjects.length > 0 && subjects.every((one) => covers(stream.subject, one))))
+
+  async function readPage(log: string, question: OffsetQuestion): Promise<OffsetPage> {
+    const { offset, limit } = question
+    const info = await theirs.info()
+    const bounds = boundsIn(info)
+    requireWithinLog(log, question, bounds)
+    const page: StreamMessage[] = []
+    let next = Math.max(offset, bounds.first)
+    for (
+      let bytes = 0, width = 1;
+      next < bounds.end && page.length < limit && bytes < pageBytes;
+    ) {
+      // Each request finds the first match from its sequence on, so together they skip none.
+      const length = Math.min(width, limit - page.length, bounds.end - next)
+      const asked = Array.from({ length }, (_, index) => streams.message(stream, next + 1 + index))
+      const before = page.length
+      for (const found of await Promise.all(asked)) {
+        if (found === undefined || found.sequence > bounds.end) next = bounds.end
+        if (found === undefined || found.sequence <= next) continue
+        page.push(found)
+        bytes += found.data.length
+        next = found.sequence
+      }
+      const fitting = Math.ceil((pageBytes * page.length) / (bytes + 1))
+      width = Math.max(1, Math.min(windowMax, 2 * (page.length - before), fitting))
+    }
+    const entries = page.map((message) => ({
+      entry: decodeWithSubject(message).message,
+      offset: message.sequence - 1,
+      appendedAtMs: message.storedAtMs,
+    }))
+    return { entries, next, missed: offset < bounds.first && isWhole(info) }
+  }
+
+  return {
+    async declare() {
+      const { max_age = 0, max_msgs = 0 } = (await ifPermitted(theirs.info()))?.config ?? {}
+      return {
+        partitions: 1,
+        retainMs: max_age > 0 ? Math.ceil(max_age / nanosPerMs) : logDefaults.retainMs,
+        lengthMax: max_msgs > 0 ? max_msgs : logDefaults.lengthMax,
+      }
+    },
+    async identity() {
+      await theirs.info()
+      // Not the time of creation: some servers change it in a restart, and every group would begin again.
+      return { partitions: 1, id: `stream ${stream.name}` }
+    },
+    async append(_, entries) {
+      const acks = await allAppended(entries.map(({ entry }) => theirs.send(entry)))
+      return acks.map(({ seq }) => seq - 1)
+    },
+    read: (log, questions) => Promise.all(questions.map((question) => readPage(log, question))),
+    bounds: (_, partitions) => Promise.all(partitions.map(() => theirs.info().then(boundsIn))),
+    offsetAt: async (_, __, timeMs) =>
+      offsetAt(streams, stream, boundsIn(await theirs.info()), timeMs),
+    listen(_, listener) {
+      let timer: Timer
+      function plan(): void {
+        timer = timers.schedule(pollMs, poll, { background: true })
+      }
+      function poll(): void {
+        plan()
+        listener.entries()
+      }
+      plan()
+      return () => timer.cancel()
+    },
+  }
+}

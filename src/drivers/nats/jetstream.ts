@@ -1,0 +1,63 @@
+/**
+ * `@nats-io/jetstream` on top of our client. The library accepts only connections of its own version, so it gets an
+ * adapter with the three members that it uses for requests. Its version is pinned for that reason.
+ */
+import {
+  type JetStreamClient,
+  type JetStreamManager,
+  jetstream,
+  jetstreamManager,
+} from '@nats-io/jetstream'
+import { ConfigurationError } from '../../errors.ts'
+import type { NatsClient, RequestOptions } from './client.ts'
+import { isNoResponders } from './refusals.ts'
+
+export interface JetStream {
+  readonly publisher: JetStreamClient
+  manager(domain: string | undefined): Promise<JetStreamManager>
+}
+
+export const apiPrefixOf = (domain: string | undefined): string =>
+  domain === undefined ? '$JS.API' : `$JS.${domain}.API`
+
+function adapter(request: NatsClient['request']): Parameters<typeof jetstream>[0] {
+  // The server refuses what it is too old for.
+  const features = { get: () => ({ ok: true }) }
+  return { options: {}, features, request } as unknown as Parameters<typeof jetstream>[0]
+}
+
+export function jetStreamOf(client: NatsClient): JetStream {
+  const managers = new Map<string | undefined, Promise<JetStreamManager>>()
+
+  /** In a cluster, other servers may have JetStream, and only be starting. */
+  function explained(error: unknown, domain: string | undefined): never {
+    const info: { cluster?: string | undefined; jetstream?: boolean } | undefined =
+      client.connection.info
+    const isOff = info !== undefined && !info.jetstream && !info.cluster && domain === undefined
+    if (!isOff || !isNoResponders(error)) throw error
+    throw new ConfigurationError(
+      'JetStream is not enabled on this NATS server; start it with -js, or give nats() the option domain',
+      { cause: error },
+    )
+  }
+
+  return {
+    publisher: jetstream(
+      adapter((subject, data, options?: RequestOptions) =>
+        client.request(subject, data, { headers: options?.headers }),
+      ),
+    ),
+    manager(domain) {
+      const known = managers.get(domain)
+      if (known !== undefined) return known
+      const connection = adapter((subject, data) =>
+        client
+          .request(subject, data, { isWrite: false })
+          .catch((error) => explained(error, domain)),
+      )
+      const made = jetstreamManager(connection, { apiPrefix: apiPrefixOf(domain), checkAPI: false })
+      managers.set(domain, made)
+      return made
+    },
+  }
+}

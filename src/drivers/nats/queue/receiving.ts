@@ -1,0 +1,191 @@
+/**
+ * One consumer of a queue: what each settlement does in JetStream, and the mover of delayed messages.
+ *
+ * Nothing is ever published to an existing stream, because its other consumers would get it too. A retry is a negative
+ * acknowledgement there, and what needs a copy goes to the queue's own streams, which are read beside it.
+ */
+import { outcomeOf } from '../../../errors.ts'
+import type { DriverContext } from '../../../ports/driver.ts'
+import type { Inflow, ReceiveOptions, Receiver, Settlement } from '../../../ports/queue-store.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { NatsClient } from '../client.ts'
+import { ensureDurable, ownDurable, type PullSource, sourceOf } from '../durables.ts'
+import { decodeEnvelope, decodeWithSubject, type Envelope } from '../envelope.ts'
+import type { Destination } from '../existing/destination.ts'
+import type { NatsStreams, Stream } from '../streams.ts'
+import { type Ending, type Sources, type StreamConsumer, streamConsumer } from './consumer.ts'
+import type { PulledMessage } from './pull.ts'
+import type { QueueStreams } from './queue-streams.ts'
+
+export interface ReceivingOptions {
+  readonly client: NatsClient
+  readonly streams: NatsStreams
+  readonly context: DriverContext
+  readonly own: QueueStreams
+  readonly theirs: Destination | undefined
+  readonly options: ReceiveOptions
+  readonly receiver: Receiver
+}
+
+export interface Receiving extends Inflow {
+  close(): Promise<void>
+}
+
+const moverOptions = { inFlightMax: 100, ttlMs: 10_000 }
+/** A longer delay is waited for in parts. */
+const waitMsMax = 86_400_000
+/** How long the mover holds a message that it cannot hand back to the server's timer. */
+const holdMsMax = 1_000
+/** Keeps a message that no handler wants from circling. */
+const unbegunMs = 100
+const unbegun: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
+
+/** After this delivery the server would keep the message and never deliver it again. */
+const isLast = ({ deliveries, source }: PulledMessage): boolean =>
+  deliveries >= source.deliveriesMax
+
+export function receiving(given: ReceivingOptions): Receiving {
+  const { client, streams, own, theirs, options, receiver } = given
+  const { runtime, observer } = given.context
+  const { clock, timers } = runtime
+  const stream = theirs?.stream ?? own.ready
+  const rescuing = client.outages(
+    `copying messages at max_deliver of the NATS stream ${stream.name}`,
+  )
+  /** Receipts that the receiver has not seen. */
+  const unseen = new Set<string>()
+  let mover: StreamConsumer | undefined
+  let isStopping = false
+  let hasOwn = theirs === undefined
+  let isLimitReported = false
+
+  const isTheirs = ({ source }: PulledMessage): boolean => source.stream === theirs?.stream
+  const decode = (pulled: PulledMessage): Envelope =>
+    isTheirs(pulled) ? decodeWithSubject(pulled) : decodeEnvelope(pulled)
+
+  async function put(to: Stream, envelope: Envelope): Promise<void> {
+    if (!hasOwn) await own.declare({})
+    await own.put(to, envelope)
+  }
+  const requeue = (envelope: Envelope, delayMs: number): Promise<void> =>
+    delayMs > 0
+      ? put(own.delayed, { ...envelope, delayMs })
+      : put(own.ready, { ...envelope, delayMs: undefined })
+
+  async function ownSource(of: Stream, ttlMs: number): Promise<PullSource> {
+    await own.declare({})
+    const durable = ownDurable(of)
+    return sourceOf(durable, await ensureDurable(streams, durable, ttlMs))
+  }
+
+  /** A user who may only consume has none. That is reported when a message needs them. */
+  async function sideSource(): Promise<PullSource | undefined> {
+    const side = await ownSource(own.ready, options.ttlMs).catch((error: unknown) => {
+      if (outcomeOf(error) === 'invalid') return undefined
+      client.outages(`the consumer of the NATS stream ${own.ready.name}`).failed(error)
+    })
+    hasOwn = side !== undefined
+    if (side === undefined) return undefined
+    client.outages(`the consumer of the NATS stream ${own.ready.name}`).recovered()
+    if (!isStopping) mover ??= moveDelayed()
+    return side
+  }
+
+  async function prepare(): Promise<Sources> {
+    const main =
+      theirs === undefined
+        ? await ownSource(own.ready, options.ttlMs)
+        : sourceOf(theirs.durable(), await theirs.open(undefined, options.ttlMs))
+    const { name, deliveriesMax } = main
+    if (Number.isFinite(deliveriesMax) && !isLimitReported) {
+      isLimitReported = true
+      observer.event('deliveriesLimited', { consumer: name, stream: stream.name, deliveriesMax })
+    }
+    return { main, side: theirs && (await sideSource()) }
+  }
+
+  function endingOf(pulled: PulledMessage, how: Settlement): Ending {
+    if (how.outcome === 'done') return {}
+    const envelope = decode(pulled)
+    const attempts = envelope.attempts + pulled.deliveries
+    if (how.outcome === 'dead') {
+      return { copy: () => put(own.dead, { ...envelope, attempts, reason: how.reason }) }
+    }
+    const { delayMs, counts = true } = how
+    const needsCopy = isTheirs(pulled) ? !counts && hasOwn : !counts || delayMs > 0
+    if (!needsCopy && !isLast(pulled)) return { againInMs: delayMs }
+    return {
+      copy: () => requeue({ ...envelope, attempts: attempts - (counts ? 0 : 1) }, delayMs),
+      otherwiseInMs: Math.max(delayMs, unbegunMs),
+    }
+  }
+  const settle: Inflow['settle'] = (receipt, how) =>
+    consumer.end(receipt, (pulled) => endingOf(pulled, how))
+
+  function deliver(receipt: string, pulled: PulledMessage): void {
+    const { message, attempts, publishedAtMs } = decode(pulled)
+    receiver.delivered({ message, receipt, attempt: attempts + pulled.deliveries, publishedAtMs })
+  }
+
+  /** A crash during the last delivery would strand the message, so a copy is handled instead. */
+  async function rescue(receipt: string, pulled: PulledMessage): Promise<void> {
+    const envelope = decode(pulled)
+    const copy = { ...envelope, attempts: envelope.attempts + pulled.deliveries - 1 }
+    unseen.add(receipt)
+    const isCopied = await rescuing.track(requeue(copy, 0)).then(
+      () => true,
+      () => false, // `track` has reported it
+    )
+    const isHeld = unseen.delete(receipt)
+    if (!isCopied && isHeld && !isStopping) deliver(receipt, pulled)
+    else await settle(receipt, isCopied ? { outcome: 'done' } : unbegun)
+  }
+
+  /** The server keeps the timer of what is not due, so any consumer can move it later. */
+  function moveDelayed(): StreamConsumer {
+    function move(pulled: PulledMessage): Ending {
+      const envelope = decodeEnvelope(pulled)
+      const earlyMs = () => Math.ceil(pulled.storedAtMs + (envelope.delayMs ?? 0) - clock.wallMs())
+      const waitMs = earlyMs()
+      if (waitMs <= 0) return { copy: () => requeue(envelope, 0) }
+      if (!isLast(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
+      const held = sleep(timers, Math.min(waitMs, holdMsMax))
+      return { copy: () => held.then(() => requeue(envelope, earlyMs())) }
+    }
+    const moving: StreamConsumer = streamConsumer({
+      ...{ ...moverOptions, client, runtime, stream: own.delayed },
+      prepare: async () => ({ main: await ownSource(own.delayed, moverOptions.ttlMs) }),
+      delivered: (receipt) => void moving.end(receipt, move),
+      lost() {},
+    })
+    return moving
+  }
+
+  const consumer = streamConsumer({
+    ...{ ...options, client, runtime, stream, prepare },
+    delivered(receipt, pulled, isWanted) {
+      if (!isWanted) void settle(receipt, unbegun)
+      // In our own stream with `max_deliver: 1`, the copy would be at its last delivery too.
+      else if (isLast(pulled) && (isTheirs(pulled) || pulled.deliveries > 1))
+        void rescue(receipt, pulled)
+      else deliver(receipt, pulled)
+    },
+    lost(receipt) {
+      if (!unseen.delete(receipt)) receiver.lost(receipt)
+    },
+  })
+  if (theirs === undefined) mover = moveDelayed()
+
+  return {
+    settle,
+    stop() {
+      isStopping = true
+      // The mover stops last: its pulls show `stats` that a consumer is alive.
+      return consumer.stop().finally(() => mover?.stop())
+    },
+    async close() {
+      isStopping = true
+      await Promise.all([consumer.close(), mover?.close()])
+    },
+  }
+}
