@@ -127,6 +127,8 @@ export async function buildCommonJs(dist) {
       format: 'cjs',
       esModule: true,
       strict: true,
+      // An error's `name` is that of its class.
+      keepNames: true,
       chunkFileNames: 'chunks/[name]-[hash].js',
       comments: { legal: true },
     },

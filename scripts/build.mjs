@@ -2,7 +2,7 @@
  * Builds the complete package in `dist`, and the shop in `build`.
  *
  *   --if-stale             only what tests need, and only if a source is newer than the last build
- *   --if-stale --complete  also what only the packed package needs: CommonJS and the embedded files
+ *   --if-stale --complete  also what only the packed package needs: the chunks for Node, CommonJS and the embedded files
  */
 import { execFileSync } from 'node:child_process'
 import {
@@ -16,6 +16,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { buildChunks, forwardEntries, redirected } from './build-chunks.mjs'
 import { writeLabPage } from './lab-page.mjs'
 import { transpile } from './transpile.mjs'
 
@@ -55,7 +56,8 @@ function prune(folder, builtAtMs) {
 const always = !process.argv.includes('--if-stale')
 if (always || stale()) {
   const startedAtMs = Date.now() - 1_000
-  transpile(root, { changedOnly: !always })
+  transpile(root, { changedOnly: !always, overwritten: redirected })
+  forwardEntries(dist)
   const tsdown = join(root, 'node_modules', 'tsdown', 'dist', 'run.mjs')
   execFileSync(process.execPath, [tsdown, '--no-clean', '--log-level=warn'], {
     cwd: root,
@@ -68,7 +70,10 @@ if (always || stale()) {
 }
 
 if ((always || process.argv.includes('--complete')) && readFileSync(stamp, 'utf8') !== 'complete') {
+  // An interrupted run may have replaced the programs already.
+  transpile(root, { changedOnly: true, overwritten: redirected })
   await (await import('./embed-files.mjs')).embedFiles(dist)
   await (await import('./build-commonjs.mjs')).buildCommonJs(dist)
+  await buildChunks(dist)
   writeFileSync(stamp, 'complete')
 }

@@ -35,7 +35,8 @@ function ignoringMissing(peers, declaration) {
   )
 }
 
-export function transpile(root, { changedOnly }) {
+/** @param overwritten paths below `dist` that a later step replaces. They are compiled even if unchanged. */
+export function transpile(root, { changedOnly, overwritten = [] }) {
   const { version, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   for (const path of sources(root)) {
     const source = join(root, path)
@@ -44,7 +45,9 @@ export function transpile(root, { changedOnly }) {
       if (!changedOnly || modifiedMs(stem) < modifiedMs(source)) cpSync(source, stem)
       continue
     }
-    if (changedOnly && modifiedMs(`${stem}.d.ts`) > modifiedMs(source)) continue
+    const isKept =
+      changedOnly && !overwritten.some((one) => join(root, 'dist', one) === `${stem}.js`)
+    if (isKept && modifiedMs(`${stem}.d.ts`) > modifiedMs(source)) continue
     const text = readFileSync(source, 'utf8').replace(
       'holdfast.state@source',
       `holdfast.state@${version}`,

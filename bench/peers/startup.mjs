@@ -4,6 +4,10 @@ import { randomUUID } from 'node:crypto'
 import path from 'node:path'
 import { bench, now, redisServer, root } from './lib.mjs'
 
+// Node loads the chunks of the complete build, which a build for tests lacks.
+const builder = path.join(import.meta.dirname, '../../scripts/build.mjs')
+execFileSync(process.execPath, [builder, '--if-stale', '--complete'])
+
 const server = await redisServer()
 const newFile = () => path.join(root, `${randomUUID()}.db`)
 const program = (name, file, argument = () => '') => ({

@@ -18,7 +18,8 @@ const registered = asModule(`
   register(${JSON.stringify(hook)})`)
 
 function loadedBy(code: string): string[] {
-  const program = ['--import', registered, '--input-type=module', '-e', code]
+  // The single modules, as bundlers get them. `package.live.test.ts` counts the chunks that Node loads.
+  const program = ['--conditions=module', '--import', registered, '--input-type=module', '-e', code]
   return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
 }
 

@@ -15,7 +15,9 @@ it('declares every package that the library imports, also for types', () => {
     /^(?:import|export|\}) .*from "(.+)";$|^[^*\n]*(?:import|require)\(["']([^"']+)["']\)/gm
   const undeclared = readdirSync(join(root, 'dist'), { recursive: true, encoding: 'utf8' })
     .filter((path) => /\.(c?js|d\.ts)$/.test(path))
-    .filter((path) => !/^(cjs|examples|testing\/scenarios|console\/page)\/|embedded-/.test(path))
+    .filter(
+      (path) => !/^(cjs|esm|examples|testing\/scenarios|console\/page)\/|embedded-/.test(path),
+    )
     .flatMap((path) =>
       [...readFileSync(join(root, 'dist', path), 'utf8').matchAll(imports)]
         .map(([, statement, call]) => /^(@[^/]+\/)?[^/]+/.exec(statement ?? call)[0])

@@ -13,7 +13,7 @@ import {
   npm,
   root,
 } from './installed-package.ts'
-import { tools } from './toolchains.ts'
+import { importPaths, tools } from './toolchains.ts'
 
 let installed: InstalledPackage
 let folder = ''
@@ -92,6 +92,35 @@ it('every export resolves and loads', () => {
   })
   expect(stderr).toBe('')
   expect(status).toBe(0)
+})
+
+describe('the chunks that Node loads', () => {
+  it('export what the single modules do, under the same function and class names', () => {
+    installed.write({
+      'names.mjs': `for (const path of ${JSON.stringify(importPaths)}) {
+          for (const [key, value] of Object.entries(await import(path))) console.log(path, key, value?.name)
+        }`,
+    })
+    const single = installed.run('names.mjs', { flags: ['--conditions=module'] })
+    expect(single.stdout, single.stderr).toContain('ports UnavailableError UnavailableError\n')
+    expect(installed.run('names.mjs')).toEqual(single)
+  })
+
+  it('are fewer than 30 files for a queue on SQLite', () => {
+    installed.write({
+      'hook.mjs': `import { writeSync } from 'node:fs'
+        export function load(url, context, next) {
+          if (url.includes('/holdfast/dist/')) writeSync(2, url + '\\n')
+          return next(url, context)
+        }`,
+      'register.mjs': `(await import('node:module')).register('./hook.mjs', import.meta.url)`,
+    })
+    const { status, stderr } = installed.run('first.mjs', { flags: ['--import=./register.mjs'] })
+    expect(status, stderr).toBe(0)
+    const loaded = stderr.trim().split('\n')
+    expect(loaded.filter((url) => !url.includes('/dist/esm/'))).toEqual([])
+    expect(loaded.length, stderr).toBeLessThan(30)
+  })
 })
 
 // All exports have the same form. `types.long.test.ts` checks every one, which takes minutes.
@@ -174,7 +203,7 @@ it('the tarball has the simulator and the contract cases, but not the scenarios 
   expect(files).toContain('package/dist/testing/simulator/world.js')
   expect(files).toContain('package/dist/testing/driver-conformance.js')
   const code = files.filter((file) => !file.startsWith('package/docs/'))
-  expect(code.filter((file) => /scenarios\/|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
+  expect(code.filter((file) => /scenarios[/-]|\.sim\.|planted-bugs|mutant/.test(file))).toEqual([])
 })
 
 it("a user's scenario and the shop's run; without one the command says what it wants", () => {

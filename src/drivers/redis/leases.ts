@@ -2,7 +2,6 @@
  * LeaseStore in Redis. Locks that nobody waits for travel many in one call of a short script; all else is a script for
  * each question.
  */
-import process from 'node:process'
 import { OutcomeUnknownError } from '../../errors.ts'
 import type {
   Lease,

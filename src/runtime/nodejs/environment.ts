@@ -1,7 +1,6 @@
 /**
  * What the environment says about how this program is run.
  */
-import process from 'node:process'
 
 /** Whether `NODE_ENV` is `production`, where the default SQLite file is refused. */
 export function isProduction(): boolean {

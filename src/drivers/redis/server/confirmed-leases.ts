@@ -3,7 +3,6 @@
  * the gap of a failover and does not close it: the replica that is promoted may be one that did not confirm.
  */
 
-import process from 'node:process'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
 import { scopeOf } from '../../shared/names.ts'

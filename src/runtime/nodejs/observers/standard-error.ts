@@ -3,7 +3,6 @@
  * This is what a node does with its events as long as nobody says otherwise.
  */
 import { Console } from 'node:console'
-import process from 'node:process'
 import { eventLines, intervalMs } from '../../../observability/event-lines.ts'
 import type { Fields, Observer } from '../../../observability/observer.ts'
 

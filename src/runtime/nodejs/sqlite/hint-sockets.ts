@@ -7,11 +7,19 @@
  * A hint may be lost (a full socket, a dead peer, another user's socket), so a slow poll stands behind
  * it. On the wire: the line `holdfast-hint 1`, then one topic per line.
  */
-import { randomBytes } from 'node:crypto'
 import { chmodSync, rmSync } from 'node:fs'
-import { connect, createServer, type Server, type Socket } from 'node:net'
+import type { Server, Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { requireAtRunTime } from '../package-files/location.ts'
+
+let netModule: typeof import('node:net') | undefined
+
+/** Loaded on first use, like `node:crypto` below: a short program sends no hint, and waits for this thread to start. */
+function net(): typeof import('node:net') {
+  netModule ??= requireAtRunTime('node:net') as typeof import('node:net')
+  return netModule
+}
 
 const versionLine = 'holdfast-hint 1'
 /** Processes that are told; those beyond it poll. */
@@ -45,7 +53,7 @@ export function hintSockets({ received, stale }: HintSocketsOptions): HintSocket
 
   async function open(): Promise<string> {
     const path = newAddress()
-    const made = createServer((socket) => receiveLines(socket.unref(), received))
+    const made = net().createServer((socket) => receiveLines(socket.unref(), received))
     made.maxConnections = connectionsMax
     made.unref()
     await new Promise<void>((resolve, reject) => {
@@ -97,6 +105,7 @@ export function removeStaleAddress(address: string): void {
 }
 
 function newAddress(): string {
+  const { randomBytes } = requireAtRunTime('node:crypto') as typeof import('node:crypto')
   const id = randomBytes(12).toString('hex')
   return process.platform === 'win32'
     ? `\\\\.\\pipe\\holdfast-${id}`
@@ -113,7 +122,7 @@ function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
   const waiting = new Set<string>()
   let writable = false
   let closed = false
-  const socket = connect(address).unref()
+  const socket = net().connect(address).unref()
 
   function flush(): void {
     if (!writable || waiting.size === 0) return
@@ -154,7 +163,7 @@ function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
 
 /** A connection broke. Is anybody still there? Asked once, so that the dead leave the table. */
 function probe(address: string, gone: () => void): void {
-  const socket = connect(address).unref()
+  const socket = net().connect(address).unref()
   socket.on('connect', () => socket.destroy())
   socket.on('error', (error: NodeJS.ErrnoException) => {
     if (isGone(error)) gone()
