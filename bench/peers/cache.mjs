@@ -22,7 +22,10 @@ const server = await redisServer()
 /** Always over Redis, so a stampede also pays for the right to fill. */
 const ours = (near) => async () => {
   const client = new Redis(server.port, { lazyConnect: true })
-  const node = holdfast({ namespace: near.eviction + near.entriesMax, cache: redisEngine(client) })
+  const node = holdfast({
+    namespace: near ? near.eviction + near.entriesMax : 'shared',
+    cache: redisEngine(client),
+  })
   let source = async () => VALUE
   const cache = data.cache(node, 'users', { freshMs: 3_600_000, near, load: () => source() })
   await cache.warm(KEYS)
@@ -207,10 +210,11 @@ await bench({
   seconds: 0.4,
   rounds: 5,
   contestants: [
-    { name: 'raw GET, ioredis', version: version('ioredis'), floor: true, open: rawGet },
-    { name: 'raw GET, node-redis', version: version('redis'), floor: true, open: rawNodeRedis },
+    { name: 'raw GET on ioredis', version: version('ioredis'), floor: true, open: rawGet },
+    { name: 'raw GET on node-redis', version: version('redis'), floor: true, open: rawNodeRedis },
     { name: 'bentocache memory + redis', version: version('bentocache'), open: bentoTwoTier },
     contestant(data.lru({ entriesMax: 10 })),
+    { name: 'holdfast without near', version: version('holdfast'), open: ours() },
   ],
   measures: [
     { metric: 'two-tier-redis-hit-1', ...rate, run: spread(1) },

@@ -15,6 +15,7 @@ import pg from 'pg'
 import { createClient } from 'redis'
 import { Mutex } from 'redis-semaphore'
 import Redlock from 'redlock'
+import { freeLockScript } from '../../dist/drivers/redis/lease-scripts.js'
 import {
   bench,
   check,
@@ -44,6 +45,19 @@ const rawIoredis =
     }
     return { lock, close: () => redis.quit() }
   }
+
+// Holdfast's own script with no library around it: what a fencing token costs in the server.
+const rawFenced = async ({ port }) => {
+  const redis = new Redis(port)
+  redis.defineCommand('fenced', { numberOfKeys: 1, lua: freeLockScript })
+  const lock = async (name) => {
+    const [key, id] = [`fenced:${name}`, `${randomUUID()} `]
+    const token = await redis.fenced(key, id, TTL)
+    check(token > 0, 'the lock is free')
+    return () => redis.fenced(key, String(token).padStart(16, '0') + id, 0)
+  }
+  return { lock, close: () => redis.quit() }
+}
 
 const rawNodeRedis = async ({ port }) => {
   const redis = createClient({ socket: { port, host: '127.0.0.1' } })
@@ -112,7 +126,17 @@ const verrou = async ({ port }) => {
   return { lock, close: () => redis.quit() }
 }
 
+let database
+let pool
+/** Postgres starts only if `--only` leaves a contestant that needs it. */
+async function postgresPool() {
+  database ??= await postgresServer()
+  pool ??= new pg.Pool({ connectionString: database.url, max: 10 })
+  return pool
+}
+
 async function rawPostgres() {
+  await postgresPool()
   await pool.query('create table floor (name text primary key, id text)')
   const insert = { name: 'take', text: 'insert into floor values ($1, $2) on conflict do nothing' }
   const remove = { name: 'free', text: 'delete from floor where name = $1 and id = $2' }
@@ -135,8 +159,6 @@ const holdfast = (leases) => async () => {
 }
 
 const server = await redisServer()
-const database = await postgresServer()
-const pool = new pg.Pool({ connectionString: database.url, max: 10 })
 const client = new Redis(server.port)
 const admin = new Redis(server.port)
 const handled = async () =>
@@ -198,7 +220,7 @@ await bench({
     {
       name: 'holdfast on Postgres',
       group: 'postgres',
-      open: holdfast(postgres(pool)),
+      open: async () => holdfast(postgres(await postgresPool()))(),
       skip: handovers,
     },
     { name: 'holdfast on Redis', open: holdfast(redisDriver(client)) },
@@ -216,6 +238,7 @@ await bench({
       open: rawIoredis({ enableAutoPipelining: true }),
       skip: ['cycle-1', 'handover-32-default', 'handover-32-retry-10ms'],
     },
+    { name: 'fencing script alone', open: rawFenced, skip: ['cycle-64', ...handovers] },
     {
       name: 'raw node-redis',
       version: version('redis'),
@@ -254,5 +277,5 @@ await bench({
     },
   ],
 })
-await Promise.all([admin.quit(), client.quit(), pool.end()])
-await Promise.all([server.stop(), database.stop()])
+await Promise.all([admin.quit(), client.quit(), pool?.end()])
+await Promise.all([server.stop(), database?.stop()])

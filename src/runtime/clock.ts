@@ -42,4 +42,6 @@ export interface TimerOptions {
 export interface Timer {
   /** Safe to repeat, and after the timer has fired. */
   cancel(): void
+  /** Changes `background`, which costs far less than a new timer. Absent where timers are cheap. */
+  setBackground?(isBackground: boolean): void
 }

@@ -32,6 +32,22 @@ const redis = [
     'a newcomer gets a name whose holder died, past those who wait',
   ),
   mutant(
+    'redis-hand-over-of-lost-lease',
+    'redisLeases',
+    'src/drivers/redis/lease-scripts.ts',
+    "if type(value) ~= 'string' or sub(value, 2, #mine + 1) ~= mine then",
+    "if type(value) ~= 'string' then",
+    "a holder whose lease has expired passes on its successor's",
+  ),
+  mutant(
+    'redis-hand-over-forgets-line',
+    'redisLeases',
+    'src/drivers/redis/lease-scripts.ts',
+    'KEYS[1], mode .. string.format(',
+    "KEYS[1], 'h' .. string.format(",
+    'after a hand-over within a process, no release wakes the processes that wait',
+  ),
+  mutant(
     'redis-take-keeps-version',
     'redisRecords',
     'src/drivers/redis/record-scripts.ts',

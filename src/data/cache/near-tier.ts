@@ -63,20 +63,36 @@ export function nearTier<Value>(
   }
 }
 
+/** A small value is walked without a `Set`, which costs more than the walk. A cycle makes it large. */
+const unhashedMax = 64
+
 /**
  * Freezes a value that consists of plain objects and arrays. Freezing does not protect a `Date`, a `Map` or an instance of a
  * class, so a value with one of them stays as it is. @returns whether callers can share the value.
  */
 function freeze(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return true
-  const objects = new Set<object>([value])
+  const objects: object[] = [value]
+  let seen: Set<object> | undefined
+  function visit(part: unknown): void {
+    if (typeof part !== 'object' || part === null) return
+    if (objects.length >= unhashedMax) seen ??= new Set(objects)
+    if (seen?.has(part)) return
+    seen?.add(part)
+    objects.push(part)
+  }
   for (const object of objects) {
-    const prototype: unknown = Object.getPrototypeOf(object)
-    const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
-    if (!isPlain && !Array.isArray(object)) return false
-    for (const part of Object.values(object)) {
-      if (typeof part === 'object' && part !== null) objects.add(part)
+    if (Array.isArray(object)) {
+      for (const part of object) visit(part)
+      continue
     }
+    const prototype: unknown = Object.getPrototypeOf(object)
+    const isPlain =
+      prototype === Object.prototype ||
+      prototype === null ||
+      Object.getPrototypeOf(prototype) === null
+    if (!isPlain) return false
+    for (const name in object) visit((object as Record<string, unknown>)[name])
   }
   for (const object of objects) Object.freeze(object)
   return true

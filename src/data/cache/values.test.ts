@@ -55,6 +55,20 @@ it(
 )
 
 it(
+  'a shared value with a cycle and many parts is frozen whole',
+  withNode(async ({ node }) => {
+    const schema = z.array(z.object({ id: z.number() })).transform((rows) => {
+      const table = { rows }
+      for (const row of rows) Object.assign(row, { table })
+      return table
+    })
+    const load = async () => Array.from({ length: 100 }, (_, id) => ({ id }))
+    const table = await cache(node, 'tables', { freshMs, near, schema, load }).get('1')
+    expect([table, table.rows, ...table.rows].filter((part) => !Object.isFrozen(part))).toEqual([])
+  }),
+)
+
+it(
   'write-behind applies a transform once',
   withNode(async ({ node }) => {
     const prices = cache(node, 'prices', {

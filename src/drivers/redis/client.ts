@@ -81,25 +81,28 @@ export function redisConnection(
       for (const one of related) one()
     },
   })
-  const command = commands.send
   function reconnect(): void {
     commands.reconnect()
     messages?.reconnect()
   }
   related.add(reconnect)
 
-  async function evaluate(source: string, rest: readonly (string | number)[]): Promise<unknown> {
-    commands.open()
-    const digest = digests.get(source)
-    if (digest !== undefined) {
-      try {
-        return await command(['EVALSHA', digest, ...rest])
-      } catch (error) {
-        if (!isMissingScript(error)) throw error
-      }
+  const script: RedisConnection['script'] = (source, keys, values) => {
+    let words: string[]
+    try {
+      commands.open()
+      words = scriptWords(digests, source, keys, values)
+    } catch (error) {
+      return Promise.reject(error)
     }
-    digests.set(source, createHash('sha1').update(source).digest('hex'))
-    return command(['EVAL', source, ...rest])
+    return commands.send(words, (error) => {
+      if (words[0] === 'evalsha' && isMissingScript(error)) {
+        digests.delete(source)
+        return script(source, keys, values)
+      }
+      const forced = isFull(error) ? despiteFullMemory(source) : undefined
+      return forced === undefined ? Promise.reject(error) : script(forced, keys, values)
+    })
   }
 
   function end(how: () => void): void {
@@ -114,15 +117,8 @@ export function redisConnection(
     address,
     keyPrefix: '',
     outages,
-    command: (...words) => command(words),
-    script(source, keys, values) {
-      const rest = [keys.length, ...keys, ...values]
-      return evaluate(source, rest).catch((error: unknown) => {
-        const forced = isFull(error) ? despiteFullMemory(source) : undefined
-        if (forced === undefined) throw error
-        return evaluate(forced, rest)
-      })
-    },
+    command: (...words) => commands.send(words.map(String)),
+    script,
     async subscribe(channel, listener) {
       if (closed) throw new ClosedError('the connection to Redis was closed')
       messages ??= openMessages(() => client, options, outages('the pub/sub connection to Redis'))
@@ -134,4 +130,19 @@ export function redisConnection(
     close: () => end(commands.close),
   }
   return connection
+}
+
+/** The first call on a link sends the source. The names are in lower case, or ioredis would convert them at each call. */
+function scriptWords(
+  digests: Map<string, string>,
+  source: string,
+  keys: readonly string[],
+  values: readonly (string | number)[],
+): string[] {
+  const digest = digests.get(source)
+  if (digest === undefined) digests.set(source, createHash('sha1').update(source).digest('hex'))
+  const words = [digest === undefined ? 'eval' : 'evalsha', digest ?? source, String(keys.length)]
+  for (const key of keys) words.push(key)
+  for (const value of values) words.push(String(value))
+  return words
 }

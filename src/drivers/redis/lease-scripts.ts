@@ -14,36 +14,60 @@ export const turnMs = 1_000
 export const lineMax = 1_000
 
 /**
- * Locks that nobody waits for, many in one call. A long script costs microseconds before it does anything, so this
- * one knows only the common case and answers -1 for the others. `ARGV` of acquire: "attempt holder", time to live;
- * of release: token, attempt and blank in one, 0.
+ * A lock that nobody waits for. A long script costs microseconds before it does anything, so this knows only the common
+ * case and answers -1 for the others. `mine` and `ttl` of acquire: "attempt holder", time to live; of release: token,
+ * attempt and blank in one, 0.
  */
+const decideFreeLock = `
+-- pcall: a name used as a semaphore must not spoil the others, and an error undoes nothing in Redis
+local value, answer = redis.pcall('GET', key), -1
+if type(value) == 'table' then
+  answer = -1
+elseif ttl == '0' then
+  if value and sub(value, 1, #mine + 1) == 'h' .. mine then
+    call('SET', key, 'f' .. sub(mine, 1, 16), 'PX', '${retainMs}')
+    answer = 1
+  end
+elseif (value and sub(value, 1, 1) == 'f') or (not value and call('EXISTS', key .. ':line') == 0) then
+  if not floor then
+    local t = call('TIME')
+    floor = math.floor((t[1] * 1000000 + t[2]) * 1.024)
+  end
+  answer = value and sub(value, 2, 17) + 1 or 0
+  if answer < floor then answer = floor end
+  call('SET', key, 'h' .. string.format('%016.0f', answer) .. mine, 'PX', ttl)
+end`
+
+/** `ARGV`: `mine` and `ttl`. */
+export const freeLockScript: string = whenFull(`
+local call, sub = redis.call, string.sub
+local key, mine, ttl, floor = KEYS[1], ARGV[1], ARGV[2], nil ${decideFreeLock}
+return answer`)
+
+/** Many in one call. `ARGV`: `mine` and `ttl` of each. */
 export const freeLocksScript: string = whenFull(`
 local call, sub = redis.call, string.sub
 local answers, floor = {}, nil
 for i = 1, #KEYS do
-  local key, mine, ttl = KEYS[i], ARGV[2 * i - 1], ARGV[2 * i]
-  -- pcall: a name used as a semaphore must not spoil the others, and an error undoes nothing in Redis
-  local value, answer = redis.pcall('GET', key), -1
-  if type(value) == 'table' then
-    answer = -1
-  elseif ttl == '0' then
-    if value and sub(value, 1, #mine + 1) == 'h' .. mine then
-      call('SET', key, 'f' .. sub(mine, 1, 16), 'PX', ${retainMs})
-      answer = 1
-    end
-  elseif (value and sub(value, 1, 1) == 'f') or (not value and call('EXISTS', key .. ':line') == 0) then
-    if not floor then
-      local t = call('TIME')
-      floor = math.floor((t[1] * 1000000 + t[2]) * 1.024)
-    end
-    answer = value and sub(value, 2, 17) + 1 or 0
-    if answer < floor then answer = floor end
-    call('SET', key, 'h' .. string.format('%016.0f', answer) .. mine, 'PX', ttl)
-  end
+  local key, mine, ttl = KEYS[i], ARGV[2 * i - 1], ARGV[2 * i] ${decideFreeLock}
   answers[i] = answer
 end
 return answers`)
+
+/**
+ * Passes a held lock to an unfair waiter, who may go before the line. `ARGV`: token, attempt and blank in one; the next
+ * "attempt holder"; time to live. Gives the new token, negated if others wait; 0: the long script must decide.
+ */
+export const passLockScript: string = whenFull(`
+local sub, mine = string.sub, ARGV[1]
+local value = redis.pcall('GET', KEYS[1])
+if type(value) ~= 'string' or sub(value, 2, #mine + 1) ~= mine then return 0 end
+local mode = sub(value, 1, 1)
+if mode ~= 'h' and mode ~= 'H' then return 0 end
+local t = redis.call('TIME')
+local token = math.max(sub(mine, 1, 16) + 1, math.floor((t[1] * 1000000 + t[2]) * 1.024))
+redis.call('SET', KEYS[1], mode .. string.format('%016.0f', token) .. ARGV[2], 'PX', ARGV[3])
+return mode == 'h' and token or -token`)
 
 /** For plain and shared leases: the clock, tokens, and the line. `KEYS`: the name, its line. */
 export const lineFunctions: string = `

@@ -1,7 +1,7 @@
 /** Every lease case on a real Redis, with both clients, a network that fails when told to, and kills. */
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { afterAll, beforeAll, describe, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -58,6 +58,32 @@ for (const [name, clientFor] of Object.entries(clients)) {
       const calls = stats.matchAll(/cmdstat_(?:eval|evalsha):calls=(\d+)/g)
       return [...calls].reduce((sum, [, count]) => sum + Number(count), 0)
     }
+
+    const unfair = (name: string, attemptId: string) => ({
+      ...{ name, attemptId, ttlMs: 600_000 },
+      line: { fair: false, wake: vi.fn() },
+    })
+
+    it('does not hand over a lease that another holder has by now', async () => {
+      const store = open(server.url)
+      const { lease: lost } = await store.acquire(unfair('taken', 'first'))
+      await store.inspection.evict('taken')
+      const { lease } = await store.acquire(unfair('taken', 'second'))
+      const { held, next } = await store.release(lost, unfair('taken', 'third'))
+      expect([held, next.lease]).toEqual([false, undefined])
+      expect(await store.read('taken')).toMatchObject([{ token: lease.token }])
+    })
+
+    it('wakes another process after a hand-over within this one', async () => {
+      const store = open(server.url)
+      const { lease } = await store.acquire(unfair('passed', 'first'))
+      const waiting = unfair('passed', 'other')
+      expect((await open(server.url).acquire(waiting)).lease).toBeUndefined()
+      const { next } = await store.release(lease, unfair('passed', 'second'))
+      expect(next.lease.token).toBeGreaterThan(lease.token)
+      expect(await store.release(next.lease)).toEqual({ held: true })
+      await expect.poll(() => waiting.line.wake).toHaveBeenCalled()
+    })
 
     for (const one of leaseStoreCases) {
       it(titleOf(one), async ({ skip }) => {

@@ -27,7 +27,9 @@ import type { RedisConnection } from './client.ts'
 import { redisLeaseInspection } from './lease-inspection.ts'
 import {
   acquireLockScript,
+  freeLockScript,
   freeLocksScript,
+  passLockScript,
   releaseLockScript,
   renewLockScript,
   turnMs,
@@ -76,8 +78,9 @@ export function redisLeases(
 ): LeaseStore {
   const { clock, timers, random } = runtime
   const prefix = `holdfast:lease:{${scopeOf(namespace, '')}`
+  const keyOf = (name: string): string => `${prefix}${name}}`
   const keysOf = (name: string): [key: string, line: string, notes: string] => {
-    const key = `${prefix}${name}}`
+    const key = keyOf(name)
     return [key, `${key}:line`, `${key}:notes`]
   }
   const channel = `holdfast:wake:${random.id('redis-leases')}`
@@ -91,17 +94,24 @@ export function redisLeases(
     sizeMax: connection.isCluster ? 1 : 24,
     inFlightMax: Number.POSITIVE_INFINITY,
     defer: (flush) => process.nextTick(flush),
-    async ask(questions) {
-      const keys = questions.map(({ key }) => key)
-      const values = questions.flatMap(({ mine, ttlMs }) => [mine, ttlMs])
-      return (await connection.script(freeLocksScript, keys, values)) as number[]
+    ask(questions) {
+      const keys: string[] = []
+      const values: (string | number)[] = []
+      for (const { key, mine, ttlMs } of questions) {
+        keys.push(key)
+        values.push(mine, ttlMs)
+      }
+      return connection.script(freeLocksScript, keys, values) as Promise<number[]>
     },
+    askAlone: ({ key, mine, ttlMs }) =>
+      connection.script(freeLockScript, [key], [mine, ttlMs]) as Promise<number>,
   })
 
   function answered(
     request: LeaseRequest,
     sentMs: number,
-    [token, ms]: readonly [token: number, ms: number],
+    token: number,
+    ms: number,
     kind?: 'shared' | 'contended',
   ): LeaseAnswer {
     const answer = answerOf(request, sentMs, { token: BigInt(token), ms })
@@ -119,7 +129,34 @@ export function redisLeases(
     const room = shared === undefined ? capacity : 0
     const values = [attemptId, ttlMs, holder, place, channel, kind, room]
     const answer = await connection.script(acquireSharedScript, keysOf(name), values)
-    return answered(request, sentMs, answer as [number, number], 'shared')
+    return answered(request, sentMs, ...(answer as [number, number]), 'shared')
+  }
+
+  const releaseShared: LeaseStore['release'] = async ({ name, attemptId }, next) => {
+    const held = (await connection.script(releaseSharedScript, keysOf(name), [attemptId])) === 1
+    if (!next) return { held }
+    try {
+      return { held, next: await store.acquire(next) }
+    } catch (cause) {
+      // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
+      throw new OutcomeUnknownError(`"${next.name}" was released, but not handed over`, { cause })
+    }
+  }
+
+  const releaseContended: LeaseStore['release'] = async (lease, next) => {
+    const sentMs = clock.monotonicMs()
+    const asked = next
+      ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.placeFor(next), channel]
+      : ['', 0, '', '', '']
+    const values = [lease.attemptId, padded(lease), ...asked]
+    try {
+      const answer = await connection.script(releaseLockScript, keysOf(lease.name), values)
+      const [held, token, ms] = answer as [number, number, number]
+      if (!next) return { held: held === 1 }
+      return { held: held === 1, next: answered(next, sentMs, token, ms, 'contended') }
+    } catch (error) {
+      return ifShared(() => releaseShared(lease, next))(error)
+    }
   }
 
   const store: LeaseStore = {
@@ -131,14 +168,14 @@ export function redisLeases(
       const { name, ttlMs, attemptId, holder = '' } = request
       const sentMs = clock.monotonicMs()
       if (isShared(request)) return acquireShared(request, sentMs)
-      const [key, line] = keysOf(name)
+      const key = keyOf(name)
       if (!wakes.isWaiting(attemptId)) {
         const token = await askFreeLocks({ key, mine: `${attemptId} ${holder}`, ttlMs })
-        if (token > 0) return answered(request, sentMs, [token, ttlMs])
+        if (token > 0) return answered(request, sentMs, token, ttlMs)
       }
       const values = [attemptId, ttlMs, holder, await wakes.placeFor(request), channel]
-      const answer = await connection.script(acquireLockScript, [key, line], values)
-      return answered(request, sentMs, answer as [number, number], 'contended')
+      const answer = await connection.script(acquireLockScript, [key, `${key}:line`], values)
+      return answered(request, sentMs, ...(answer as [number, number]), 'contended')
     },
 
     async renew(lease, ttlMs) {
@@ -161,39 +198,23 @@ export function redisLeases(
     async release(lease, next) {
       requireLeaseName(lease.name)
       if (next) requireNext(lease, next, capabilities)
-      const keys = keysOf(lease.name)
-      const { attemptId } = lease
       const kind = kinds.get(lease)
-      const releaseShared = async () => {
-        const held = (await connection.script(releaseSharedScript, keys, [attemptId])) === 1
-        if (!next) return { held }
-        try {
-          return { held, next: await store.acquire(next) }
-        } catch (cause) {
-          // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
-          throw new OutcomeUnknownError(`"${next.name}" was released, but not handed over`, {
-            cause,
-          })
+      if (kind === 'shared') return releaseShared(lease, next)
+      const key = keyOf(lease.name)
+      const mine = `${padded(lease)}${lease.attemptId} `
+      if (!next) {
+        if (kind === undefined && (await askFreeLocks({ key, mine, ttlMs: 0 })) === 1)
+          return { held: true }
+      } else if (next.line && !next.line.fair && !isShared(next)) {
+        const sentMs = clock.monotonicMs()
+        const values = [mine, `${next.attemptId} ${next.holder ?? ''}`, next.ttlMs]
+        const token = (await connection.script(passLockScript, [key], values)) as number
+        if (token !== 0) {
+          const nextKind = token < 0 ? 'contended' : undefined
+          return { held: true, next: answered(next, sentMs, Math.abs(token), next.ttlMs, nextKind) }
         }
       }
-      if (kind === 'shared') return releaseShared()
-      if (kind === undefined && !next) {
-        const mine = `${padded(lease)}${attemptId} `
-        if ((await askFreeLocks({ key: keys[0], mine, ttlMs: 0 })) === 1) return { held: true }
-      }
-      const sentMs = clock.monotonicMs()
-      const values = [attemptId, padded(lease)]
-      const asked = next
-        ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.placeFor(next), channel]
-        : ['', 0, '', '', '']
-      try {
-        const answer = await connection.script(releaseLockScript, keys, [...values, ...asked])
-        const [held, token, ms] = answer as [number, number, number]
-        if (!next) return { held: held === 1 }
-        return { held: held === 1, next: answered(next, sentMs, [token, ms], 'contended') }
-      } catch (error) {
-        return ifShared(releaseShared)(error)
-      }
+      return releaseContended(lease, next)
     },
 
     async withdraw(name, attemptId) {

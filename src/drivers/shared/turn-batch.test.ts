@@ -78,3 +78,27 @@ test('a batch that fails fails for all its questions, and not for the next', asy
   sent[1]?.answer()
   expect(await next).toBe('C')
 })
+
+test('a caller who asks one question after another does not wait for the end of the turn', async () => {
+  const sent: string[] = []
+  const ask = turnBatch<string, string>({
+    sizeMax: 10,
+    inFlightMax: 9,
+    defer: setImmediate,
+    async ask(questions) {
+      sent.push(`batch ${questions.join('')}`)
+      return questions
+    },
+    async askAlone(question) {
+      sent.push(`alone ${question}`)
+      if (question === 'c') throw new Error('lost')
+      return question
+    },
+  })
+  await ask('a')
+  expect(await ask('b')).toBe('b')
+  await expect(ask('c')).rejects.toThrow('lost')
+  expect(await Promise.all([...'def'].map(ask))).toEqual([...'def'])
+  await Promise.all([...'gh'].map(ask))
+  expect(sent).toEqual(['batch a', 'alone b', 'alone c', 'alone d', 'batch ef', 'batch gh'])
+})

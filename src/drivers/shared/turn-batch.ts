@@ -15,6 +15,11 @@ export interface TurnBatchOptions<Question, Answer> {
   defer(flush: () => void): void
   /** Answers in the order of the questions. An answer that is a promise settles by itself, and does not hold up the next batch. */
   ask(questions: readonly Question[]): Promise<readonly (Answer | Promise<Answer>)[]>
+  /**
+   * For one caller who asks one question after another: while the last question travelled alone and has its answer, the
+   * next one leaves at once by this function. It must reject, never throw.
+   */
+  askAlone?(question: Question): Promise<Answer>
 }
 
 interface Pending<Question, Answer> {
@@ -26,10 +31,12 @@ interface Pending<Question, Answer> {
 export function turnBatch<Question, Answer>(
   options: TurnBatchOptions<Question, Answer>,
 ): (question: Question) => Promise<Answer> {
-  const { sizeMax, inFlightMax, keyOf, weight, defer, ask } = options
+  const { sizeMax, inFlightMax, keyOf, weight, defer, ask, askAlone } = options
   let pending: Pending<Question, Answer>[] = []
   let inFlight = 0
   let isDeferred = false
+  /** The questions since nothing was pending or in flight. */
+  let burst = 0
 
   function nextBatch(): Pending<Question, Answer>[] {
     if (!keyOf) return pending.splice(0, sizeMax)
@@ -66,9 +73,13 @@ export function turnBatch<Question, Answer>(
     } catch (error) {
       for (const one of batch) one.reject(error)
     } finally {
-      inFlight -= 1
-      if (pending.length > 0) later()
+      answered()
     }
+  }
+
+  function answered(): void {
+    inFlight -= 1
+    if (pending.length > 0) later()
   }
 
   /** Who has just been answered asks again in this turn: its question is to travel, too. */
@@ -78,10 +89,19 @@ export function turnBatch<Question, Answer>(
     defer(flush)
   }
 
-  return (question) =>
-    new Promise((resolve, reject) => {
+  return (question) => {
+    const isIdle = inFlight === 0 && pending.length === 0
+    if (askAlone && isIdle && burst === 1) {
+      inFlight = 1
+      const answer = askAlone(question)
+      answer.then(answered, answered)
+      return answer
+    }
+    burst = isIdle ? 1 : burst + 1
+    return new Promise((resolve, reject) => {
       pending.push({ question, resolve, reject })
       if (!keyOf && pending.length >= sizeMax) flush()
       else later()
     })
+  }
 }

@@ -37,6 +37,8 @@ export function deadlineOf(atMs: number, reached: (nowMs: number) => void): Dead
 
 /** A deadline that nobody moved must not come back at once, for ever. */
 const againMs = 1
+/** A list that has run empty so often keeps its timer while it is empty. One that serves a single call leaves none behind. */
+const keepsTimerAfter = 16
 
 export function deadlines(
   clock: Pick<Clock, 'monotonicMs'>,
@@ -51,6 +53,7 @@ export function deadlines(
   let timerAtMs = Number.POSITIVE_INFINITY
   let isSorted = areFixed
   let isReleasePlanned = false
+  let emptied = 0
 
   function waitUntil(atMs: number, nowMs: number): void {
     if (atMs >= timerAtMs) return
@@ -105,16 +108,21 @@ export function deadlines(
 
   function removeAndRelease(deadline: Deadline): void {
     remove(deadline)
-    if (ring.after !== ring || isReleasePlanned) return
-    // Not at once: the next deadline is often added in the same turn.
-    isReleasePlanned = true
-    timers.defer(releaseProcess)
+    if (ring.after !== ring) return
+    emptied += 1
+    if (emptied > keepsTimerAfter && timer?.setBackground) timer.setBackground(true)
+    else if (!isReleasePlanned) {
+      // Not at once: the next deadline is often added in the same turn.
+      isReleasePlanned = true
+      timers.defer(releaseProcess)
+    }
   }
 
   return {
     add(deadline) {
       if (deadline.before === undefined) {
         const next = ring.after as Deadline
+        if (keepsAlive && next === ring) timer?.setBackground?.(false)
         if (deadline.atMs < next.atMs) isSorted = false
         deadline.before = ring
         deadline.after = next

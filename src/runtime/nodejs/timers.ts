@@ -28,9 +28,10 @@ export function nodeTimers(): NodeTimers {
     }
     if (closed) return { cancel() {} }
     const dueMs = monotonicMs() + delayMs
+    let { background = false } = options
     const arm = (leftMs: number): NodeJS.Timeout => {
       const handle = setTimeout(fire, Math.min(chunkMs, Math.ceil(leftMs)))
-      return options.background ? handle.unref() : handle
+      return background ? handle.unref() : handle
     }
     const fire = (): void => {
       const leftMs = dueMs - monotonicMs()
@@ -47,6 +48,11 @@ export function nodeTimers(): NodeTimers {
       cancel() {
         clearTimeout(timer.handle)
         pending.delete(timer)
+      },
+      setBackground(isBackground) {
+        background = isBackground
+        if (isBackground) timer.handle.unref()
+        else timer.handle.ref()
       },
     }
   }

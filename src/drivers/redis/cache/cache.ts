@@ -1,6 +1,6 @@
 /**
  * CacheStore in Redis: a string for each value, another for its right to fill, and a short stream of changed keys for each
- * space. A value begins with the server's time at which it ends, so that a hit is a plain `MGET` and needs no script.
+ * space. A value begins with the server's time at which it ends, so that a hit is a plain `GET` or `MGET` and needs no script.
  *
  * In a Redis Cluster each key has a slot of its own, so a change is written first and logged second.
  */
@@ -85,6 +85,15 @@ export function redisCache(
     comparedAtMs = askedMs
   }
 
+  /** Compares the clocks beside a look, once a second. */
+  function withClocks(asked: Promise<unknown>, askedMs: number): Promise<unknown> {
+    if (askedMs - comparedAtMs <= 1_000) return asked
+    return Promise.all([asked, compareClocks(askedMs)]).then(([reply]) => reply)
+  }
+
+  const answerAt = (askedMs: number, text: string | null): CacheAnswer =>
+    answerOf(text, Math.floor(Number.parseInt(text ?? '', 10) - askedMs - aheadMs))
+
   async function lookInCluster(key: CacheKey): Promise<CacheAnswer> {
     const reply = await connection.script(LOOK, keysOf(key), [])
     return answerOf(...(reply as [string | null, number]))
@@ -117,11 +126,15 @@ export function redisCache(
     async look(keys) {
       if (isCluster) return Promise.all(keys.map(lookInCluster))
       const askedMs = clock.monotonicMs()
-      const asked = connection.command('MGET', ...keys.map((key) => keyPrefix + valueKey(key)))
-      if (askedMs - comparedAtMs > 1_000) await Promise.all([asked, compareClocks(askedMs)])
-      return ((await asked) as readonly (string | null)[]).map((text) =>
-        answerOf(text, Math.floor(Number.parseInt(text ?? '', 10) - askedMs - aheadMs)),
-      )
+      const asked = connection.command('mget', ...keys.map((key) => keyPrefix + valueKey(key)))
+      const texts = (await withClocks(asked, askedMs)) as readonly (string | null)[]
+      return texts.map((text) => answerAt(askedMs, text))
+    },
+    lookAlone(key) {
+      if (isCluster) return lookInCluster(key)
+      const askedMs = clock.monotonicMs()
+      const asked = connection.command('get', keyPrefix + valueKey(key))
+      return withClocks(asked, askedMs).then((text) => answerAt(askedMs, text as string | null))
     },
     async claim(key, { ttlMs, staleMs }) {
       const token = random.id('cache-right')

@@ -12,10 +12,13 @@ import type { RedisClient, RedisConnectionOptions } from './client-types.ts'
 import { isDemoted, redisError } from './errors.ts'
 import { type Link, openLink } from './link.ts'
 
+type Recover = (error: unknown) => Promise<unknown>
+
 export interface Commands {
   /** Makes sure that there is a link. @throws {ClosedError} */
   open(): void
-  send(words: readonly (string | number)[]): Promise<unknown>
+  /** @param recover gets the server's refusal or the loss of the link, and gives the result instead. */
+  send(words: readonly string[], recover?: Recover): Promise<unknown>
   /** The next command opens a new link. Those in flight still get their answers. */
   reconnect(): void
   drain(): void
@@ -117,7 +120,7 @@ export function openCommands(
     listener.demoted()
   }
 
-  async function send(words: readonly (string | number)[], repeats = 0): Promise<unknown> {
+  async function send(words: readonly string[], recover?: Recover, repeats = 0): Promise<unknown> {
     const line = open()
     if (!line.link.isReady()) {
       await line.link.ready()
@@ -127,14 +130,17 @@ export function openCommands(
     hold.begin()
     watchSilence(line)
     try {
-      const answer = await line.link.send(words.map(String))
+      const answer = await line.link.send(words)
       outage.recovered()
       return answer
     } catch (cause) {
       const error = redisError(cause)
       // A replica has refused it before its first write, so it is safe to send again.
-      if (!isDemoted(error) || repeats === repeatsMax) throw error
-      return leaveReplica(line, error).then(() => send(words, repeats + 1))
+      if (isDemoted(error) && repeats < repeatsMax) {
+        return leaveReplica(line, error).then(() => send(words, recover, repeats + 1))
+      }
+      if (recover === undefined) throw error
+      return recover(error)
     } finally {
       line.inFlight -= 1
       line.answers += 1

@@ -5,11 +5,12 @@
  * a write that cannot: the deletion of a key that never exists. A server with room pays nothing for this.
  */
 const mark = '-- runs when full\n'
+const force = `redis.call('DEL', KEYS[1] .. '\\0')\n`
 
 /** Marks a script. It needs at least one key, and the memory that it adds must be bounded. */
 export const whenFull = (source: string): string => mark + source
 
 /** What to send after `OOM`; `undefined` if the refusal stands. No name contains NUL, so the key does not exist. */
 export function despiteFullMemory(source: string): string | undefined {
-  return source.includes(mark) ? `redis.call('DEL', KEYS[1] .. '\\0')\n${source}` : undefined
+  return source.includes(mark) && !source.startsWith(force) ? force + source : undefined
 }

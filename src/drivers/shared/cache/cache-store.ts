@@ -25,6 +25,8 @@ export interface CacheKey {
 export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeLog {
   /** Answers in the order of the keys. */
   look(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
+  /** For an engine on which a look at one key costs less. It must reject, never throw. */
+  lookAlone?(key: CacheKey): Promise<CacheAnswer>
   claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
 }
 
@@ -38,7 +40,13 @@ export function cacheStore(
   outages: Outages = unreported,
 ): CacheStore {
   const { capabilities } = engine
-  const look = turnBatch({ defer: timers.defer, sizeMax: 32, inFlightMax: 64, ask: engine.look })
+  const look = turnBatch({
+    defer: timers.defer,
+    sizeMax: 32,
+    inFlightMax: 64,
+    ask: engine.look,
+    ...(engine.lookAlone && { askAlone: engine.lookAlone }),
+  })
   return {
     capabilities,
     async read(space, key, claim) {

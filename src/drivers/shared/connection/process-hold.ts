@@ -18,15 +18,19 @@ export function processHold(timers: Timers): ProcessHold {
   let calls = 0
   let timer: Timer | undefined
   const renew = (): void => {
-    timer = timers.schedule(hourMs, renew)
+    timer = calls === 0 ? undefined : timers.schedule(hourMs, renew)
   }
   const begin = (): void => {
     calls += 1
-    if (calls === 1) renew()
+    if (calls > 1) return
+    if (timer?.setBackground) timer.setBackground(false)
+    else renew()
   }
   const end = (): void => {
     calls -= 1
-    if (calls === 0) timer?.cancel()
+    if (calls > 0) return
+    if (timer?.setBackground) timer.setBackground(true)
+    else timer?.cancel()
   }
   return {
     begin,

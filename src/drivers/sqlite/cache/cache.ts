@@ -95,7 +95,7 @@ const bound = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, 
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
-): Required<CacheEngine> {
+): Required<Omit<CacheEngine, 'lookAlone'>> {
   const reading = dueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 
