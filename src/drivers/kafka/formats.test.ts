@@ -1,8 +1,10 @@
 /** What the driver computes without a broker: names, partitions, decoders and the pages of a fetch. */
 import { expect, test } from 'vitest'
+import { kafkaError } from './client.ts'
 import { loadDecoders } from './compression/decoders.ts'
 import { kafka } from './driver.ts'
 import { kafkaNames } from './names.ts'
+import { connected } from './platformatic-client.ts'
 import { javaPartition } from './producer/partitioner.ts'
 import { readAhead } from './reading/read-ahead.ts'
 
@@ -31,6 +33,26 @@ test.each([
   [{ token: () => 'a', user: 'u', password: 'p' }, 'one kind of login'],
 ])('the options %o are refused', (options, message) => {
   expect(() => kafka(['127.0.0.1:1'], options as never)).toThrow(message)
+})
+
+test('a broker without a required request version is refused', async () => {
+  const source = { seeds: [{ host: '127.0.0.1', port: 1 }], options: async () => ({}) }
+  const old = {
+    connections: { on() {} },
+    listApis: async () => [{ name: 'Fetch', minVersion: 0, maxVersion: 11 }],
+    close: async () => {},
+  }
+  await expect(connected(source as never, () => old as never).client()).rejects.toMatchObject({
+    outcome: 'invalid',
+    message: expect.stringMatching(/version 12 of the request Fetch; expected Kafka 2.8/),
+  })
+})
+
+test('a codec that could not be added to KafkaJS is named, with what to do', () => {
+  const missing = new Error('ZSTD compression not implemented')
+  expect(kafkaError(missing, 0, { topic: 'a', right: 'Read' }).message).toMatch(
+    /ZSTD.*"a".*CompressionCodecs/,
+  )
 })
 
 // The values of `Utils.murmur2` in Kafka's own tests.

@@ -11,7 +11,13 @@ import {
 import { rawBytes } from '../../codecs/index.ts'
 import { topic } from '../../messaging/index.ts'
 import type { LogStore, StoredEntry } from '../../ports/log-store.ts'
-import { engineSuiteWith, type KafkaServer, kafkaServer } from '../../testing/engines/index.ts'
+import {
+  type Cutter,
+  cutter,
+  engineSuiteWith,
+  type KafkaServer,
+  kafkaServer,
+} from '../../testing/engines/index.ts'
 import { until } from '../../testing/engines/until.ts'
 
 const nodeOn = brokerNodes('test')
@@ -31,17 +37,23 @@ async function readAll(logs: LogStore, log: string, partition = 0): Promise<Stor
 
 engineSuiteWith(describe, { controlled: true })('kafka', 'existing topics of Kafka', () => {
   let server: KafkaServer
+  let network: Cutter
   let admin: Admin
   let producer: Producer
   beforeAll(async () => {
-    server = await kafkaServer({ settings: { 'log.cleaner.backoff.ms': 200 } })
+    network = await cutter('kafka://127.0.0.1:1')
+    server = await kafkaServer({
+      proxyPort: network.port,
+      settings: { 'log.cleaner.backoff.ms': 200 },
+    })
+    network.moveTo(server.secondUrl)
     const other = kafkaJsAt([server.url])
     admin = other.admin()
     producer = other.producer({ createPartitioner: Partitioners.DefaultPartitioner })
     await Promise.all([admin.connect(), producer.connect()])
   })
   afterAll(async () => {
-    await Promise.all([admin.disconnect(), producer.disconnect()])
+    await Promise.all([admin.disconnect(), producer.disconnect(), network.close()])
     await server.stop()
   })
 
@@ -179,6 +191,21 @@ engineSuiteWith(describe, { controlled: true })('kafka', 'existing topics of Kaf
         return entries.filter(({ body }) => body === 'old').map(({ key = '' }) => key)
       }
       await expect.poll(compacted, { ...patience, interval: 500 }).toEqual(['kept', 'also'])
+    })
+
+    test('a send whose answer was lost is repeated, and stored once', async () => {
+      const log = `lost-${client}`
+      const texts = topic(nodeOn({ logs: driverAt([network.url]) }), log, { partitions: 1 })
+      const end = async () => (await admin.fetchTopicOffsets(`test.${log}`))[0]?.high
+      await texts.send('first')
+      network.hold('replies')
+      const sent = texts.send('second')
+      await expect.poll(end, patience).toBe('2')
+      network.reset()
+      network.heal()
+      await sent
+      await texts.send('third')
+      expect(await end()).toBe('3')
     })
 
     test('an existing topic is neither created nor reconfigured', async () => {

@@ -10,6 +10,7 @@ export interface Address {
 
 export interface PlatformaticConnection {
   readonly socket?: { destroy(): unknown }
+  close(): Promise<void>
   on(event: 'error' | 'close' | 'connect', listener: () => void): unknown
 }
 

@@ -65,7 +65,10 @@ export function connected<Client extends PlatformaticClient>(
       if (tls) tls.servername = isIpAddress(broker.host) ? undefined : broker.host
       open.add(connection)
       connection.on('error', () => {}) // its requests fail, too
-      connection.on('close', () => open.delete(connection))
+      connection.on('close', () => {
+        open.delete(connection)
+        void connection.close() // ends its timer for re-authentication, which would keep the process alive
+      })
       connection.on('connect', () => unref(connection.socket)) // callers keep the process alive during a request
     })
     closers.set(client, () => {

@@ -47,6 +47,8 @@ const backoff = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
 const queuedWithinMs = 100
 const beforeAppend =
   /^(NOT_ENOUGH_REPLICAS|UNKNOWN_TOPIC_OR_PARTITION)$|_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/
+/** A broker answers its first producer so, while it gets ids for producers. That is no outage. */
+const fetchingIds = /LOAD_IN_PROGRESS/
 const sequenceErrors = /SEQUENCE|PRODUCER_(ID|EPOCH)/
 const brokerErrors = /LEADER|REPLICAS|REQUEST_TIMED_OUT|STORAGE|LOAD_IN_PROGRESS/
 
@@ -165,11 +167,10 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
         const isOver = closed.signal.aborted || clock.monotonicMs() >= endMs
         for (const [partition, error] of round.errors) {
           if (outcomeOf(error) === 'invalid') giveUp(round, partition, error)
-          else if (!isOver) outage.failed(error)
-          else {
+          else if (isOver) {
             giveUp(round, partition, error)
             gaveUpMs = clock.monotonicMs()
-          }
+          } else if (attempts >= 3 || !isKafkaError(error, fetchingIds)) outage.failed(error)
         }
         if (round.errors.size === 0 || round.pending.size === 0) continue
         if (needsNewProducer(round)) retire()
