@@ -2,25 +2,37 @@
  * S3 as a driver for `holdfast()`: `leases: s3('s3://bucket')`.
  */
 
-import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../errors.ts'
+import { requireGiven, requireInteger, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { FileStorage, ObjectStorage } from '../../ports/data/object-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { noClientError } from '../shared/connection/url.ts'
-import { requireS3Client, type S3Client, type S3Objects, s3Objects } from './client.ts'
+import { requireS3Client, type S3Client, s3Objects } from './client.ts'
 import { s3Leases } from './leases.ts'
+import { checkPreconditions } from './probe.ts'
 import { type BucketSource, urlSource } from './url-client.ts'
 
 export interface S3Options {
   /** An existing bucket. Locks are objects under `holdfast/leases/`, and backups under `holdfast/backups/`. */
   readonly bucket: string
+  /**
+   * The deadline of a request for a lock, including the SDK's retries. Range: 100 to 3_600_000.
+   * @defaultValue 10_000
+   */
+  readonly timeoutMs?: number
+  /**
+   * The deadline of a request for a backup or a job, including the SDK's retries and the transfer. Raise it on a slow
+   * link. Range: 100 to 3_600_000.
+   * @defaultValue 120_000
+   */
+  readonly transferTimeoutMs?: number
 }
 
 type S3Driver = Driver<'leases'> & ObjectStorage & FileStorage
 
-const names = optionNames<S3Options>({ bucket: true })
+const names = optionNames<S3Options>({ bucket: true, timeoutMs: true, transferTimeoutMs: true })
 
 /**
  * Creates a driver for locks, backups and input files in an S3 bucket. Each lock call is a request to S3, so use it
@@ -43,10 +55,13 @@ export function s3(server: string | S3Client, options?: Partial<S3Options>): S3D
       's3() has one bucket in its URL and another in its options; expected one',
     )
   }
+  const { timeoutMs = 10_000, transferTimeoutMs = 120_000 } = options ?? {}
+  requireInteger('timeoutMs of s3()', timeoutMs, 100, 3_600_000)
+  requireInteger('transferTimeoutMs of s3()', transferTimeoutMs, 100, 3_600_000)
   // An object store is never closed. Its idle connections do not keep the process alive.
   const objectStore = openOnce(async () => {
     const { client } = await source.open()
-    return (await import('./object-store.ts')).s3ObjectStore(client, bucket)
+    return (await import('./object-store.ts')).s3ObjectStore(client, bucket, transferTimeoutMs)
   })
   return {
     name: 's3',
@@ -57,7 +72,7 @@ export function s3(server: string | S3Client, options?: Partial<S3Options>): S3D
       checkOptionNames(context, 's3()', options, names)
       const { runtime, namespace } = context
       const { client, close } = await source.open()
-      const objects = s3Objects(client, bucket)
+      const objects = s3Objects(client, bucket, timeoutMs)
       await checkPreconditions(objects, bucket).catch((error: unknown) => {
         close()
         throw error
@@ -77,17 +92,4 @@ function borrowed(client: S3Client, options: Partial<S3Options> | undefined): Bu
   requireS3Client('client of s3()', client)
   requireGiven('options of s3()', options as object)
   return { bucket: undefined, open: async () => ({ client, close() {} }) }
-}
-
-/** Some stores that speak S3 accept every write, and would give a lock to all who ask. */
-async function checkPreconditions(objects: S3Objects, bucket: string): Promise<void> {
-  const key = 'holdfast/leases/probe.json'
-  await objects.put(key, '{}', undefined)
-  const mustFail = { 'If-None-Match': undefined, 'If-Match': `"${'0'.repeat(32)}"` }
-  for (const [header, expected] of Object.entries(mustFail)) {
-    if ((await objects.put(key, '{}', expected)).etag === undefined) continue
-    throw new ConfigurationError(
-      `bucket "${bucket}" ignores ${header} on writes; expected a store that supports it, or two processes could hold one lock`,
-    )
-  }
 }

@@ -13,13 +13,24 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
 } from '../../errors.ts'
-import { requireBigint, requireGiven, requireLength, requireText } from '../../ports/arguments.ts'
-import { requireS3Client, type S3Client, s3Objects } from './client.ts'
+import {
+  requireBigint,
+  requireGiven,
+  requireInteger,
+  requireLength,
+  requireText,
+} from '../../ports/arguments.ts'
+import { isDenied, requireS3Client, type S3Client, s3Objects } from './client.ts'
 
 export interface FencedObjectOptions {
   readonly bucket: string
   readonly key: string
   readonly token: bigint
+  /**
+   * The deadline of each request, including the SDK's retries. Range: 100 to 3_600_000.
+   * @defaultValue 30_000
+   */
+  readonly timeoutMs?: number
 }
 
 /** Both throw `lease-lost` if a newer holder has been here. */
@@ -45,16 +56,22 @@ const triesMax = 10
 export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
   requireS3Client('client of fencedObject()', client)
   requireGiven('options of fencedObject()', options)
-  const { bucket, key, token } = options
+  const { bucket, key, token, timeoutMs = 30_000 } = options
   requireText('bucket', bucket, 255)
   requireText('key', key, 1_024)
   requireBigint('token', token, 1n)
-  const objects = s3Objects(client, bucket)
+  requireInteger('timeoutMs', timeoutMs, 100, 3_600_000)
+  const objects = s3Objects(client, bucket, timeoutMs)
 
   /** @param doubt hears of a write that may have been applied though it was refused. */
   async function pass(newText?: string, doubt?: () => void): Promise<string | undefined> {
+    let isKnownToExist = false
     for (let tries = 0; tries < triesMax; tries += 1) {
-      const found = await objects.get(key)
+      // A denial may stand for a missing key. Creating the object shows whether it does.
+      const found = await objects.get(key).catch((error: unknown) => {
+        if (isKnownToExist || !isDenied(error)) throw error
+        return undefined
+      })
       const seen = found ? contentOf(key, found.text) : { token: 0n }
       if (seen.token > token) {
         const message = `a newer holder has accessed "${key}", so token ${token} is refused`
@@ -63,8 +80,9 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
       const text = newText ?? seen.text
       if (seen.token === token && seen.text === text) return text
       const body = JSON.stringify({ format, token: String(token), text })
-      const { etag, wasRepeated } = await objects.put(key, body, found?.etag)
+      const { etag, exists, wasRepeated } = await objects.put(key, body, found?.etag)
       if (etag !== undefined) return text
+      isKnownToExist = exists === true
       if (wasRepeated) doubt?.()
     }
     throw new StoreBusyError(

@@ -5,7 +5,8 @@
  * ETag, and one that has stayed the same for a whole time to live, by the clock of the one who watches, has lost its owner.
  */
 import { createHash } from 'node:crypto'
-import { LeaseLostError } from '../../errors.ts'
+import { errorMessage } from '../../errors/describe-error.ts'
+import { CorruptDataError, LeaseLostError, OutcomeUnknownError } from '../../errors.ts'
 import {
   type Lease,
   type LeaseAnswer,
@@ -24,7 +25,8 @@ import {
 } from '../shared/lease-arguments.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
-import type { S3Objects } from './client.ts'
+import { isDenied, type S3Objects } from './client.ts'
+import { requireReadable } from './probe.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -66,6 +68,18 @@ interface Found {
   readonly etag: string
 }
 
+function entryOf(key: string, text: string): Entry {
+  try {
+    const entry = JSON.parse(text) as Entry
+    BigInt(entry.token)
+    return entry
+  } catch (cause) {
+    throw new CorruptDataError(`the object "${key}" is not a lock; expected one that s3() wrote`, {
+      cause,
+    })
+  }
+}
+
 /** Names under watch: beyond it the oldest is watched anew. */
 const watchedMax = 10_000
 
@@ -81,9 +95,15 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     const digest = createHash('sha256').update(scopeOf(namespace, name)).digest('hex')
     return `holdfast/leases/${digest}.json`
   }
-  async function look(name: string): Promise<Found | undefined> {
-    const found = await objects.get(keyOf(name))
-    return found && { entry: JSON.parse(found.text) as Entry, etag: found.etag }
+  /** @param exists a write has just met the object, so a denial does not stand for a missing key. */
+  async function look(name: string, exists = false): Promise<Found | undefined> {
+    const key = keyOf(name)
+    const found = await objects.get(key).catch(async (error: unknown) => {
+      if (exists || !isDenied(error)) throw error
+      await requireReadable(objects)
+      return undefined
+    })
+    return found && { entry: entryOf(key, found.text), etag: found.etag }
   }
   /** Writes if nobody did since; an answer that a client's own repeat has spoiled is found by its mark. */
   async function write(
@@ -92,9 +112,17 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     change: Omit<Entry, 'mark'>,
   ): Promise<Found | undefined> {
     const entry = { ...change, mark: random.id('s3-lease') }
-    const { etag } = await objects.put(keyOf(name), JSON.stringify(entry), before?.etag)
+    const { etag, exists, wasRepeated } = await objects.put(
+      keyOf(name),
+      JSON.stringify(entry),
+      before?.etag,
+    )
     if (etag !== undefined) return { entry, etag }
-    const now = await look(name)
+    const now = await look(name, exists).catch((cause: unknown) => {
+      if (!wasRepeated) throw cause
+      const message = `"${name}" may have been written: ${errorMessage(cause)}`
+      throw new OutcomeUnknownError(message, { cause })
+    })
     return now?.entry.mark === entry.mark ? now : undefined
   }
   function leaseOf(name: string, found: Found): Lease {

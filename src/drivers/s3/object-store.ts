@@ -1,13 +1,13 @@
 /**
  * An object store in a bucket of S3, for backups and for the files of jobs.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import type { FileSource, ObjectStore } from '../../ports/data/object-store.ts'
 import { globExpression } from '../../runtime/text/glob.ts'
-import { type S3Client, s3Error, statusOf } from './client.ts'
+import { isDenied, type S3Client } from './client.ts'
+import { type CallOptions, read, write } from './requests.ts'
 
-type Request<Answer> = (input: object, options: { abortSignal: AbortSignal }) => Promise<Answer>
+type Request<Answer> = (input: object, options: CallOptions) => Promise<Answer>
 
 /** The part of `S3` of `@aws-sdk/client-s3` that is used here. */
 interface BucketClient {
@@ -24,44 +24,52 @@ interface BucketClient {
   }>
 }
 
-/** By default the client waits for ever. */
-const limited = () => ({ abortSignal: AbortSignal.timeout(120_000) })
-
-export function s3ObjectStore(given: S3Client, Bucket: string): ObjectStore & FileSource {
+export function s3ObjectStore(
+  given: S3Client,
+  Bucket: string,
+  timeoutMs: number,
+): ObjectStore & FileSource {
   const client = given as unknown as BucketClient
   if (typeof client.listObjectsV2 !== 'function' || typeof client.deleteObject !== 'function') {
     throw new InvalidArgumentError(
       'client of s3() has no listObjectsV2 and deleteObject; expected `new S3(…)` of @aws-sdk/client-s3',
     )
   }
-  const writeFailed = (cause: unknown): never => {
-    throw s3Error(cause, Bucket)
-  }
-  const readFailed = (cause: unknown): never => {
-    const error = s3Error(cause, Bucket)
-    throw error.outcome === 'unknown' ? new UnavailableError(errorMessage(error), { cause }) : error
-  }
-  async function* listed(Prefix: string) {
+  const page = (Prefix: string, more: object) =>
+    read({ action: 'ListBucket', bucket: Bucket, key: Prefix }, timeoutMs, (options) =>
+      client.listObjectsV2({ Bucket, Prefix, ...more }, options),
+    )
+  async function* listed(prefix: string) {
     let ContinuationToken: string | undefined
     do {
-      const asked = { Bucket, Prefix, ContinuationToken }
-      const page = await client.listObjectsV2(asked, limited()).catch(readFailed)
-      yield* page.Contents ?? []
-      ContinuationToken = page.NextContinuationToken
+      const answer = await page(prefix, { ContinuationToken })
+      yield* answer?.Contents ?? []
+      ContinuationToken = answer?.NextContinuationToken
     } while (ContinuationToken)
+  }
+  async function get(Key: string, more?: object): Promise<Uint8Array | undefined> {
+    try {
+      return await read(
+        { action: 'GetObject', bucket: Bucket, key: Key },
+        timeoutMs,
+        async (options) =>
+          (await client.getObject({ Bucket, Key, ...more }, options)).Body.transformToByteArray(),
+      )
+    } catch (error) {
+      // With `s3:ListBucket` for a prefix only, S3 can deny a missing key. The key itself would be listed first.
+      if (!isDenied(error) || (await page(Key, { MaxKeys: 1 }))?.Contents?.[0]?.Key === Key)
+        throw error
+      return undefined
+    }
   }
   return {
     location: `s3://${Bucket}`,
-    create: (Key, Body) =>
-      client.putObject({ Bucket, Key, Body, IfNoneMatch: '*' }, limited()).then(
-        () => true,
-        (cause) => (statusOf(cause) === 412 ? false : writeFailed(cause)),
-      ),
-    get: (Key) =>
-      client
-        .getObject({ Bucket, Key }, limited())
-        .then(({ Body }) => Body.transformToByteArray())
-        .catch((cause: Error) => (cause.name === 'NoSuchKey' ? undefined : readFailed(cause))),
+    async create(Key, Body) {
+      const request = { action: 'PutObject', bucket: Bucket, key: Key } as const
+      const input = { Bucket, Key, Body, IfNoneMatch: '*' }
+      return 'answer' in (await write(request, timeoutMs, [client, 'putObject', input]))
+    },
+    get: (key) => get(key),
     async *list(folder) {
       for await (const { Key } of listed(`${folder}/`)) yield Key.slice(folder.length + 1)
     },
@@ -71,15 +79,11 @@ export function s3ObjectStore(given: S3Client, Bucket: string): ObjectStore & Fi
         if (expression.test(Key)) yield { path: Key, sizeBytes: Size, revision: ETag }
       }
     },
-    read({ path: Key, revision: IfMatch }, position, length) {
-      const Range = `bytes=${position}-${position + length - 1}`
-      return client
-        .getObject({ Bucket, Key, Range, IfMatch }, limited())
-        .then(({ Body }) => Body.transformToByteArray())
-        .catch((cause: Error) =>
-          cause.name === 'NoSuchKey' || statusOf(cause) === 412 ? undefined : readFailed(cause),
-        )
+    read: ({ path, revision }, position, length) =>
+      get(path, { Range: `bytes=${position}-${position + length - 1}`, IfMatch: revision }),
+    async delete(Key) {
+      const request = { action: 'DeleteObject', bucket: Bucket, key: Key } as const
+      await write(request, timeoutMs, [client, 'deleteObject', { Bucket, Key }])
     },
-    delete: (Key) => client.deleteObject({ Bucket, Key }, limited()).then(() => {}, writeFailed),
   }
 }

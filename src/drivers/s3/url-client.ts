@@ -16,7 +16,7 @@ interface Sdk {
   readonly S3: new (options: object) => S3Client & { destroy(): void }
 }
 
-/** By default the SDK waits for ever. */
+/** Lets the SDK retry on another connection before the request's deadline. */
 const timeouts = { connectionTimeout: 5_000, socketTimeout: 30_000 }
 
 /** @throws {InvalidArgumentError} */

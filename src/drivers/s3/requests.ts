@@ -1,0 +1,151 @@
+/**
+ * The one way to S3, for locks, fences, backups and jobs: each request has a deadline, and each failure an outcome that
+ * covers the SDK's own retries.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
+import {
+  describeFailure,
+  isAbsent,
+  isRefusal,
+  refusal,
+  removeSecrets,
+  type S3Request,
+  statusOf,
+} from './errors.ts'
+
+export interface CallOptions {
+  readonly abortSignal: AbortSignal
+}
+
+export interface Written<Answer> {
+  /** Absent: the precondition did not hold. */
+  readonly answer?: Answer
+  /** The precondition failed on an object that is there. */
+  readonly exists: boolean
+  /** An earlier attempt got no clear answer, and may have been applied. */
+  readonly isInDoubt: boolean
+}
+
+type Method<Answer> = (input: never, options: CallOptions) => Promise<Answer>
+
+const conflictsMax = 5
+
+/** Also ends a wait that the SDK does not abort, such as that for credentials. */
+async function within<Answer>(
+  request: S3Request,
+  timeoutMs: number,
+  outcome: 'not-applied' | 'unknown',
+  call: (options: CallOptions) => Promise<Answer>,
+): Promise<Answer> {
+  const late = new AbortController()
+  let timer: NodeJS.Timeout | undefined
+  const deadline = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => {
+      const message = describeFailure(request, `no answer within ${timeoutMs} ms`)
+      reject(new DeadlineExceededError(outcome, message))
+      late.abort()
+    }, timeoutMs)
+  })
+  try {
+    return await Promise.race([deadline, call({ abortSignal: late.signal })])
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+/** @param call also reads the body. @returns `undefined` if there is no such object, or not in the revision asked for. */
+export function read<Answer>(
+  request: S3Request,
+  timeoutMs: number,
+  call: (options: CallOptions) => Promise<Answer>,
+): Promise<Answer | undefined> {
+  return within(request, timeoutMs, 'not-applied', async (options) => {
+    try {
+      return await call(options)
+    } catch (cause) {
+      if (request.action === 'GetObject' && (isAbsent(cause) || statusOf(cause) === 412))
+        return undefined
+      removeSecrets(cause)
+      throw refusal(request, cause)
+    }
+  })
+}
+
+/** Repeats a write that met a concurrent one (409), as S3 asks: that answer says nothing about the precondition. */
+export function write<Name extends 'putObject' | 'deleteObject', Answer>(
+  request: S3Request,
+  timeoutMs: number,
+  [client, method, input]: readonly [Record<Name, Method<Answer>>, Name, object],
+): Promise<Written<Answer>> {
+  return within(request, timeoutMs, 'unknown', async (options) => {
+    let isInDoubt = false
+    for (let conflicts = 0; ; conflicts++) {
+      const failures: unknown[] = []
+      try {
+        const answer = await observed(client, method, failures).call(
+          client,
+          input as never,
+          options,
+        )
+        return { answer, exists: true, isInDoubt }
+      } catch (cause) {
+        const status = statusOf(cause)
+        const attempts = Object(cause).$metadata?.attempts ?? 1
+        const isUnseen = attempts > Math.max(1, failures.length)
+        isInDoubt ||= isUnseen || ![cause, ...failures].every(isRefusal)
+        const isGone = isAbsent(cause) && ('IfMatch' in input || method === 'deleteObject')
+        if (status === 412 || isGone) return { exists: !isGone, isInDoubt }
+        if (status === 409 && conflicts < conflictsMax) {
+          await delay(25 * 2 ** conflicts * (0.5 + Math.random()), undefined, {
+            signal: options.abortSignal,
+          })
+          continue
+        }
+        removeSecrets(cause)
+        if (!isInDoubt) throw refusal(request, cause)
+        throw new OutcomeUnknownError(
+          `${describeFailure(request, cause)}; it may have been applied`,
+          { cause },
+        )
+      }
+    }
+  })
+}
+
+type Handler = (args: unknown) => Promise<unknown>
+
+interface Command {
+  readonly middlewareStack: { add(middleware: (next: Handler) => Handler, options: object): void }
+}
+
+/**
+ * The SDK retries by itself and throws only the last failure. A middleware on the command collects the others, and
+ * leaves the user's client as it is. With a subclass or a wrapper, every retry counts as one that may have been applied.
+ */
+function observed<Name extends string, Answer>(
+  client: Record<Name, Method<Answer>>,
+  name: Name,
+  failures: unknown[],
+): Method<Answer> {
+  const method = client[name]
+  if (
+    client.constructor?.name !== 'S3' ||
+    Object.hasOwn(client, name) ||
+    !('middlewareStack' in client)
+  )
+    return method
+  const collect =
+    (next: Handler): Handler =>
+    (args) =>
+      next(args).catch((error: unknown) => {
+        failures.push(error)
+        throw error
+      })
+  return method.bind({
+    send(command: Command, options: CallOptions): unknown {
+      command.middlewareStack.add(collect, { step: 'deserialize', priority: 'high' })
+      return (client as unknown as { send(...args: unknown[]): unknown }).send(command, options)
+    },
+  })
+}
