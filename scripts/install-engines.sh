@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch zipkin spark kubernetes, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes, or all)" >&2
   exit 2
 }
 
@@ -35,7 +35,7 @@ packages_of() {
     memcached) echo memcached ;;
     nats) echo nats-server ;;
     kafka) echo default-jre-headless maven ;;
-    opensearch) echo default-jdk-headless maven ;;
+    opensearch | opensearchSecurity) echo default-jdk-headless maven ;;
     kubernetes) echo etcd-server kubernetes-server ;;
     spark) echo default-jre-headless python3-venv ;;
     *) usage ;;
@@ -108,14 +108,14 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch zipkin spark kubernetes
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes
 
 missing=''
 needs_valkey=''
 as_jars=''
 for name in "$@"; do
   case "$name" in
-    kafka | opensearch | zipkin | spark) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
+    kafka | opensearch | opensearchSecurity | zipkin | spark) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
   esac
   packages=$(packages_of "$name") || usage
   for package in $packages; do
@@ -198,6 +198,14 @@ fetch_opensearch() {
   fetch_jars "$1" org.opensearch:opensearch:2.19.6 org.opensearch.plugin:transport-netty4-client:2.19.6 \
     org.opensearch.plugin:analysis-common:2.19.6 org.apache.logging.log4j:log4j-core:2.25.4 &&
     javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/OpenSearchNode.java"
+}
+
+# The same node, with the security plugin in its folder "security". Maven leaves markers in its working directory.
+fetch_opensearchSecurity() {
+  fetch_opensearch "$1" && (
+    cd "$1" && mvn -q -B dependency:unpack -DoutputDirectory="$1/security" \
+      -Dartifact=org.opensearch.plugin:opensearch-security:2.19.4.0:zip
+  )
 }
 
 fetch_zipkin() {

@@ -2,13 +2,9 @@
  * OpenSearch client port: REST requests over the user's client, and what their failures mean.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
-import {
-  ConfigurationError,
-  InvalidArgumentError,
-  OutcomeUnknownError,
-  StoreBusyError,
-  UnavailableError,
-} from '../../errors.ts'
+import { DeadlineExceededError, UnavailableError } from '../../errors.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { answerError, lostError } from './errors.ts'
 
 /** The part of the client used here. */
 export interface OpensearchClient {
@@ -31,28 +27,52 @@ export interface RestRequest {
 
 export type Send = <Answer>(request: RestRequest) => Promise<Answer>
 
-export function opensearchRequests(client: OpensearchClient): Send {
-  return async <Answer>(request: RestRequest) => {
+const notSent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|^connect E|certificate/
+/** The client takes the next node after a failure. */
+const connectAttemptsMax = 4
+
+export function opensearchRequests(client: OpensearchClient, timers: Timers): Send {
+  // The client's own timeout is for silence before the first byte of each attempt. Twice that leaves room for a second node.
+  const { requestTimeout } = client.transport as { readonly requestTimeout?: unknown }
+  const timeoutMs =
+    2 * (Number(requestTimeout) > 0 ? Math.min(Number(requestTimeout), 1e9) : 30_000)
+
+  return <Answer>(request: RestRequest) => {
     const isWrite = request.bulkBody !== undefined
-    try {
-      // The failure of a second attempt would say nothing about the first.
-      const { body } = await client.transport.request(
-        { ...request },
-        isWrite ? { maxRetries: 0 } : {},
-      )
-      return body as Answer
-    } catch (cause) {
-      const { statusCode, meta } = Object(cause)
-      // The error holds the connection and the request, and with them the `authorization` header.
-      if (meta?.meta) meta.meta = { attempts: meta.meta.attempts }
-      const message = errorMessage(cause)
-      const options = { cause }
-      const text = `OpenSearch: ${message}`
-      if (statusCode === 401 || statusCode === 403) throw new ConfigurationError(text, options)
-      if (statusCode === 400 || statusCode === 413) throw new InvalidArgumentError(text, options)
-      if (statusCode === 429) throw new StoreBusyError(text, options)
-      const mayStand = isWrite && !message.includes('ECONNREFUSED')
-      throw mayStand ? new OutcomeUnknownError(text, options) : new UnavailableError(text, options)
+    let call: ReturnType<OpensearchClient['transport']['request']> & { abort?(): unknown }
+
+    async function attempt(number: number): Promise<Answer> {
+      try {
+        // The failure of a second attempt would say nothing about the first.
+        call = client.transport.request({ ...request }, isWrite ? { maxRetries: 0 } : {})
+        return (await call).body as Answer
+      } catch (cause) {
+        const { statusCode, meta, name } = Object(cause)
+        // The error holds the connection and the request, and with them the `authorization` header.
+        if (meta?.meta) meta.meta = { attempts: meta.meta.attempts }
+        if (statusCode >= 300) {
+          throw answerError(
+            { status: statusCode, error: meta?.body?.error ?? meta?.body, cause },
+            isWrite,
+          )
+        }
+        const message = errorMessage(cause)
+        if (name !== 'NoLivingConnectionsError' && !notSent.test(message))
+          throw lostError(cause, isWrite)
+        if (isWrite && number < connectAttemptsMax) return attempt(number + 1)
+        throw new UnavailableError(`OpenSearch could not be reached: ${message}`, { cause })
+      }
     }
+
+    return new Promise<Answer>((resolve, reject) => {
+      const timer = timers.schedule(timeoutMs, () => {
+        const message = `OpenSearch did not answer within ${timeoutMs} ms`
+        reject(new DeadlineExceededError(isWrite ? 'unknown' : 'not-applied', message))
+        call?.abort?.()
+      })
+      attempt(1)
+        .finally(() => timer.cancel())
+        .then(resolve, reject)
+    })
   }
 }

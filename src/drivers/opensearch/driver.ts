@@ -11,7 +11,7 @@ import { type OpenClient, urlClient } from './url-client.ts'
 /**
  * Creates a driver for search indexes on OpenSearch, which manages shards and replicas itself.
  * @param server An `https://` or `http://` URL, which needs the package `@opensearch-project/opensearch`. Or your
- * client, which stays open when the node stops. Its `requestTimeout` bounds a write.
+ * client, which stays open when the node stops. Twice its `requestTimeout` is the deadline of a call.
  * @experimental
  * @example
  * const shop = holdfast({ namespace: 'shop', search: opensearch('https://localhost:9200'), otherwise: postgres(pool) })
@@ -23,7 +23,10 @@ export function opensearch(server: string | OpensearchClient): Driver<'search'> 
     offers: { search: true },
     async open(context) {
       const { client, close } = await openClient()
-      return { search: opensearchStore(opensearchRequests(client), context), close }
+      return {
+        search: opensearchStore(opensearchRequests(client, context.runtime.timers), context),
+        close,
+      }
     },
   }
 }

@@ -41,6 +41,7 @@ export type EngineName =
   | 'nats'
   | 'kafka'
   | 'opensearch'
+  | 'opensearchSecurity'
   | 'spark'
   | 'kubernetes'
 
@@ -133,6 +134,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['default-jdk-headless', 'maven'],
     folders: () => ['/usr/local/lib/opensearch'],
     install: 'sudo scripts/install-engines.sh opensearch',
+  },
+  opensearchSecurity: {
+    file: 'OpenSearchNode.class',
+    packages: ['default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/opensearchSecurity'],
+    install: 'sudo scripts/install-engines.sh opensearchSecurity',
   },
   spark: {
     file: 'spark/bin/spark-submit',

@@ -1,0 +1,70 @@
+/**
+ * What OpenSearch's failures mean. A whole request and one item of a batch fail in the same shape.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import {
+  ConfigurationError,
+  type HoldfastError,
+  InvalidArgumentError,
+  LimitExceededError,
+  OutcomeUnknownError,
+  StoreBusyError,
+  UnavailableError,
+} from '../../errors.ts'
+
+export interface Failure {
+  /** An item of `_mget` has none. */
+  readonly status?: number | undefined
+  /** `{ type, reason }` from OpenSearch, or anything from a proxy. */
+  readonly error: unknown
+  readonly cause?: unknown
+}
+
+function wordsOf({ error, cause }: Failure): string {
+  if (typeof error === 'string') return error.trim().slice(0, 300)
+  const { type, reason, message, Message, root_cause, caused_by } = Object(error)
+  const inner = root_cause?.[0] ?? caused_by
+  const parts = [type, reason ?? message ?? Message, inner?.reason !== reason && inner?.reason]
+  const words = parts.filter((part) => typeof part === 'string').join(': ')
+  return words === '' && cause !== undefined ? errorMessage(cause) : words.slice(0, 1_000)
+}
+
+/** Whether a request failed with this type of exception or this status. */
+export function failedWith(error: unknown, wanted: string | number): boolean {
+  const { type, status } = Object(Object(error).details)
+  return type === wanted || status === wanted
+}
+
+export function answerError(failure: Failure, isWrite: boolean): HoldfastError {
+  const { status = 503, cause } = failure
+  const { type } = Object(failure.error)
+  const words = wordsOf(failure)
+  const message = `OpenSearch answered ${failure.status ?? 'with an error'}${words && `: ${words}`}`
+  const options = { cause, details: { status, ...(typeof type === 'string' && { type }) } }
+  // The type decides first: a block has the status of a missing right, or that of throttling.
+  if (type === 'cluster_block_exception' && status < 500) {
+    return /disk usage|flood/i.test(words)
+      ? new LimitExceededError(`${message}; free disk space on its nodes`, options)
+      : new UnavailableError(`${message}; the index is blocked`, options)
+  }
+  if (status === 413) return new LimitExceededError(`${message}; the request is too large`, options)
+  if (status === 429) return new StoreBusyError(message, options)
+  if (status >= 500 && isWrite) return new OutcomeUnknownError(message, options)
+  if (status === 401 || status === 403 || type === 'security_exception')
+    return new ConfigurationError(`${message}; check the login and its permissions`, options)
+  if (type === 'illegal_argument_exception' && /no write index|more than one index/.test(words))
+    return new ConfigurationError(`${message}; expected an alias of exactly one index`, options)
+  if (status === 400 && /Limit of total fields|maximum shards open/.test(words))
+    return new LimitExceededError(message, options)
+  if (status === 400 && type !== 'index_closed_exception')
+    return new InvalidArgumentError(message, options)
+  return new UnavailableError(message, options)
+}
+
+/** The request may have left, and no answer came. */
+export function lostError(cause: unknown, isWrite: boolean): HoldfastError {
+  const message = `OpenSearch did not answer: ${errorMessage(cause)}`
+  return isWrite
+    ? new OutcomeUnknownError(message, { cause })
+    : new UnavailableError(message, { cause })
+}

@@ -1,0 +1,96 @@
+/**
+ * Writes of documents, in bulk. Each document has an outcome of its own: one that is refused fails no other.
+ */
+import { OutcomeUnknownError } from '../../errors.ts'
+import { passagesOf } from '../../ports/search/phrases.ts'
+import type { IndexedDocument, SearchShard } from '../../ports/search/search-store.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { batchedApply } from '../shared/search/inverted-index.ts'
+import type { Send } from './client.ts'
+import { answerError, failedWith } from './errors.ts'
+
+interface BulkAnswer {
+  readonly items?: readonly Record<
+    string,
+    { status: number; error?: { type: string; reason: string } }
+  >[]
+}
+
+/** Values are JSON, so that a facet gives a number back as a number. */
+function sourceOf(document: IndexedDocument): Record<string, unknown> {
+  const { id, body, words, values } = document
+  const fields = Object.entries(values)
+  return {
+    id,
+    body,
+    words: words.join(' '),
+    passages: passagesOf(document),
+    values: Object.fromEntries(
+      fields.map(([name, all]) => [name, all.map((one) => JSON.stringify(one))]),
+    ),
+    numbers: Object.fromEntries(fields.filter(([, [first]]) => typeof first === 'number')),
+  }
+}
+
+/** @param isAlias with `require_alias`, the server does not create a deleted index anew, with guessed mappings. */
+export function bulkApply(
+  send: Send,
+  timers: Timers,
+  alias: string,
+  isAlias: boolean,
+): SearchShard['apply'] {
+  const failures = new WeakMap<IndexedDocument, unknown>()
+  const target = {
+    method: 'POST',
+    path: `/${alias}/_bulk`,
+    querystring: `refresh=true&require_alias=${isAlias}`,
+  } as const
+
+  async function write(
+    documents: readonly IndexedDocument[],
+    newer: Map<string, number>,
+  ): Promise<void> {
+    const bulkBody = documents.flatMap((document) => {
+      const action = { _id: document.id, version: document.version, version_type: 'external_gte' }
+      return document.body === '' ? [{ delete: action }] : [{ index: action }, sourceOf(document)]
+    })
+    let answer: BulkAnswer
+    try {
+      answer = await send<BulkAnswer>({ ...target, bulkBody })
+    } catch (error) {
+      if (failedWith(error, 413) && documents.length > 1) {
+        await write(documents.slice(0, documents.length >> 1), newer)
+        return write(documents.slice(documents.length >> 1), newer)
+      }
+      for (const document of documents) failures.set(document, error)
+      return
+    }
+    for (const [position, document] of documents.entries()) {
+      const [item] = Object.values(answer?.items?.[position] ?? {})
+      if (item === undefined) {
+        failures.set(
+          document,
+          new OutcomeUnknownError(`OpenSearch's answer says nothing about "${document.id}"`),
+        )
+      } else if (item.error !== undefined) {
+        // Only the message has the version of a tombstone. It begins with the id, which may look like anything.
+        const [, version] =
+          /^.*version conflict, current version \[(\d+)\]/s.exec(item.error.reason) ?? []
+        if (item.status === 409 && version !== undefined) newer.set(document.id, Number(version))
+        else failures.set(document, answerError({ status: item.status, error: item.error }, true))
+      }
+    }
+  }
+
+  const apply = batchedApply(timers, async (documents) => {
+    const newer = new Map<string, number>()
+    await write(documents, newer)
+    return newer
+  })
+  return async (given) => {
+    const document = { ...given } // the caller may write the same object again
+    const newer = await apply(document)
+    if (failures.has(document)) throw failures.get(document)
+    return newer
+  }
+}
