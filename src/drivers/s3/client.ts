@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { isAccessDenied } from './errors.ts'
-import { type CallOptions, read, write } from './requests.ts'
+import { type CallOptions, read, type Timing, write } from './requests.ts'
 
 /** The part of `S3` of `@aws-sdk/client-s3` that is used here. */
 export interface S3Client {
@@ -57,10 +57,10 @@ export function requireS3Client(subject: string, client: S3Client): void {
 /** Whether a `get` was denied. S3 also denies a missing key to a caller without `s3:ListBucket`. */
 export const isDenied = (error: unknown): boolean => isAccessDenied(Object(error).cause)
 
-export function s3Objects(client: S3Client, bucket: string, timeoutMs = 10_000): S3Objects {
+export function s3Objects(client: S3Client, bucket: string, timing: Timing): S3Objects {
   return {
     async get(key) {
-      const found = await read({ action: 'GetObject', bucket, key }, timeoutMs, async (options) => {
+      const found = await read({ action: 'GetObject', bucket, key }, timing, async (options) => {
         const { ETag: etag, Body: body } = await client.getObject(
           { Bucket: bucket, Key: key },
           options,
@@ -79,7 +79,7 @@ export function s3Objects(client: S3Client, bucket: string, timeoutMs = 10_000):
         ...condition,
       }
       const request = { action: 'PutObject', bucket, key } as const
-      const { answer, exists, isInDoubt } = await write(request, timeoutMs, [
+      const { answer, exists, isInDoubt } = await write(request, timing, [
         client,
         'putObject',
         input,

@@ -61,7 +61,9 @@ export function s3(server: string | S3Client, options?: Partial<S3Options>): S3D
   // An object store is never closed. Its idle connections do not keep the process alive.
   const objectStore = openOnce(async () => {
     const { client } = await source.open()
-    return (await import('./object-store.ts')).s3ObjectStore(client, bucket, transferTimeoutMs)
+    return (await import('./object-store.ts')).s3ObjectStore(client, bucket, {
+      timeoutMs: transferTimeoutMs,
+    })
   })
   return {
     name: 's3',
@@ -72,7 +74,7 @@ export function s3(server: string | S3Client, options?: Partial<S3Options>): S3D
       checkOptionNames(context, 's3()', options, names)
       const { runtime, namespace } = context
       const { client, close } = await source.open()
-      const objects = s3Objects(client, bucket, timeoutMs)
+      const objects = s3Objects(client, bucket, { timeoutMs, timers: runtime.timers })
       await checkPreconditions(objects, bucket).catch((error: unknown) => {
         close()
         throw error

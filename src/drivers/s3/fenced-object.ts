@@ -61,7 +61,7 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
   requireText('key', key, 1_024)
   requireBigint('token', token, 1n)
   requireInteger('timeoutMs', timeoutMs, 100, 3_600_000)
-  const objects = s3Objects(client, bucket, timeoutMs)
+  const objects = s3Objects(client, bucket, { timeoutMs })
 
   /** @param doubt hears of a write that may have been applied though it was refused. */
   async function pass(newText?: string, doubt?: () => void): Promise<string | undefined> {

@@ -38,7 +38,10 @@ conformsLive(
     title: 'leases in S3',
     clients: { '@aws-sdk/client-s3': (url) => ({ client: s3Client(url), end: async () => {} }) },
     open: (client, runtime, namespace) => ({
-      store: s3Leases(s3Objects(watched(client), 'holdfast'), { namespace, runtime }),
+      store: s3Leases(
+        s3Objects(watched(client), 'holdfast', { timeoutMs: 10_000, timers: runtime.timers }),
+        { namespace, runtime },
+      ),
       close: () => client.destroy(),
     }),
   },
@@ -74,7 +77,9 @@ engineSuiteWith(describe, { controlled: true })('s3', 'the S3 driver', () => {
       const heard = old.set('one').catch((error: unknown) => error)
       const direct = s3Client(server.url)
       await expect
-        .poll(() => s3Objects(direct, 'holdfast').get('a'), { timeout: 60_000 })
+        .poll(() => s3Objects(direct, 'holdfast', { timeoutMs: 60_000 }).get('a'), {
+          timeout: 60_000,
+        })
         .toBeDefined()
       expect(await fencedObject(direct, { ...place, token: 2n }).get()).toBe('one')
       await proxy[fault]()

@@ -47,7 +47,11 @@ describe('leases in S3', () => {
       let reason: string | undefined
       await inVirtualTime(async (_world, runtime) => {
         const client = bucket(runtime)
-        const open = () => s3Leases(s3Objects(client, 'locks'), { namespace: 'test', runtime })
+        const open = () =>
+          s3Leases(s3Objects(client, 'locks', { timeoutMs: 10_000, timers: runtime.timers }), {
+            namespace: 'test',
+            runtime,
+          })
         const store = open()
         reason = one.skip?.(store)
         if (reason !== undefined) return
@@ -72,7 +76,10 @@ describe('leases in S3', () => {
           return client.putObject(input) // the first answer was lost
         },
       }
-      const store = s3Leases(s3Objects(repeating, 'locks'), { namespace: 'test', runtime })
+      const store = s3Leases(
+        s3Objects(repeating, 'locks', { timeoutMs: 10_000, timers: runtime.timers }),
+        { namespace: 'test', runtime },
+      )
       const { lease } = await store.acquire({ name: 'a', ttlMs: 10_000, attemptId: 'one' })
       if (!lease) throw new Error('the name is free')
       expect(await store.release(await store.renew(lease, 10_000))).toEqual({ held: true })

@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { FileSource, ObjectStore } from '../../ports/data/object-store.ts'
 import { globExpression } from '../../runtime/text/glob.ts'
 import { isDenied, type S3Client } from './client.ts'
-import { type CallOptions, read, write } from './requests.ts'
+import { type CallOptions, read, type Timing, write } from './requests.ts'
 
 type Request<Answer> = (input: object, options: CallOptions) => Promise<Answer>
 
@@ -27,7 +27,7 @@ interface BucketClient {
 export function s3ObjectStore(
   given: S3Client,
   Bucket: string,
-  timeoutMs: number,
+  timing: Timing,
 ): ObjectStore & FileSource {
   const client = given as unknown as BucketClient
   if (typeof client.listObjectsV2 !== 'function' || typeof client.deleteObject !== 'function') {
@@ -36,7 +36,7 @@ export function s3ObjectStore(
     )
   }
   const page = (Prefix: string, more: object) =>
-    read({ action: 'ListBucket', bucket: Bucket, key: Prefix }, timeoutMs, (options) =>
+    read({ action: 'ListBucket', bucket: Bucket, key: Prefix }, timing, (options) =>
       client.listObjectsV2({ Bucket, Prefix, ...more }, options),
     )
   async function* listed(prefix: string) {
@@ -51,7 +51,7 @@ export function s3ObjectStore(
     try {
       return await read(
         { action: 'GetObject', bucket: Bucket, key: Key },
-        timeoutMs,
+        timing,
         async (options) =>
           (await client.getObject({ Bucket, Key, ...more }, options)).Body.transformToByteArray(),
       )
@@ -67,7 +67,7 @@ export function s3ObjectStore(
     async create(Key, Body) {
       const request = { action: 'PutObject', bucket: Bucket, key: Key } as const
       const input = { Bucket, Key, Body, IfNoneMatch: '*' }
-      return 'answer' in (await write(request, timeoutMs, [client, 'putObject', input]))
+      return 'answer' in (await write(request, timing, [client, 'putObject', input]))
     },
     get: (key) => get(key),
     async *list(folder) {
@@ -83,7 +83,7 @@ export function s3ObjectStore(
       get(path, { Range: `bytes=${position}-${position + length - 1}`, IfMatch: revision }),
     async delete(Key) {
       const request = { action: 'DeleteObject', bucket: Bucket, key: Key } as const
-      await write(request, timeoutMs, [client, 'deleteObject', { Bucket, Key }])
+      await write(request, timing, [client, 'deleteObject', { Bucket, Key }])
     },
   }
 }

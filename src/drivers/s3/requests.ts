@@ -2,8 +2,9 @@
  * The one way to S3, for locks, fences, backups and jobs: each request has a deadline, and each failure an outcome that
  * covers the SDK's own retries.
  */
-import { setTimeout as delay } from 'node:timers/promises'
+import { clearTimeout, setTimeout } from 'node:timers'
 import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
+import type { Timer, Timers } from '../../runtime/clock.ts'
 import {
   describeFailure,
   isAbsent,
@@ -16,6 +17,19 @@ import {
 
 export interface CallOptions {
   readonly abortSignal: AbortSignal
+}
+
+export interface Timing {
+  readonly timeoutMs: number
+  /** Absent outside a node. */
+  readonly timers?: Pick<Timers, 'schedule'>
+}
+
+const realTimers: Pick<Timers, 'schedule'> = {
+  schedule(delayMs, callback) {
+    const timer = setTimeout(callback, delayMs)
+    return { cancel: () => clearTimeout(timer) }
+  },
 }
 
 export interface Written<Answer> {
@@ -34,33 +48,33 @@ const conflictsMax = 5
 /** Also ends a wait that the SDK does not abort, such as that for credentials. */
 async function within<Answer>(
   request: S3Request,
-  timeoutMs: number,
+  { timeoutMs, timers = realTimers }: Timing,
   outcome: 'not-applied' | 'unknown',
   call: (options: CallOptions) => Promise<Answer>,
 ): Promise<Answer> {
   const late = new AbortController()
-  let timer: NodeJS.Timeout | undefined
+  let timer: Timer | undefined
   const deadline = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
+    timer = timers.schedule(timeoutMs, () => {
       const message = describeFailure(request, `no answer within ${timeoutMs} ms`)
       reject(new DeadlineExceededError(outcome, message))
       late.abort()
-    }, timeoutMs)
+    })
   })
   try {
     return await Promise.race([deadline, call({ abortSignal: late.signal })])
   } finally {
-    clearTimeout(timer)
+    timer?.cancel()
   }
 }
 
 /** @param call also reads the body. @returns `undefined` if there is no such object, or not in the revision asked for. */
 export function read<Answer>(
   request: S3Request,
-  timeoutMs: number,
+  timing: Timing,
   call: (options: CallOptions) => Promise<Answer>,
 ): Promise<Answer | undefined> {
-  return within(request, timeoutMs, 'not-applied', async (options) => {
+  return within(request, timing, 'not-applied', async (options) => {
     try {
       return await call(options)
     } catch (cause) {
@@ -75,10 +89,10 @@ export function read<Answer>(
 /** Repeats a write that met a concurrent one (409), as S3 asks: that answer says nothing about the precondition. */
 export function write<Name extends 'putObject' | 'deleteObject', Answer>(
   request: S3Request,
-  timeoutMs: number,
+  timing: Timing,
   [client, method, input]: readonly [Record<Name, Method<Answer>>, Name, object],
 ): Promise<Written<Answer>> {
-  return within(request, timeoutMs, 'unknown', async (options) => {
+  return within(request, timing, 'unknown', async (options) => {
     let isInDoubt = false
     for (let conflicts = 0; ; conflicts++) {
       const failures: unknown[] = []
@@ -97,9 +111,9 @@ export function write<Name extends 'putObject' | 'deleteObject', Answer>(
         const isGone = isAbsent(cause) && ('IfMatch' in input || method === 'deleteObject')
         if (status === 412 || isGone) return { exists: !isGone, isInDoubt }
         if (status === 409 && conflicts < conflictsMax) {
-          await delay(25 * 2 ** conflicts * (0.5 + Math.random()), undefined, {
-            signal: options.abortSignal,
-          })
+          const { timers = realTimers } = timing
+          await new Promise<void>((resolve) => timers.schedule(25 * 2 ** conflicts, resolve))
+          options.abortSignal.throwIfAborted()
           continue
         }
         removeSecrets(cause)
