@@ -2,27 +2,28 @@
  * AMQP 0-9-1 client port: the part of amqplib that is used here, and connections and channels that are opened anew
  * after they were lost.
  */
-import { describeError, errorMessage } from '../../errors/describe-error.ts'
-import {
-  ClosedError,
-  ConfigurationError,
-  type HoldfastError,
-  isHoldfastError,
-  UnavailableError,
-} from '../../errors.ts'
+import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { unref } from '../shared/connection/process-hold.ts'
+import { amqpError } from './refusals.ts'
+
+export type AmqpTable = Readonly<Record<string, unknown>>
+
+/** `messageId`, `contentType` and the other properties of AMQP, under amqplib's names. */
+export interface AmqpProperties extends AmqpTable {
+  readonly headers?: AmqpTable | undefined
+}
 
 export interface AmqpMessage {
   readonly content: Uint8Array
-  readonly fields: { readonly deliveryTag: number }
-  readonly properties: {
-    readonly messageId?: unknown
-    readonly correlationId?: unknown
-    readonly timestamp?: unknown
-    readonly headers?: Readonly<Record<string, unknown>> | undefined
+  readonly fields: {
+    readonly deliveryTag: number
+    readonly redelivered: boolean
+    readonly exchange: string
+    readonly routingKey: string
   }
+  readonly properties: AmqpProperties
 }
 
 interface Emitter {
@@ -32,6 +33,9 @@ interface Emitter {
 export interface AmqpChannel extends Emitter {
   assertQueue(name: string, options: object): Promise<unknown>
   checkQueue(name: string): Promise<{ readonly messageCount: number }>
+  assertExchange(name: string, type: string, options: object): Promise<unknown>
+  checkExchange(name: string): Promise<unknown>
+  bindQueue(queue: string, exchange: string, pattern: string): Promise<unknown>
   get(name: string): Promise<AmqpMessage | false>
   prefetch(count: number): Promise<unknown>
   consume(
@@ -39,19 +43,19 @@ export interface AmqpChannel extends Emitter {
     take: (message: AmqpMessage | null) => void,
   ): Promise<{ readonly consumerTag: string }>
   cancel(consumerTag: string): Promise<unknown>
-  ack(message: AmqpMessage): void
+  ack(message: AmqpMessage, allUpTo?: boolean): void
   nack(message: AmqpMessage, allUpTo: boolean, requeue: boolean): void
   close(): Promise<unknown>
 }
 
 export interface AmqpConfirmChannel extends AmqpChannel {
-  sendToQueue(
-    name: string,
+  publish(
+    exchange: string,
+    routingKey: string,
     content: Uint8Array,
     options: object,
     confirmed: (error: unknown) => void,
   ): boolean
-  waitForConfirms(): Promise<unknown>
 }
 
 /** The part of a connection of amqplib that is used here. */
@@ -66,6 +70,24 @@ export interface AmqpConnection extends Emitter {
  * `(heartbeat) => amqplib.connect({ hostname: 'broker', heartbeat })`
  */
 export type ConnectAmqp = (heartbeat: number) => Promise<AmqpConnection>
+
+export const answerWithinMs = 30_000
+
+/** A queue without a majority of its replicas answers nothing, on a connection that is alive. */
+export function answered<Value>(
+  timers: Timers,
+  call: Promise<Value>,
+  late?: () => void,
+): Promise<Value> {
+  return new Promise((resolve, reject) => {
+    const giveUp = (): void => {
+      late?.()
+      reject(new UnavailableError(`RabbitMQ did not answer within ${answerWithinMs} ms`))
+    }
+    const timer = timers.schedule(answerWithinMs, giveUp, { background: true })
+    void call.then(resolve, reject).finally(() => timer.cancel())
+  })
+}
 
 /** Something that is opened when it is needed, and again after it was lost. */
 export interface Kept<Value> {
@@ -84,13 +106,15 @@ export function keptConnection(
   connect: ConnectAmqp,
   heartbeat: number,
   timers: Timers,
+  opened?: (connection: AmqpConnection) => void,
 ): Kept<AmqpConnection> {
   let last: AmqpConnection | undefined
   const connections = kept(async () => {
-    const connection = await within(timers, connect(heartbeat))
+    const connection = await openedWithin(timers, connect(heartbeat))
     connection.on('error', () => {}) // 'close' follows
     requireHeartbeat(connection, heartbeat)
     unrefConnection(connection)
+    opened?.(connection)
     last = connection
     return connection
   })
@@ -118,27 +142,44 @@ interface Cuttable {
   destroy(error: Error): void
 }
 
-export function keptChannel(connection: Kept<AmqpConnection>): Kept<AmqpChannel> {
-  return kept(async () => openChannel(await connection.get()))
+export function keptChannel(connection: Kept<AmqpConnection>, timers: Timers): Kept<AmqpChannel> {
+  return kept(async () => openChannel(await connection.get(), timers))
 }
 
-export function keptConfirmChannel(connection: Kept<AmqpConnection>): Kept<AmqpConfirmChannel> {
-  return kept(async () => {
-    const channel = (await (await connection.get()).createConfirmChannel()) as AmqpConfirmChannel
+export function openChannel(connection: AmqpConnection, timers: Timers): Promise<AmqpChannel> {
+  return channelOf(() => connection.createChannel(), timers)
+}
+
+export function openConfirmChannel(
+  connection: AmqpConnection,
+  timers: Timers,
+): Promise<AmqpConfirmChannel> {
+  return channelOf(() => connection.createConfirmChannel(), timers)
+}
+
+async function channelOf<Channel extends AmqpChannel>(
+  create: () => Promise<unknown>,
+  timers: Timers,
+): Promise<Channel> {
+  try {
+    const channel = await openedWithin(timers, create() as Promise<Channel>)
     channel.on('error', () => {}) // 'close' follows
     return channel
-  })
+  } catch (error) {
+    throw amqpError(error)
+  }
 }
 
-export async function openChannel(connection: AmqpConnection): Promise<AmqpChannel> {
-  const channel = (await connection.createChannel()) as AmqpChannel
-  channel.on('error', () => {}) // 'close' follows
-  return channel
+/** Never rejects, and does not wait long for a server that has stopped answering. */
+export async function closeChannel(channel: AmqpChannel, timers: Timers): Promise<void> {
+  await settledWithin(timers, closeWithinMs, channel.close())
 }
 
-function kept<Value extends Emitter & { close(): Promise<unknown> }>(
-  open: () => Promise<Value>,
-): Kept<Value> {
+interface Closable extends Emitter {
+  close(): Promise<unknown>
+}
+
+function kept<Value extends Closable>(open: () => Promise<Value>): Kept<Value> {
   let current: Promise<Value> | undefined
   let isClosed = false
   function openNow(): Promise<Value> {
@@ -181,7 +222,10 @@ function kept<Value extends Emitter & { close(): Promise<unknown> }>(
 }
 
 /** A stopped server accepts connections and says nothing. One that comes too late is closed. */
-function within(timers: Timers, opening: Promise<AmqpConnection>): Promise<AmqpConnection> {
+function openedWithin<Value extends Closable>(
+  timers: Timers,
+  opening: Promise<Value>,
+): Promise<Value> {
   return new Promise((resolve, reject) => {
     let isLate = false
     const timer = timers.schedule(connectWithinMs, () => {
@@ -189,12 +233,12 @@ function within(timers: Timers, opening: Promise<AmqpConnection>): Promise<AmqpC
       reject(new UnavailableError(`RabbitMQ did not answer within ${connectWithinMs} ms`))
     })
     opening.then(
-      (connection) => {
+      (opened) => {
         timer.cancel()
-        resolve(connection)
+        resolve(opened)
         if (!isLate) return
-        connection.on('error', () => {})
-        connection.close().catch(() => {}) // gone already
+        opened.on('error', () => {})
+        opened.close().catch(() => {}) // gone already
       },
       (error: unknown) => {
         timer.cancel()
@@ -214,23 +258,3 @@ function requireHeartbeat(connection: AmqpConnection, asked: number): void {
     `the connection for rabbitmq() has a heartbeat of ${agreed} s; expected ${asked} s: pass on what your function is given`,
   )
 }
-
-// The server understood and refuses: no access, a queue with other arguments, a method that it does not have.
-const refusals = new Set<unknown>([403, 405, 406, 530, 540])
-
-export function amqpError(cause: unknown): HoldfastError {
-  if (isHoldfastError(cause)) return cause as HoldfastError
-  const code = Number(describeError(cause).code)
-  const message = errorMessage(cause)
-  // A refused login has its code in the text only.
-  if (/^Handshake terminated by server: 403/.test(message)) {
-    const remedy = 'check the user and the password that rabbitmq() gets'
-    return new ConfigurationError(`RabbitMQ refuses: ${message}; ${remedy}`, { cause })
-  }
-  return refusals.has(code) || message.includes('403 (ACCESS-REFUSED)')
-    ? new ConfigurationError(`RabbitMQ refuses: ${message}`, { cause })
-    : new UnavailableError(`RabbitMQ cannot be used: ${message}`, { cause })
-}
-
-export const isMissingQueue = (error: unknown): boolean =>
-  describeError(isHoldfastError(error) ? error.cause : error).code === '404'

@@ -7,29 +7,44 @@ import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { connectionUrl, noClientError } from '../shared/connection/url.ts'
 import type { ConnectAmqp } from './client.ts'
+import {
+  checkRabbitmqOptionNames,
+  type RabbitmqOptions,
+  requireRabbitmqOptions,
+} from './options.ts'
 import { rabbitmqQueues } from './queues.ts'
+import { isRefusedVirtualHost, refusedVirtualHost } from './refusals.ts'
 
 /**
  * Creates a driver for queues on RabbitMQ 3.10 or newer, with quorum queues and publisher confirms. It opens one
- * connection to send, and one for all consumers with the same `ttlMs`.
+ * connection to publish, one for commands, and one for all consumers with the same `ttlMs`.
  * @param connect A URL, which needs the package `amqplib`. Or a function that opens a connection with the given
  * heartbeat, for rotating credentials, certificates or several addresses.
  * @example
  * const shop = holdfast({ namespace: 'shop', queues: rabbitmq('amqp://localhost'), otherwise: postgres(pool) })
+ * @example
+ * const existing = { orders: { queue: 'orders.incoming', exchange: 'sales', routingKey: 'order.placed' } }
+ * const shop = holdfast({ namespace: 'shop', queues: rabbitmq('amqp://localhost', { existing }) })
  */
-export function rabbitmq(connect: string | ConnectAmqp): Driver<'queues'> {
+export function rabbitmq(
+  connect: string | ConnectAmqp,
+  options: RabbitmqOptions = {},
+): Driver<'queues'> {
   const open = typeof connect === 'string' ? connectTo(connect) : connect
   if (typeof open !== 'function') {
     const expected = `'amqp://…' or (heartbeat) => amqplib.connect({ hostname, heartbeat })`
     throw noClientError('the argument of rabbitmq()', connect, expected)
   }
+  const existing = requireRabbitmqOptions(options)
+  const { rawBodies = false } = options
   return {
     name: 'rabbitmq',
     offers: { queues: true },
     async open(context) {
+      checkRabbitmqOptionNames(context, options)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
-      const queues = rabbitmqQueues(open, { runtime, namespace, outages })
+      const queues = rabbitmqQueues(open, { runtime, namespace, outages, existing, rawBodies })
       return {
         queues,
         close() {
@@ -52,7 +67,15 @@ function connectTo(address: string): ConnectAmqp {
   return async (heartbeat) => {
     const withHeartbeat = new URL(href)
     withHeartbeat.searchParams.set('heartbeat', String(heartbeat))
-    return (await loadAmqplib()).connect(withHeartbeat.href)
+    try {
+      return await (await loadAmqplib()).connect(withHeartbeat.href)
+    } catch (error) {
+      if (!isRefusedVirtualHost(error)) throw error
+      throw refusedVirtualHost(
+        `the virtual host "${withHeartbeat.pathname.slice(1) || '/'}"`,
+        error,
+      )
+    }
   }
 }
 

@@ -24,11 +24,11 @@ const engineSuite = engineSuiteWith(describe)
 const patience = { timeout: 60_000, interval: 50 }
 const pauseMs = (durationMs: number) => new Promise((resolve) => setTimeout(resolve, durationMs))
 
-engineSuite('rabbitmq', 'messaging on RabbitMQ', () => {
+function suite(engine: 'rabbitmq' | 'rabbitmq4'): void {
   let server: EngineServer
   const namespace = `messaging-${Date.now()}`
   beforeAll(async () => {
-    server = await rabbitmqServer()
+    server = await rabbitmqServer({ engine })
   })
   afterAll(() => server.stop())
 
@@ -115,4 +115,7 @@ engineSuite('rabbitmq', 'messaging on RabbitMQ', () => {
     await pauseMs(1_000)
     expect(invoices()).toEqual(Array.from({ length: count }, (_, item) => ({ item })))
   })
-})
+}
+
+engineSuite('rabbitmq', 'messaging on RabbitMQ', () => suite('rabbitmq'))
+engineSuite('rabbitmq4', 'messaging on RabbitMQ 4', () => suite('rabbitmq4'))

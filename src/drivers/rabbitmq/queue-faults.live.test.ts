@@ -107,10 +107,10 @@ async function sendFor(store: QueueStore, queue: string, durationMs: number, mor
 
 const different = (got: readonly Delivery[]) => new Set(got.map(({ message }) => message.id)).size
 
-engineSuite('rabbitmq', 'queues in RabbitMQ under faults', () => {
+function suite(engine: 'rabbitmq' | 'rabbitmq4'): void {
   let server: EngineServer
   beforeAll(async () => {
-    server = await rabbitmqServer()
+    server = await rabbitmqServer({ engine })
   })
   afterAll(() => server.stop())
 
@@ -189,4 +189,7 @@ engineSuite('rabbitmq', 'queues in RabbitMQ under faults', () => {
     await store.close()
     expect(runtime.clock.monotonicMs() - beganMs).toBeLessThan(8_000)
   })
-})
+}
+
+engineSuite('rabbitmq', 'queues in RabbitMQ under faults', () => suite('rabbitmq'))
+engineSuite('rabbitmq4', 'queues in RabbitMQ 4 under faults', () => suite('rabbitmq4'))

@@ -26,7 +26,7 @@ import { rabbitmqQueues } from './queues.ts'
 
 const engineSuite = engineSuiteWith(describe)
 
-engineSuite('rabbitmq', 'queues in RabbitMQ', () => {
+function suite(engine: 'rabbitmq' | 'rabbitmq4'): void {
   let server: EngineServer
   const runtime = nodeRuntime()
   const namespace = runtime.random.id('namespace').slice(0, 8)
@@ -43,7 +43,7 @@ engineSuite('rabbitmq', 'queues in RabbitMQ', () => {
     return isComposed ? composedQueues(store, records, runtime) : store
   }
   beforeAll(async () => {
-    server = await rabbitmqServer()
+    server = await rabbitmqServer({ engine })
     const context = { runtime, namespace, observer: silentObserver }
     const stores = await sqlite(join(folder, 'records.db')).open(context)
     records = stores.records
@@ -81,4 +81,7 @@ engineSuite('rabbitmq', 'queues in RabbitMQ', () => {
       })
     }
   })
-})
+}
+
+engineSuite('rabbitmq', 'queues in RabbitMQ', () => suite('rabbitmq'))
+engineSuite('rabbitmq4', 'queues in RabbitMQ 4', () => suite('rabbitmq4'))

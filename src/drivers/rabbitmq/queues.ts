@@ -7,16 +7,18 @@
  * and an age that it has seen itself.
  */
 
-import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import type { QueueCapabilities, QueueStore, Settlement } from '../../ports/queue-store.ts'
+import { ClosedError } from '../../errors.ts'
+import type { QueueCapabilities, QueueStore } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
 import {
   requireMessage,
+  requirePage,
   requireQueue,
   requireReceive,
+  requireRedrive,
   requireSettings,
   requireSupport,
 } from '../shared/queue-arguments.ts'
@@ -26,23 +28,25 @@ import {
   closeWithinMs,
   type Kept,
   keptChannel,
-  keptConfirmChannel,
   keptConnection,
   openChannel,
 } from './client.ts'
-import { queueCommands } from './queue/commands.ts'
-import { rabbitmqConsumer, type StoredMessage } from './queue/consumer.ts'
-import { type QueueDepth, queueDepth } from './queue/depth.ts'
-import { deadHeaders, encodeMessage, type Travelling } from './queue/message.ts'
-import { type QueueNames, queueNames, waitMsMax, waitRounding, waitStepMs } from './queue/names.ts'
-import { publisher } from './queue/publisher.ts'
-import { settingsRegister } from './queue/settings.ts'
+import type { ExistingRabbitmqQueue } from './options.ts'
+import type { Broker } from './queue/broker.ts'
+import { rabbitmqConsumer } from './queue/consumer.ts'
+import { type DeadLetters, deadLettersOf } from './queue/dead-letters.ts'
+import { waitMsMax, waitRounding } from './queue/names.ts'
+import { type OpenedQueue, openQueue } from './queue/opened-queue.ts'
+import { queueCommands } from './wire/commands.ts'
+import { commandHeartbeat, publisher } from './wire/publisher.ts'
 
 export interface RabbitmqQueuesOptions {
   readonly runtime: Runtime
-  /** Begins the name of every queue. */
+  /** Begins the name of every queue that Holdfast creates. */
   readonly namespace: string
   readonly outages?: Outages
+  readonly existing?: ReadonlyMap<string, ExistingRabbitmqQueue>
+  readonly rawBodies?: boolean
 }
 
 export interface ClosableQueueStore extends QueueStore {
@@ -70,116 +74,41 @@ const capabilities: QueueCapabilities = {
 
 /** RabbitMQ gives a connection up after two to three heartbeats of silence. */
 const heartbeatOf = (ttlMs: number): number => Math.min(600, Math.floor(ttlMs / 2_000))
-const senderHeartbeat = 5
 
-interface OpenedQueue {
-  readonly names: QueueNames
-  readonly depth: QueueDepth
+interface KnownQueue {
+  readonly queue: OpenedQueue
+  readonly letters: DeadLetters
   inFlight: number
 }
 
 export function rabbitmqQueues(
   connect: ConnectAmqp,
-  { runtime, namespace, outages = unreported }: RabbitmqQueuesOptions,
+  { runtime, namespace, outages = unreported, existing, rawBodies = false }: RabbitmqQueuesOptions,
 ): ClosableQueueStore {
-  const { clock, timers, random } = runtime
-  const sending = keptConnection(connect, senderHeartbeat, timers)
+  const { timers } = runtime
+  const commanding = keptConnection(connect, commandHeartbeat, timers)
   const receiving = new Map<number, Kept<AmqpConnection>>()
-  const channels = { commands: keptChannel(sending), confirms: keptConfirmChannel(sending) }
-  const commands = queueCommands(channels.commands, timers)
-  const { send } = publisher(channels.confirms, runtime)
-  const settings = settingsRegister(commands, { send }, runtime)
-  const queues = new Map<string, OpenedQueue>()
+  const broker: Broker = {
+    runtime,
+    outages,
+    commands: queueCommands(keptChannel(commanding, timers), timers),
+    publisher: publisher(connect, runtime, outages),
+    openChannel: async () => openChannel(await commanding.get(), timers),
+    nextPosition: positions(runtime),
+  }
+  const queues = new Map<string, KnownQueue>()
   const inflows = new Set<Promise<void>>()
   const closed = new AbortController()
   const hold = processHold(timers)
-  let deaths = 0
 
-  /** The last three digits keep those of several processes apart. */
-  function nextPosition(): string {
-    deaths = (deaths + 1) % 1_000
-    const digits = [clock.wallMs(), deaths, Math.floor(random.fraction('dead-letter') * 1_000)]
-    return digits.map((part, index) => String(part).padStart(index === 0 ? 14 : 3, '0')).join('')
-  }
-
-  function opened(queue: string): OpenedQueue {
-    requireQueue(queue)
-    const known = queues.get(queue)
+  function opened(name: string): KnownQueue {
+    requireQueue(name)
+    const known = queues.get(name)
     if (known !== undefined) return known
-    const names = queueNames(namespace, queue)
-    const depth = queueDepth(clock, async () => (await commands.ready(names.ready)) ?? 0)
-    const made = { names, depth, inFlight: 0 }
-    queues.set(queue, made)
+    const queue = openQueue(broker, { namespace, name, rawBodies, existing: existing?.get(name) })
+    const made = { queue, letters: deadLettersOf(broker, queue), inFlight: 0 }
+    queues.set(name, made)
     return made
-  }
-
-  /**
-   * A queue that is not there is made, and the message sent again: it was not stored.
-   * @returns `lasting`, for a queue that was made: resolves when the message survives the death of the server.
-   */
-  async function store(
-    queue: string,
-    travelling: Travelling,
-    make: () => Promise<unknown>,
-    expiresInMs?: number,
-  ): Promise<StoredMessage> {
-    const encoded = encodeMessage(travelling)
-    if ((await send(queue, encoded, expiresInMs)) === 'stored') return {}
-    const connection = await sending.get()
-    await make()
-    if ((await send(queue, encoded, expiresInMs)) === 'missing') {
-      throw new UnavailableError(`another client is deleting the queue "${queue}" in RabbitMQ`)
-    }
-    const lasting = commands.grown(queue).then(async () => {
-      if ((await sending.get()) === connection) return
-      throw new OutcomeUnknownError(
-        `RabbitMQ disconnected while the queue "${queue}" was being created`,
-      )
-    })
-    return { lasting }
-  }
-
-  async function storeLater(
-    { names }: OpenedQueue,
-    travelling: Travelling,
-    delayMs: number,
-  ): Promise<StoredMessage> {
-    const step = waitStepMs(delayMs)
-    const name = names.waiting(step)
-    async function make(): Promise<void> {
-      // First the note, so that `stats` counts what waits there.
-      await settings.update(names.settings, (known) =>
-        known.waitSteps.includes(step)
-          ? known
-          : { ...known, waitSteps: [...known.waitSteps, step] },
-      )
-      await commands.make(name, {
-        'x-dead-letter-exchange': '',
-        'x-dead-letter-routing-key': names.ready,
-        'x-dead-letter-strategy': 'at-least-once',
-        'x-overflow': 'reject-publish', // needed for that strategy
-      })
-    }
-    return store(name, travelling, make, delayMs)
-  }
-
-  const storeNow = ({ names }: OpenedQueue, travelling: Travelling): Promise<StoredMessage> =>
-    store(names.ready, travelling, () => commands.make(names.ready))
-
-  async function move(
-    queue: OpenedQueue,
-    travelling: Travelling,
-    how: Exclude<Settlement, { outcome: 'done' }>,
-  ): Promise<StoredMessage> {
-    const { message, attempts } = travelling
-    if (how.outcome === 'dead') {
-      const headers = deadHeaders(message.headers, how.reason, attempts, nextPosition())
-      const letter = { ...travelling, message: { ...message, headers }, attempts: 0 }
-      const { dead } = queue.names
-      return store(dead, letter, () => commands.make(dead))
-    }
-    const counted = { ...travelling, attempts: attempts - (how.counts === false ? 1 : 0) }
-    return how.delayMs === 0 ? storeNow(queue, counted) : storeLater(queue, counted, how.delayMs)
   }
 
   function connectionFor(ttlMs: number): Kept<AmqpConnection> {
@@ -189,52 +118,31 @@ export function rabbitmqQueues(
     return known
   }
 
-  const stores: ClosableQueueStore = {
+  return {
     capabilities,
-    async declare(queue, wanted) {
+    isExisting: (name) => existing?.has(name) ?? false,
+    async declare(name, wanted) {
       requireSettings(wanted)
-      const { names, depth } = opened(queue)
-      const given = Object.entries(wanted).filter(([, value]) => value !== undefined)
-      const [found] = await Promise.all([
-        settings.update(names.settings, (known) =>
-          given.every(([name, value]) => Reflect.get(known, name) === value)
-            ? known
-            : { ...known, ...Object.fromEntries(given) },
-        ),
-        commands.make(names.ready),
-        commands.make(names.dead),
-      ])
-      await Promise.all([names.ready, names.dead, names.settings].map(commands.grown))
-      const { lengthMax, retainMs } = found
-      depth.limit(lengthMax)
-      await depth.look()
-      return { lengthMax, retainMs }
+      return hold.during(opened(name).queue.declare(wanted))
     },
-    async publish(queue, message) {
-      const own = opened(queue)
+    async publish(name, message) {
+      const { queue } = opened(name)
       requireMessage(message, capabilities)
-      const { delayMs = 0 } = message
-      if (await own.depth.isFull()) return 'full'
-      const travelling = { message, attempts: 0, publishedAtMs: clock.wallMs() }
-      const stored = delayMs > 0 ? storeLater(own, travelling, delayMs) : storeNow(own, travelling)
-      await (await stored).lasting
-      return 'stored'
+      return await hold.during(queue.publish(message))
     },
-    receive(queue, wanted, receiver) {
-      const own = opened(queue)
+    receive(name, wanted, receiver) {
+      const own = opened(name)
       requireReceive(wanted, capabilities)
       closed.signal.throwIfAborted()
-      const { names, depth } = own
+      const { queue } = own
       const connection = connectionFor(wanted.ttlMs)
       const inflow = rabbitmqConsumer({
         ...wanted,
-        ...{ runtime, capabilities, receiver, outages, closed: closed.signal, queue: names.ready },
+        ...{ runtime, capabilities, receiver, outages, closed: closed.signal, queue },
         async connect() {
-          await commands.make(names.ready)
-          return openChannel(await connection.get())
+          await queue.topology.consumed().make?.()
+          return openChannel(await connection.get(), timers)
         },
-        move: (travelling, how) => move(own, travelling, how),
-        seen: depth.seen,
         counted(by) {
           own.inFlight += by
         },
@@ -243,32 +151,40 @@ export function rabbitmqQueues(
       void inflow.ended.then(() => inflows.delete(inflow.ended))
       return inflow
     },
-    async stats(queue) {
-      const { names, depth, inFlight } = opened(queue)
-      const found = await depth.look() // first: who sends now wants to know what was there before
-      const { waitSteps } = await settings.update(names.settings, (known) => known)
-      const waiting = await Promise.all(
-        waitSteps.map((step) => commands.ready(names.waiting(step))),
-      )
-      const delayed = waiting.reduce<number>((sum, count) => sum + (count ?? 0), 0)
-      const dead = (await commands.ready(names.dead)) ?? 0
-      return { ...found, delayed, inFlight, blocked: 0, dead }
+    async stats(name) {
+      const { queue, inFlight } = opened(name)
+      return { ...(await hold.during(queue.stats())), inFlight, blocked: 0 }
     },
-    async cancel(queue) {
-      requireQueue(queue)
+    async cancel(name) {
+      requireQueue(name)
       requireSupport('cancel()', capabilities.cancel)
       return false
+    },
+    inspection: {
+      async deadLetters(name, page) {
+        requirePage(page)
+        return hold.during(opened(name).letters.list(page.after, page.limit))
+      },
+      async redrive(name, ids) {
+        requireRedrive(ids)
+        return hold.during(opened(name).letters.redrive(ids))
+      },
     },
     async close() {
       closed.abort(new ClosedError('the queues were closed'))
       await settledWithin(timers, closeWithinMs, Promise.all(inflows))
-      await Promise.all([...receiving.values(), sending].map((connection) => connection.close()))
+      const connections = [...receiving.values(), commanding, broker.publisher.connection]
+      await Promise.all(connections.map((connection) => connection.close()))
     },
   }
-  return {
-    ...stores,
-    declare: (...call) => hold.during(stores.declare(...call)),
-    publish: (...call) => hold.during(stores.publish(...call)),
-    stats: (...call) => hold.during(stores.stats(...call)),
+}
+
+/** The last three digits keep those of several processes apart. */
+function positions({ clock, random }: Runtime): () => string {
+  let deaths = 0
+  return () => {
+    deaths = (deaths + 1) % 1_000
+    const digits = [clock.wallMs(), deaths, Math.floor(random.fraction('dead-letter') * 1_000)]
+    return digits.map((part, index) => String(part).padStart(index === 0 ? 14 : 3, '0')).join('')
   }
 }

@@ -19,8 +19,9 @@ export interface OwnHeaders {
   readonly message: QueueMessage
 }
 
+/** Another program may have written it. */
 const number = (text: string | undefined): number | undefined =>
-  text === undefined ? undefined : Number(text)
+  text !== undefined && Number.isFinite(Number(text)) ? Number(text) : undefined
 
 export function withoutOwnHeaders(message: QueueMessage): OwnHeaders {
   const { headers, ...rest } = message

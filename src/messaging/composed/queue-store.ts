@@ -62,7 +62,8 @@ export function composedQueues(
   function publishPart(queue: string, message: QueueMessage): Promise<Published> {
     const { delayMs = 0, headers } = message
     const partMs = inner.capabilities.delayMaxMs
-    if (!hasDelay || !(delayMs > partMs) || delayMs > delayMaxMs) {
+    // The consumers of an existing queue may be other programs, which would take the first part for the whole.
+    if (!hasDelay || !(delayMs > partMs) || delayMs > delayMaxMs || inner.isExisting?.(queue)) {
       return inner.publish(queue, message)
     }
     const due = { [dueHeader]: String(clock.wallMs() + delayMs) }
@@ -102,7 +103,8 @@ export function composedQueues(
     },
     publish(queue, message) {
       const { once } = message
-      ages?.sent(queue)
+      // The sender to an existing queue may have no permission to ask about it.
+      if (!inner.isExisting?.(queue)) ages?.sent(queue)
       const isOurs =
         (once === 'remembered' && lacks.has('onceRemembered')) ||
         (once === 'while-waiting' && lacks.has('onceWhileWaiting'))

@@ -1,6 +1,6 @@
 /**
  * Push consumer: RabbitMQ sends as many messages as there is room for (`prefetch`), and gives them to others when the
- * channel is gone. After a loss it subscribes again by itself.
+ * channel is gone. After a loss it subscribes again by itself. `settlements.ts` ends each delivery.
  */
 
 import type {
@@ -8,7 +8,6 @@ import type {
   QueueCapabilities,
   ReceiveOptions,
   Receiver,
-  Settlement,
 } from '../../../ports/queue-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { notifier } from '../../../runtime/notifier.ts'
@@ -17,8 +16,11 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { requireReceive, requireSettlement } from '../../shared/queue-arguments.ts'
 import type { AmqpChannel, AmqpMessage } from '../client.ts'
-import { decodeMessage, type Travelling } from './message.ts'
-import { type Subscription, subscription } from './subscription.ts'
+import { amqpError, isMissing, missingError } from '../refusals.ts'
+import { decodeMessage } from '../wire/message.ts'
+import { type Subscription, subscription } from '../wire/subscription.ts'
+import type { OpenedQueue } from './opened-queue.ts'
+import { backoff, settlements, type Unacknowledged } from './settlements.ts'
 
 export interface ConsumerOptions extends ReceiveOptions {
   readonly runtime: Runtime
@@ -28,15 +30,8 @@ export interface ConsumerOptions extends ReceiveOptions {
   readonly closed: AbortSignal
   /** Opens a channel; makes the queue if it is gone. */
   connect(): Promise<AmqpChannel>
-  readonly queue: string
+  readonly queue: OpenedQueue
   readonly outages: Outages
-  /** For those whose next place is not the head of this queue. Resolves when it is stored there. */
-  move(
-    travelling: Travelling,
-    how: Exclude<Settlement, { outcome: 'done' }>,
-  ): Promise<StoredMessage>
-  /** A message of this age has just been ready. */
-  seen(publishedAtMs: number): void
   /** So many more, or fewer, are in flight. */
   counted(by: number): void
 }
@@ -46,71 +41,95 @@ export interface Consumer extends Inflow {
   readonly ended: Promise<void>
 }
 
-export interface StoredMessage {
-  /** Until then a crash of the server can take it. Absent: it cannot. */
-  readonly lasting?: Promise<void>
-}
-
-interface InFlight {
-  readonly raw: AmqpMessage
-  readonly from: Subscription
-  readonly travelling: Travelling
-  isSettling: boolean
-  isLost: boolean
-}
-
-const backoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
+/** Held messages beyond this take capacity from the handlers. */
+const heldMax = 100
+const giveBack = { outcome: 'retry', delayMs: 0, counts: false } as const
 
 export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   requireReceive(options, options.capabilities)
   const { runtime, inFlightMax, receiver, closed, queue } = options
   const { clock, timers, random } = runtime
-  const inFlight = new Map<string, InFlight>()
+  const name = queue.topology.consumed().queue
+  /** With the receiver, by receipt. */
+  const delivered = new Map<string, Unacknowledged>()
+  /** Ready for the receiver, when it has capacity. */
+  let waiting: Unacknowledged[] = []
+  /** Those whose copy could not be stored at once. The server sends others in their place. */
+  const held = new Set<Unacknowledged>()
+  let unfinished = 0
   const changed = notifier(timers)
   const stopping = new AbortController()
   const over = AbortSignal.any([stopping.signal, closed])
-  /** Copies that are not safe yet, so that the originals are not acknowledged. */
-  const endings = new Set<Promise<unknown>>()
-  const consuming = options.outages(`the consumer of the RabbitMQ queue "${queue}"`)
-  const moving = options.outages(`moving retries and dead letters of the RabbitMQ queue "${queue}"`)
+  const consuming = options.outages(`the consumer of the RabbitMQ queue "${name}"`)
   let current: Subscription | undefined
   let isTopUpDeferred = false
   const stopped = new Promise<undefined>((resolve) => {
     over.addEventListener('abort', () => resolve(undefined), { once: true })
   })
+  const newId = (): string => random.id('foreign-message')
+  const settle = settlements({
+    ...{ runtime, queue, over, stopped, closed, finish },
+    outage: options.outages(`moving retries and dead letters of the RabbitMQ queue "${name}"`),
+    hold(entry) {
+      held.add(entry)
+      topUp()
+    },
+    redeliver(entry) {
+      waiting.unshift(entry)
+      topUp()
+    },
+  })
 
   function take(from: Subscription, raw: AmqpMessage): void {
-    if (over.aborted) {
-      from.channel.nack(raw, false, true) // it was under way when the consumer stopped
-      return
-    }
-    const travelling = decodeMessage(raw, clock.wallMs())
-    const { message, attempts, publishedAtMs } = travelling
-    options.seen(publishedAtMs)
-    const receipt = random.id('receipt')
+    const received = decodeMessage(raw, clock.wallMs(), newId)
+    const entry = { received, from, attempt: received.attempts, isLost: false }
+    queue.depth.seen(received.envelope.at)
     options.counted(1)
-    inFlight.set(receipt, { raw, from, travelling, isSettling: false, isLost: false })
-    receiver.delivered({ message, receipt, attempt: attempts, publishedAtMs })
+    unfinished += 1
+    if (over.aborted)
+      void settle(entry, giveBack) // it was under way when the consumer stopped
+    else if (waiting.length > 0 || delivered.size >= inFlightMax) waiting.push(entry)
+    else deliver(entry)
+  }
+
+  function deliver(entry: Unacknowledged): void {
+    const { message, envelope } = entry.received
+    const receipt = random.id('receipt')
+    delivered.set(receipt, entry)
+    receiver.delivered({ message, receipt, attempt: entry.attempt, publishedAtMs: envelope.at })
+  }
+
+  function finish(entry: Unacknowledged): void {
+    unfinished -= 1
+    options.counted(-1)
+    changed.notify()
+    if (held.delete(entry)) topUp()
   }
 
   function lose(from: Subscription): void {
-    for (const [receipt, entry] of inFlight) {
+    for (const entry of waiting.filter((one) => one.from === from)) finish(entry)
+    waiting = waiting.filter((one) => one.from !== from)
+    for (const [receipt, entry] of delivered) {
       if (entry.from !== from || entry.isLost) continue
       entry.isLost = true
-      if (!entry.isSettling) receiver.lost(receipt)
+      receiver.lost(receipt)
     }
   }
 
   /** Lost deliveries keep their room until they are settled. Then the present channel may bring more. */
   function topUp(): void {
-    if (isTopUpDeferred || current === undefined) return
+    if (isTopUpDeferred) return
     isTopUpDeferred = true
     timers.defer(() => {
       isTopUpDeferred = false
+      while (!over.aborted && waiting.length > 0 && delivered.size < inFlightMax) {
+        deliver(waiting.shift() as Unacknowledged)
+      }
       if (over.aborted || current === undefined) return
       let lost = 0
-      for (const { from } of inFlight.values()) lost += from === current ? 0 : 1
+      for (const { from } of delivered.values()) lost += from === current ? 0 : 1
       current.widen(inFlightMax - lost)
+      current.extend(Math.min(held.size, heldMax))
     })
   }
 
@@ -127,11 +146,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       try {
         const channel = await connect()
         if (channel === undefined) break
-        current = subscription(channel, queue, timers, take, consuming.recovered)
+        current = subscription(channel, name, runtime, take, consuming.recovered)
         topUp()
         await Promise.race([current.ended, stopped])
         if (over.aborted) break
-        consuming.failed(current.failure())
+        consuming.failed(failureOf(current.failure(), queue))
         if (current.hasBegun()) failures = 1
         lose(current)
       } catch (error) {
@@ -139,7 +158,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       }
       current = undefined
       const pauseMs = backoffMs(backoff, random, 'subscribe', failures)
-      await sleep(timers, pauseMs, { signal: over }).catch(() => {})
+      await sleep(timers, pauseMs, { signal: over }).catch(() => {}) // the consumer has stopped
     }
     await end(current)
   }
@@ -148,39 +167,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     if (!closed.aborted) {
       await last?.cancel()
       void last?.ended.then(() => lose(last))
+      for (const entry of waiting.splice(0)) void settle(entry, giveBack)
     }
-    while (inFlight.size > 0 && !closed.aborted) await changed.wait({ signal: closed })
-    await Promise.all(endings)
+    while (unfinished > 0 && !closed.aborted) await changed.wait({ signal: closed })
     if (last !== undefined) lose(last)
     await last?.close()
-  }
-
-  async function settleNow(entry: InFlight, how: Settlement): Promise<'settled' | 'lost'> {
-    const { from, raw, travelling } = entry
-    const answer = async (isBack: boolean): Promise<'settled' | 'lost'> =>
-      (await from.settle(raw, isBack)) ? 'settled' : 'lost'
-    if (how.outcome === 'done') return answer(false)
-    if (how.outcome === 'retry' && how.delayMs === 0 && how.counts !== false) return answer(true)
-    // First the copy, then the acknowledgement: a crash between them doubles, and never drops.
-    for (let failures = 1; !from.isOver() && !closed.aborted; failures++) {
-      try {
-        const { lasting } = await moving.track(options.move(travelling, how))
-        if (lasting === undefined) return answer(false)
-        const ending = lasting
-          .then(
-            () => answer(false),
-            () => answer(true),
-          )
-          .finally(() => endings.delete(ending))
-        endings.add(ending)
-        return 'settled'
-      } catch {
-        // `track` has reported it.
-        const pauseMs = backoffMs(backoff, random, 'move', failures)
-        await sleep(timers, pauseMs, { signal: closed }).catch(() => {})
-      }
-    }
-    return 'lost'
   }
 
   const ended = new Promise<void>((resolve) => timers.defer(() => void run().then(resolve)))
@@ -188,18 +179,20 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     ended,
     async settle(receipt, how) {
       requireSettlement(how, options.capabilities)
-      const entry = inFlight.get(receipt)
-      if (entry === undefined || entry.isSettling) return 'lost'
-      entry.isSettling = true
-      const answer = await settleNow(entry, how)
-      if (inFlight.delete(receipt)) options.counted(-1)
-      changed.notify()
-      if (entry.from !== current) topUp()
-      return answer
+      const entry = delivered.get(receipt)
+      if (entry === undefined) return 'lost'
+      delivered.delete(receipt)
+      if (waiting.length > 0 || entry.from !== current) topUp()
+      return settle(entry, how)
     },
     stop() {
       stopping.abort()
       return ended
     },
   }
+}
+
+function failureOf(error: unknown, { existing }: OpenedQueue): unknown {
+  const isGone = existing !== undefined && isMissing(error)
+  return isGone ? missingError(`the queue "${existing.queue}"`, error) : amqpError(error)
 }

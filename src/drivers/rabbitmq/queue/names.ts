@@ -2,6 +2,7 @@
  * Names of queues in RabbitMQ. Those of users are `shop:orders`; what Holdfast keeps beside them begins with a colon,
  * which no namespace does.
  */
+import { createHash } from 'node:crypto'
 import { InvalidArgumentError } from '../../../errors.ts'
 
 export interface QueueNames {
@@ -16,10 +17,15 @@ export interface QueueNames {
 const bytesMax = 255
 const escapes: Readonly<Record<string, string>> = { ':': '%3A', '%': '%25' }
 
-/** @throws {InvalidArgumentError} the longest of them would be too long. */
-export function queueNames(namespace: string, queue: string): QueueNames {
+/**
+ * @param target the existing queue or exchange that delayed messages go to. A delay queue cannot change its target, so
+ * each target has its own.
+ * @throws {InvalidArgumentError} the longest of them would be too long.
+ */
+export function queueNames(namespace: string, queue: string, target?: string): QueueNames {
   const ready = `${namespace.replace(/[:%]/g, (sign) => escapes[sign] ?? sign)}:${queue}`
-  const waiting = (stepMs: number): string => `:wait:${stepMs}:${ready}`
+  const kind = target === undefined ? 'wait' : `delay:${digestOf(target)}`
+  const waiting = (stepMs: number): string => `:${kind}:${stepMs}:${ready}`
   const tooMany = new TextEncoder().encode(waiting(waitMsMax)).length - bytesMax
   if (tooMany > 0) {
     throw new InvalidArgumentError(
@@ -29,6 +35,9 @@ export function queueNames(namespace: string, queue: string): QueueNames {
   }
   return { ready, dead: `${ready}.dead`, settings: `:settings:${ready}`, waiting }
 }
+
+const digestOf = (text: string): number =>
+  createHash('sha256').update(text).digest().readUInt32BE(0)
 
 /** The longest time to live that RabbitMQ takes: 49 days. */
 export const waitMsMax = 4_294_967_295

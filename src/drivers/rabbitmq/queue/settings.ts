@@ -1,14 +1,16 @@
 /**
- * Register in a queue: the settings of a queue are one message in a queue beside it. Who takes that message out is alone
- * with it, and puts the next version in before the old one is acknowledged.
+ * Register in a queue: the settings of a queue are one message in a queue beside it. A process that takes that message out
+ * is alone with it, and publishes the next one before it acknowledges the old one. It does so after a mere read as well,
+ * because a requeued message counts against a delivery limit.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { QueueSettings } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
-import type { AmqpMessage } from '../client.ts'
-import type { QueueCommands } from './commands.ts'
-import type { Publisher } from './publisher.ts'
+import type { AmqpChannel, AmqpMessage } from '../client.ts'
+import { isForbidden } from '../refusals.ts'
+import type { Broker } from './broker.ts'
 
 export interface StoredSettings extends QueueSettings {
   readonly version: number
@@ -16,72 +18,105 @@ export interface StoredSettings extends QueueSettings {
   readonly waitSteps: readonly number[]
 }
 
+/**
+ * The queue works without its register. If RabbitMQ refuses access or blocks publishers, that is reported, and the calls
+ * give what this process knows. Its changes are stored by a later call.
+ */
 export interface SettingsRegister {
-  /** Makes the register if there is none. `change` gives what it was given, if nothing is to change. */
-  update(
-    register: string,
-    change: (settings: StoredSettings) => StoredSettings,
-  ): Promise<StoredSettings>
+  /** Makes the register if there is none. */
+  update(wanted: Partial<QueueSettings>): Promise<StoredSettings>
+  addStep(step: number): Promise<unknown>
+  /** May be a second old. */
+  read(): Promise<StoredSettings>
+  hasStep(step: number): boolean
 }
 
-const first: StoredSettings = { ...queueDefaults, version: 0, waitSteps: [] }
-/** Somebody who reads keeps it for a moment. */
+/** A reader keeps it for a moment. */
 const pauseMs = 20
-/**
- * Empty for longer than a dead reader counts as alive: its maker died before the first settings were in.
- */
+/** Empty for longer than a dead reader counts as alive: its maker died before the first settings were in. */
 const abandonedMs = 20_000
+const freshMs = 1_000
+/** Each read of a user who cannot write uses up a delivery. */
+const refusedMs = 3_600_000
 
-export function settingsRegister(
-  commands: QueueCommands,
-  { send }: Publisher,
-  { clock, timers }: Runtime,
-): SettingsRegister {
-  /** @returns `undefined` while somebody else has it. */
-  function tryUpdate(
-    register: string,
-    change: (settings: StoredSettings) => StoredSettings,
-    isNew: boolean,
-  ): Promise<StoredSettings | undefined> {
-    return commands.run(async (channel) => {
-      const held: AmqpMessage[] = []
-      for (;;) {
-        const next = await channel.get(register)
-        if (next === false) break
-        held.push(next)
+export function settingsRegister(broker: Broker, register: string): SettingsRegister {
+  const { commands, publisher, runtime } = broker
+  const { clock, timers } = runtime
+  const outage = broker.outages(`keeping the settings in the RabbitMQ queue "${register}"`)
+  let known: StoredSettings = { ...queueDefaults, version: 0, waitSteps: [] }
+  let unsaved: Partial<QueueSettings> = {}
+  const steps = new Set<number>()
+  let freshUntilMs = Number.NEGATIVE_INFINITY
+
+  function changed(stored: StoredSettings): StoredSettings {
+    const next = { ...stored, ...unsaved, waitSteps: [...new Set([...stored.waitSteps, ...steps])] }
+    const isSame = JSON.stringify(next) === JSON.stringify(stored)
+    return isSame ? stored : { ...next, version: stored.version + 1 }
+  }
+
+  /** @returns `false` while another process has it. A failure closes the channel, which requeues what was taken. */
+  async function exchange(channel: AmqpChannel, isNew: boolean): Promise<boolean> {
+    const held: AmqpMessage[] = []
+    for (let next = await channel.get(register); next; next = await channel.get(register)) {
+      held.push(next)
+    }
+    // After a crash between the two steps there are two versions.
+    const stored = held.map(read).sort((one, other) => other.version - one.version)[0]
+    if (stored === undefined && !isNew) return false
+    const saving = unsaved
+    known = changed(stored ?? known)
+    const content = Buffer.from(JSON.stringify(known))
+    const message = { content, properties: { headers: { holdfast: '' } } }
+    const sent = await publisher.sendNow({ exchange: '', routingKey: register }, message)
+    if (sent !== 'stored') throw new UnavailableError(`RabbitMQ did not store "${register}"`)
+    for (const one of held) channel.ack(one)
+    if (unsaved === saving) unsaved = {}
+    return true
+  }
+
+  async function sync(): Promise<StoredSettings> {
+    try {
+      const isMade = await commands.make(register)
+      const beganMs = clock.monotonicMs()
+      // The first read is worth a delivery. Later ones wait for the end of an alarm.
+      while (!publisher.isBlocked() || freshUntilMs === Number.NEGATIVE_INFINITY) {
+        const isNew = isMade || clock.monotonicMs() - beganMs > abandonedMs
+        if (await commands.run((channel) => exchange(channel, isNew))) {
+          outage.recovered()
+          break
+        }
+        if (publisher.isBlocked()) break
+        await sleep(timers, pauseMs)
       }
-      // After a crash between the two steps there are two versions.
-      const known = held.map(read).sort((one, other) => other.version - one.version)[0]
-      if (known === undefined && !isNew) return undefined
-      const wanted = change(known ?? first)
-      if (wanted === known && held.length === 1) {
-        for (const one of held) channel.nack(one, false, true)
-        return known
-      }
-      const settings = { ...wanted, version: (known?.version ?? 0) + 1 }
-      const headers = { holdfast: '' }
-      await send(register, {
-        content: Buffer.from(JSON.stringify(settings)),
-        properties: { headers },
-      })
-      for (const one of held) channel.ack(one)
-      return settings
-    })
+      freshUntilMs = clock.monotonicMs() + freshMs
+    } catch (error) {
+      const isRefused = isForbidden(error)
+      if (!isRefused && !publisher.isBlocked()) throw notApplied(error)
+      outage.failed(error)
+      freshUntilMs = clock.monotonicMs() + (isRefused ? refusedMs : freshMs)
+    }
+    return changed(known)
   }
 
   return {
-    async update(register, change) {
-      const isMade = await commands.make(register)
-      const beganMs = clock.monotonicMs()
-      for (;;) {
-        const isAbandoned = clock.monotonicMs() - beganMs > abandonedMs
-        const settings = await tryUpdate(register, change, isMade || isAbandoned)
-        if (settings !== undefined) return settings
-        await sleep(timers, pauseMs)
-      }
+    update(wanted) {
+      unsaved = { ...unsaved, ...wanted }
+      return sync()
     },
+    addStep(step) {
+      steps.add(step)
+      return sync()
+    },
+    read: async () => (clock.monotonicMs() < freshUntilMs ? changed(known) : sync()),
+    hasStep: (step) => steps.has(step) || known.waitSteps.includes(step),
   }
 }
+
+/** A doubt about the register says nothing about the caller's message, which has not been sent. */
+const notApplied = (error: unknown): unknown =>
+  outcomeOf(error) === 'unknown'
+    ? new UnavailableError(errorMessage(error), { cause: error })
+    : error
 
 const read = ({ content }: AmqpMessage): StoredSettings =>
   JSON.parse(new TextDecoder().decode(content)) as StoredSettings

@@ -2,9 +2,11 @@
  * Queue commands, one after the other on a channel of their own: RabbitMQ answers a question about a queue that is not
  * there by closing the channel, and with it every other question.
  */
+import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type AmqpChannel, amqpError, isMissingQueue, type Kept } from '../client.ts'
+import { type AmqpChannel, answered, type Kept } from '../client.ts'
+import { amqpError, isMissing, replyCodeOf } from '../refusals.ts'
 
 export interface QueueCommands {
   run<Value>(work: (channel: AmqpChannel) => Promise<Value>): Promise<Value>
@@ -30,15 +32,25 @@ export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): Queu
   const making = new Map<string, Promise<boolean>>()
 
   function run<Value>(work: (channel: AmqpChannel) => Promise<Value>): Promise<Value> {
-    const own = last.then(async () => {
+    let isLate = false
+    let used: AmqpChannel | undefined
+    function abandon(): void {
+      isLate = true
+      if (used === undefined) return
+      channels.forget(used)
+      used.close().catch(() => {}) // mostly the server has closed it
+    }
+    const working = last.then(async () => {
       const channel = await channels.get()
+      if (isLate) throw new UnavailableError('the command was given up')
+      used = channel
       return work(channel).catch((error: unknown) => {
-        channels.forget(channel)
-        channel.close().catch(() => {}) // mostly the server has closed it
+        abandon()
         throw amqpError(error)
       })
     })
-    last = own.catch(() => {})
+    const own = answered(timers, working, abandon)
+    last = own.catch(() => {}) // its caller gets the error
     return own
   }
 
@@ -46,7 +58,7 @@ export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): Queu
     try {
       return (await run((channel) => channel.checkQueue(queue))).messageCount
     } catch (error) {
-      if (isMissingQueue(error)) return undefined
+      if (isMissing(error)) return undefined
       throw error
     }
   }
@@ -54,7 +66,13 @@ export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): Queu
   async function makeNow(queue: string, more: object): Promise<boolean> {
     if ((await ready(queue)) !== undefined) return false
     const own = { 'x-queue-type': 'quorum', 'x-delivery-limit': deliveryLimit, ...more }
-    await run((channel) => channel.assertQueue(queue, { durable: true, arguments: own }))
+    try {
+      await run((channel) => channel.assertQueue(queue, { durable: true, arguments: own }))
+    } catch (error) {
+      // Another process has just made it with other arguments.
+      if (replyCodeOf(error) === 406 && (await ready(queue)) !== undefined) return false
+      throw error
+    }
     const grown = sleep(timers, youngMs).then(() => void growing.delete(queue))
     growing.set(queue, grown)
     return true

@@ -1,0 +1,19 @@
+/**
+ * What all queues of one store share.
+ */
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Outages } from '../../shared/connection/outages.ts'
+import type { AmqpChannel } from '../client.ts'
+import type { QueueCommands } from '../wire/commands.ts'
+import type { Publisher } from '../wire/publisher.ts'
+
+export interface Broker {
+  readonly runtime: Runtime
+  readonly outages: Outages
+  readonly commands: QueueCommands
+  readonly publisher: Publisher
+  /** On the connection for commands, which an alarm does not block. */
+  openChannel(): Promise<AmqpChannel>
+  /** For the next dead letter. */
+  nextPosition(): string
+}

@@ -1,0 +1,181 @@
+/**
+ * One pass over a queue of dead letters. AMQP cannot look at a message without receiving it, and a quorum queue counts
+ * each requeue against its delivery limit. So each letter that stays is replaced with a copy at the end of the queue, and
+ * a whole pass leaves the order as it was. In a classic queue the letters are requeued.
+ */
+import { createHash } from 'node:crypto'
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../../errors.ts'
+import { type DeadLetter, deadLetterHeaders } from '../../../ports/queue-store.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
+import { amqpError, missingError } from '../refusals.ts'
+import { deathsOf } from '../wire/headers.ts'
+import { deadCopy, decodeMessage, type Received, withoutDeadHeaders } from '../wire/message.ts'
+import type { Broker } from './broker.ts'
+import type { OpenedQueue } from './opened-queue.ts'
+import { fullError } from './routed-store.ts'
+
+export interface Letter extends DeadLetter {
+  readonly received: Received
+  /** The queue that it came from, if it says. Several queues can share their dead letters. */
+  readonly source: string | undefined
+}
+
+/** @returns `true` if the letter has been stored elsewhere, and is to be removed. */
+export type Visit = (letter: Letter) => boolean | Promise<boolean>
+
+const batchMax = 200
+/** Nothing has come for so long: another process has the rest. */
+const quietMs = 2_000
+const probe = { content: Buffer.alloc(0), properties: {} }
+
+/** Visits the letters of this queue among the first `countMax`. @param writes whether `visit` publishes. */
+export async function passOver(
+  broker: Broker,
+  { topology, existing }: OpenedQueue,
+  { countMax, writes }: { readonly countMax: number; readonly writes: boolean },
+  visit: Visit,
+): Promise<void> {
+  const { commands, publisher, runtime } = broker
+  const { dead, ready } = topology
+  const count = await commands.ready(dead.queue)
+  if (count === undefined && dead.make === undefined)
+    throw missingError(`the queue "${dead.queue}"`)
+  if (!count) return
+  const isClassic = existing?.deadLetterQueueType === 'classic'
+  if (writes || !isClassic) await requirePublishing(broker)
+  const read = letterReader(runtime.clock.wallMs())
+  const channel = await broker.openChannel()
+  const finished: AmqpMessage[] = []
+
+  async function handle(letter: Letter, isDuplicate: boolean): Promise<void> {
+    const isForeign =
+      existing?.deadLetterQueue !== undefined &&
+      ready !== undefined &&
+      (letter.source ?? ready.queue) !== ready.queue
+    const isGone = isDuplicate || (!isForeign && (await visit(letter)))
+    if (!isGone && isClassic) return
+    if (!isGone) {
+      const sent = await publisher.sendNow(dead, deadCopy(letter.received, letter))
+      if (sent !== 'stored') throw fullError(dead)
+    }
+    finished.push(letter.received.raw)
+  }
+
+  try {
+    for (let left = Math.min(count, countMax); left > 0; left -= batchMax) {
+      const size = Math.min(left, batchMax)
+      const letters = (await receive(broker, channel, dead.queue, size)).map(read)
+      try {
+        await handleAll(letters, isClassic, handle)
+      } finally {
+        const last = letters.at(-1)?.received.raw
+        // A channel defers a burst of single acknowledgements to a quorum queue, and forgets them when it closes.
+        if (last && !isClassic && finished.length === letters.length) channel.ack(last, true)
+        else for (const raw of finished) channel.ack(raw)
+        finished.length = 0
+      }
+      if (letters.length < size) break
+    }
+    await answered(runtime.timers, channel.checkQueue(dead.queue)) // the acknowledgements have arrived
+  } catch (error) {
+    throw amqpError(error)
+  } finally {
+    await closeChannel(channel, runtime.timers)
+  }
+}
+
+/** A crash in an earlier pass can have left two copies of a letter. The second goes once the first is safe. */
+async function handleAll(
+  letters: readonly Letter[],
+  isClassic: boolean,
+  handle: (letter: Letter, isDuplicate: boolean) => Promise<void>,
+): Promise<void> {
+  const firsts = new Map<string, Promise<void>>()
+  const results = await Promise.allSettled(
+    letters.map((letter) => {
+      const key = `${letter.position} ${letter.message.id}`
+      const first = isClassic ? undefined : firsts.get(key)
+      if (first !== undefined) return first.then(() => handle(letter, true))
+      const handled = handle(letter, false)
+      firsts.set(key, handled)
+      return handled
+    }),
+  )
+  for (const result of results) if (result.status === 'rejected') throw result.reason
+}
+
+/** Finds a missing permission or an alarm before a letter is taken. No queue has this name. */
+async function requirePublishing({ publisher }: Broker): Promise<void> {
+  const nowhere = { exchange: '', routingKey: ':probe' }
+  // RabbitMQ may accept one message before it blocks.
+  for (let count = 0; count < 2; count++) {
+    await publisher.sendNow(nowhere, probe).catch((cause: unknown) => {
+      if (outcomeOf(cause) !== 'unknown') throw cause
+      throw new UnavailableError(errorMessage(cause), { cause })
+    })
+  }
+}
+
+/** Nothing is acknowledged before the consumer is cancelled, so no more than `size` come. */
+async function receive(
+  { runtime: { timers } }: Broker,
+  channel: AmqpChannel,
+  queue: string,
+  size: number,
+): Promise<readonly AmqpMessage[]> {
+  const messages: AmqpMessage[] = []
+  const changed = notifier(timers)
+  const take = (message: AmqpMessage | null): void => {
+    if (message !== null) messages.push(message)
+    changed.notify()
+  }
+  await answered(timers, channel.prefetch(size))
+  const { consumerTag } = await answered(timers, channel.consume(queue, take))
+  for (let before = -1; messages.length < size && messages.length > before; ) {
+    before = messages.length
+    changed.clear()
+    await changed.wait({ timeoutMs: quietMs })
+  }
+  await answered(timers, channel.cancel(consumerTag))
+  return messages
+}
+
+/** A letter that RabbitMQ has dead-lettered may have neither id nor position. It gets both from its content and place. */
+function letterReader(nowMs: number): (raw: AmqpMessage) => Letter {
+  const equals = new Map<string, number>()
+  let place = 0
+
+  function idOf({ content, properties }: AmqpMessage): string {
+    const hash = createHash('sha256').update(content).update(JSON.stringify(properties))
+    const digest = hash.digest('hex').slice(0, 32)
+    const before = equals.get(digest) ?? 0
+    equals.set(digest, before + 1)
+    return `${digest}-${before}`
+  }
+
+  return (raw) => {
+    const received = decodeMessage(raw, nowMs, () => idOf(raw))
+    const { envelope, message } = received
+    const told = envelope.headers ?? {}
+    const [death] = told[deadLetterHeaders.position] ? [] : deathsOf(raw.properties.headers)
+    const diedMs = Number(death?.time?.value) * 1_000 || (envelope.origin ? 0 : envelope.at)
+    place = (place + 1) % 1_000_000
+    const position =
+      told[deadLetterHeaders.position] ??
+      `${Math.floor(diedMs)}`.padStart(14, '0') + `${place}`.padStart(6, '0')
+    const why =
+      typeof death?.reason === 'string' ? `dead-lettered by RabbitMQ: ${death.reason}` : ''
+    const headers = withoutDeadHeaders(message.headers)
+    return {
+      received,
+      position,
+      message: { id: message.id, body: message.body, ...(headers && { headers }) },
+      reason: told[deadLetterHeaders.reason] ?? why,
+      attempts: Number(told[deadLetterHeaders.attempts]) || (envelope.attempts ?? 0) + 1,
+      diedAtMs: Number(position.slice(0, 14)),
+      source: typeof death?.queue === 'string' ? death.queue : envelope.source,
+    }
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * One queue of the store: its declaration, its new messages, the copies of its retries and dead letters, and its figures.
+ */
+import type {
+  Published,
+  QueueMessage,
+  QueueSettings,
+  QueueStats,
+  Settlement,
+} from '../../../ports/queue-store.ts'
+import { queueDefaults } from '../../shared/queue-arguments.ts'
+import type { ExistingRabbitmqQueue } from '../options.ts'
+import { isForbidden, isMissing, missingError } from '../refusals.ts'
+import { deadCopy, encodeOwn, encodePlain, type Received, retryCopy } from '../wire/message.ts'
+import type { Broker } from './broker.ts'
+import { type QueueDepth, queueDepth } from './depth.ts'
+import { waitStepMs } from './names.ts'
+import { fullError, type StoredMessage, storeAlong } from './routed-store.ts'
+import { settingsRegister } from './settings.ts'
+import { existingTopology, ownTopology, type Route, type Topology } from './topology.ts'
+
+/** Where a delivery goes next. */
+export interface Move {
+  readonly received: Received
+  /** Includes the present one. */
+  readonly attempts: number
+  readonly how: Exclude<Settlement, { outcome: 'done' }>
+  /** An alarm holds the copy up. */
+  blocked(): void
+}
+
+export interface OpenedQueue {
+  readonly topology: Topology
+  readonly existing: ExistingRabbitmqQueue | undefined
+  readonly depth: QueueDepth
+  declare(wanted: Partial<QueueSettings>): Promise<QueueSettings>
+  publish(message: QueueMessage): Promise<Published>
+  /** Resolves when the copy is stored. */
+  move(move: Move): Promise<StoredMessage>
+  stats(): Promise<Omit<QueueStats, 'inFlight' | 'blocked'>>
+}
+
+export interface QueuePlace {
+  readonly namespace: string
+  readonly name: string
+  readonly existing: ExistingRabbitmqQueue | undefined
+  readonly rawBodies: boolean
+}
+
+/** RabbitMQ logs an error for each question about a queue that is not there. */
+const missingMs = 5_000
+
+export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
+  const { commands, runtime } = broker
+  const { clock } = runtime
+  const { namespace, name, existing, rawBodies } = place
+  const topology = existing
+    ? existingTopology(commands, namespace, name, existing)
+    : ownTopology(commands, namespace, name)
+  const { ready, dead } = topology
+  const settings = settingsRegister(broker, topology.settings)
+  const depth = queueDepth(clock, countReady)
+  const sending = broker.outages(`sending to the queue "${name}" in RabbitMQ`)
+  const noting = broker.outages(`counting the delayed messages of the queue "${name}" in RabbitMQ`)
+  const missingUntilMs = new Map<string, number>()
+  const hasSteps = topology.delayQueues([1]).length > topology.delayQueues([]).length
+  /** An existing queue has the limits of its owner, unless one is asked for. */
+  let isLimited = existing === undefined
+
+  async function countReady(): Promise<number> {
+    if (ready === undefined) return 0
+    const count = await commands.ready(ready.queue)
+    if (count === undefined && existing) throw missingError(`the queue "${ready.queue}"`)
+    return count ?? 0
+  }
+
+  /** For queues that Holdfast creates at their first use. The user of an existing queue may have no access to them. */
+  async function countIfThere(queue: string): Promise<number | undefined> {
+    if (clock.monotonicMs() < (missingUntilMs.get(queue) ?? 0)) return undefined
+    const count = await commands.ready(queue).catch((error: unknown) => {
+      if (!existing || !isForbidden(error)) throw error
+    })
+    if (count === undefined && existing) missingUntilMs.set(queue, clock.monotonicMs() + missingMs)
+    return count ?? undefined
+  }
+
+  /** Notes the step, so that `stats` counts what waits there. */
+  async function noteStep({ queue, make }: Route, stepMs: number): Promise<void> {
+    missingUntilMs.delete(queue ?? '')
+    if (make === undefined || settings.hasStep(stepMs)) return
+    missingUntilMs.delete(topology.settings)
+    await settings.addStep(stepMs).then(noting.recovered, noting.failed)
+  }
+
+  async function declareOwn(): Promise<void> {
+    await Promise.all([ready?.make?.(), dead.make?.()])
+  }
+
+  return {
+    topology,
+    existing,
+    depth,
+    async declare(wanted) {
+      const given: Partial<QueueSettings> = Object.fromEntries(
+        Object.entries(wanted).filter(([, value]) => value !== undefined),
+      )
+      const [found] = await (existing
+        ? Promise.all([{ ...queueDefaults, ...given }, requireThere(broker, existing)])
+        : Promise.all([settings.update(given), declareOwn()]))
+      await Promise.all([ready?.queue ?? '', dead.queue, topology.settings].map(commands.grown))
+      const { lengthMax, retainMs } = found
+      if (existing && given.lengthMax === undefined) return { lengthMax, retainMs }
+      isLimited = true
+      depth.limit(lengthMax)
+      await depth.look()
+      return { lengthMax, retainMs }
+    },
+    async publish(message) {
+      const { delayMs = 0, headers } = message
+      const stepMs = delayMs > 0 ? waitStepMs(delayMs) : undefined
+      const route = topology.send(headers, stepMs)
+      const encoded = existing
+        ? encodePlain(message, clock.wallMs())
+        : encodeOwn(message, clock.wallMs(), rawBodies)
+      if (isLimited && (await depth.isFull())) return 'full'
+      const stored = await storeAlong(broker, route, encoded, { expiresInMs: delayMs || undefined })
+      if (stored === 'full') {
+        sending.failed(fullError(route))
+        return 'full'
+      }
+      sending.recovered()
+      if (stepMs !== undefined) await Promise.all([stored.lasting, noteStep(route, stepMs)])
+      else if (stored.lasting !== undefined) await stored.lasting
+      return 'stored'
+    },
+    async move(move) {
+      const { route, copy, delayMs } = copyFor(broker, topology, move)
+      const options = { expiresInMs: delayMs || undefined, blocked: move.blocked }
+      const stored = await storeAlong(broker, route, copy, options)
+      if (stored === 'full') throw fullError(route)
+      missingUntilMs.delete(route.queue)
+      if (delayMs > 0) void noteStep(route, waitStepMs(delayMs))
+      return stored
+    },
+    async stats() {
+      const found = await depth.look() // first: who sends now wants to know what was there before
+      const hasRegister =
+        !existing || (hasSteps && (await countIfThere(topology.settings)) !== undefined)
+      const steps = hasRegister ? (await settings.read()).waitSteps : []
+      const waiting = await Promise.all(topology.delayQueues(steps).map(countIfThere))
+      const delayed = waiting.reduce<number>((sum, count) => sum + (count ?? 0), 0)
+      return { ...found, delayed, dead: (await countIfThere(dead.queue)) ?? 0 }
+    },
+  }
+}
+
+function copyFor(broker: Broker, topology: Topology, { received, attempts, how }: Move) {
+  const ready = topology.consumed()
+  if (how.outcome === 'dead') {
+    const death = {
+      reason: how.reason,
+      attempts,
+      position: broker.nextPosition(),
+      source: ready.queue,
+    }
+    return { route: topology.dead, copy: deadCopy(received, death), delayMs: 0 }
+  }
+  const { delayMs } = how
+  const counted = attempts - (how.counts === false ? 1 : 0)
+  if (delayMs === 0) return { route: ready, copy: retryCopy(received, counted), delayMs }
+  const route = topology.retry(waitStepMs(delayMs))
+  return { route, copy: retryCopy(received, counted, ready.queue), delayMs }
+}
+
+/** RabbitMQ 4.2.6 and later answer only a user who has a permission for the resource. Its first use then tells. */
+async function requireThere({ commands }: Broker, existing: ExistingRabbitmqQueue): Promise<void> {
+  const { queue, delayQueue, deadLetterQueue, exchange } = existing
+  const missing = (what: string) => (error: unknown) => {
+    if (!isForbidden(error)) throw isMissing(error) ? missingError(what, error) : error
+  }
+  for (const name of [queue, delayQueue, deadLetterQueue]) {
+    if (name === undefined) continue
+    await commands.run((channel) => channel.checkQueue(name)).catch(missing(`the queue "${name}"`))
+  }
+  if (exchange === undefined) return
+  await commands
+    .run((channel) => channel.checkExchange(exchange))
+    .catch(missing(`the exchange "${exchange}"`))
+}

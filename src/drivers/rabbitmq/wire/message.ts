@@ -1,0 +1,231 @@
+/**
+ * Message codec. The body, the id and the headers are those of AMQP, so that other programs can send and read. The header
+ * `holdfast` holds the envelope as JSON: what AMQP has no field for, and on Holdfast's own queues the headers once more,
+ * because 0.2 reads them only there.
+ */
+import { createHash } from 'node:crypto'
+import { InvalidArgumentError } from '../../../errors.ts'
+import { isBinary, nullBody, textOfBytes } from '../../../ports/data/byte-text.ts'
+import { deadLetterHeaders, type QueueMessage } from '../../../ports/queue-store.ts'
+import type { AmqpMessage, AmqpProperties } from '../client.ts'
+import {
+  bufferOf,
+  headersOf,
+  isPlainName,
+  isShort,
+  type Origin,
+  propertiesOf,
+  sendersTable,
+  type TextHeaders,
+} from './headers.ts'
+
+type Message = Pick<QueueMessage, 'id' | 'body' | 'headers'>
+
+export interface EncodedMessage {
+  readonly content: Uint8Array
+  readonly properties: AmqpProperties
+}
+
+interface Envelope {
+  readonly id: string
+  /** Wall time of the first sender. */
+  readonly at: number
+  /** Attempts before this copy was made. */
+  readonly attempts?: number | undefined
+  readonly headers?: TextHeaders | undefined
+  /** The body is binary. Absent: it is the text of the message. */
+  readonly bytes?: true | undefined
+  /** Only in the copy of a message that came without an envelope. Its body and headers are read from AMQP. */
+  readonly origin?: Origin | undefined
+  /** Of a dead letter: the queue that it came from. */
+  readonly source?: string | undefined
+}
+
+export interface Received {
+  readonly raw: AmqpMessage
+  readonly envelope: Envelope
+  readonly message: Message
+  /** Includes this delivery. */
+  readonly attempts: number
+}
+
+/** amqplib encodes at most 64 KB of headers. */
+const tableBytesMax = 56_000
+const idLengthMax = 200
+const looksLikeJson = /^(?:[{["]|(?:-?\d[\d.e+-]*|true|false|null)$)/
+
+function described(body: string, headers: TextHeaders | undefined): AmqpProperties {
+  const contentType = looksLikeJson.test(body) ? 'application/json' : undefined
+  return headers === undefined ? { contentType } : { contentType, ...propertiesOf(headers) }
+}
+
+/** For Holdfast's own queues. @param isRaw whether a binary body is sent as bytes. */
+export function encodeOwn(
+  { id, body, headers }: Message,
+  at: number,
+  isRaw: boolean,
+): EncodedMessage {
+  const bytes = isRaw && isBinary(body) && body !== nullBody ? true : undefined
+  const holdfast = JSON.stringify({ id, at, headers, bytes } satisfies Envelope)
+  const hasRoom = headers === undefined || Buffer.byteLength(holdfast) < tableBytesMax / 2
+  const properties = described(body, hasRoom ? headers : undefined)
+  return {
+    content: bytes ? bufferOf(body) : Buffer.from(body),
+    properties: {
+      ...properties,
+      messageId: isShort(id) ? id : undefined,
+      headers: { ...properties.headers, holdfast },
+    },
+  }
+}
+
+/** For existing queues and exchanges: no envelope. @throws {InvalidArgumentError} AMQP cannot carry it. */
+export function encodePlain({ id, body, headers }: Message, at: number): EncodedMessage {
+  if (!isShort(id))
+    throw new InvalidArgumentError(
+      `the id "${id}" is too long for RabbitMQ; expected at most 255 bytes`,
+    )
+  const refused = Object.keys(headers ?? {}).find((name) => !isPlainName(name))
+  if (refused !== undefined) {
+    throw new InvalidArgumentError(
+      `a header for RabbitMQ is named "${refused}"; expected at most 255 bytes, and not CC, BCC, holdfast or a header that RabbitMQ sets`,
+    )
+  }
+  const timestamp = Math.floor(at / 1_000)
+  return {
+    content: bufferOf(body),
+    properties: { ...described(body, headers), messageId: id, timestamp },
+  }
+}
+
+/** @param newId for a message that has none. Its copies keep it. */
+export function decodeMessage(raw: AmqpMessage, nowMs: number, newId: () => string): Received {
+  const { content, properties, fields } = raw
+  const { headers: table = {} } = properties
+  const envelope = envelopeOf(properties) ?? firstEnvelope(raw, nowMs, newId)
+  const { id, origin, bytes } = envelope
+  const body =
+    origin || bytes
+      ? textOfBytes(content)
+      : Buffer.from(content.buffer, content.byteOffset, content.byteLength).toString()
+  const headers = origin
+    ? { ...headersOf(properties, origin), ...envelope.headers }
+    : envelope.headers
+  // Since 4.3 only the second counts what was returned without an error. Classic queues only flag a redelivery.
+  const counts = [table['x-delivery-count'], table['x-acquired-count']].map(count)
+  const returned = fields.redelivered ? Math.max(1, ...counts) : 0
+  const message = headers === undefined ? { id, body } : { id, body, headers }
+  return { raw, envelope, message, attempts: count(envelope.attempts) + returned + 1 }
+}
+
+const count = (value: unknown): number =>
+  Number.isSafeInteger(value) ? Math.max(0, value as number) : 0
+
+function firstEnvelope(
+  { properties, fields }: AmqpMessage,
+  nowMs: number,
+  newId: () => string,
+): Envelope {
+  const { messageId, timestamp, userId, expiration, headers } = properties
+  const { exchange, routingKey } = fields
+  const stamp = count(timestamp)
+  // AMQP asks for seconds, and many producers write milliseconds.
+  const at = stamp === 0 ? nowMs : Math.min(nowMs, stamp < 1e11 ? stamp * 1_000 : stamp)
+  const origin = { exchange, routingKey, userId, expiration, cc: headers?.CC }
+  const id = idOf(messageId) ?? newId()
+  const isReplaced = typeof messageId === 'string' && messageId !== '' && id !== messageId
+  const original = isReplaced
+    ? { 'amqp-message-id': textOfBytes(Buffer.from(messageId)) }
+    : undefined
+  return { id, at, origin, headers: original }
+}
+
+/** An id that the stores cannot hold is replaced with its digest. */
+function idOf(messageId: unknown): string | undefined {
+  if (typeof messageId !== 'string' || messageId.trim() === '') return undefined
+  if (messageId.length <= idLengthMax && !messageId.includes('\0')) return messageId
+  return createHash('sha256').update(messageId).digest('hex')
+}
+
+/** `undefined`: another program sent it, perhaps with the headers of a message that it had received. */
+function envelopeOf({ headers, messageId }: AmqpProperties): Envelope | undefined {
+  if (typeof headers?.holdfast !== 'string') return undefined
+  let found: Envelope | null
+  try {
+    found = JSON.parse(headers.holdfast) as Envelope | null
+  } catch {
+    return undefined // not ours
+  }
+  if (typeof found?.id !== 'string' || typeof found.at !== 'number') return undefined
+  if (found.headers !== undefined && !isTextHeaders(found.headers)) return undefined
+  return messageId === found.id || (idOf(messageId) ?? found.id) === found.id ? found : undefined
+}
+
+const isTextHeaders = (headers: unknown): boolean =>
+  typeof headers === 'object' &&
+  headers !== null &&
+  Object.values(headers).every((value) => typeof value === 'string')
+
+function copyOf(
+  { raw }: Received,
+  envelope: Envelope,
+  table: Readonly<Record<string, unknown>>,
+): EncodedMessage {
+  const headers = { ...table, holdfast: JSON.stringify(envelope) }
+  const properties = { ...raw.properties, userId: undefined, expiration: undefined, headers }
+  return { content: raw.content, properties }
+}
+
+/** @param returnsTo the queue that the copy is to expire into, if it is delayed. */
+export function retryCopy(
+  received: Received,
+  attempts: number,
+  returnsTo?: string,
+): EncodedMessage {
+  const table = sendersTable(received.raw.properties.headers, returnsTo)
+  return copyOf(received, { ...received.envelope, attempts: attempts || undefined }, table)
+}
+
+export interface DeathRecord {
+  readonly reason: string
+  readonly attempts: number
+  readonly position: string
+  readonly source: string | undefined
+}
+
+export function deadCopy(
+  received: Received,
+  { reason, attempts, position, source }: DeathRecord,
+): EncodedMessage {
+  const { raw, envelope } = received
+  const table = sendersTable(raw.properties.headers)
+  const shortReason = reason.slice(0, 1_000).toWellFormed()
+  const plain = {
+    [deadLetterHeaders.reason]: shortReason,
+    [deadLetterHeaders.attempts]: `${attempts}`,
+    [deadLetterHeaders.position]: position,
+  }
+  const alive = withoutDeadHeaders(envelope.headers)
+  // In JSON a control character takes six bytes.
+  const isLarge = Buffer.byteLength(JSON.stringify([table, alive, reason])) > tableBytesMax
+  const headers = { ...alive, ...plain, [deadLetterHeaders.reason]: isLarge ? shortReason : reason }
+  const dead = { ...envelope, attempts: undefined, headers, source }
+  return copyOf(received, dead, { ...table, ...plain })
+}
+
+/** A dead letter that starts again. */
+export function redrivenCopy(received: Received, nowMs: number): EncodedMessage {
+  const { raw, envelope } = received
+  const headers = withoutDeadHeaders(envelope.headers)
+  const alive = { ...envelope, at: nowMs, attempts: undefined, source: undefined, headers }
+  return copyOf(received, alive, withoutDeadHeaders(sendersTable(raw.properties.headers)) ?? {})
+}
+
+const deadNames: readonly string[] = Object.values(deadLetterHeaders)
+
+export function withoutDeadHeaders<Value>(
+  headers: Readonly<Record<string, Value>> | undefined,
+): Readonly<Record<string, Value>> | undefined {
+  const kept = Object.entries(headers ?? {}).filter(([name]) => !deadNames.includes(name))
+  return kept.length === 0 ? undefined : Object.fromEntries(kept)
+}

@@ -1,0 +1,185 @@
+/**
+ * Subscription to a queue on one channel, from its opening to its loss. An acknowledgement has no answer in AMQP, so those
+ * of one turn of the event loop are followed by a question that has one.
+ */
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { settledWithin, sleep } from '../../../runtime/sleep.ts'
+import { turnBatch } from '../../shared/turn-batch.ts'
+import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
+
+/** `reject` leaves the message to the dead-letter exchange of its queue. */
+export type Answer = 'ack' | 'requeue' | 'reject'
+
+/**
+ * A channel defers its answers to a quorum queue while 32 are not yet in the queue's log, and forgets them when it closes.
+ * AMQP has no way to wait for them.
+ */
+const burst = { count: 30, drainMs: 500 } as const
+
+/** How long a cancellation waits for deliveries that are under way. */
+const lull = { quietMs: 250, waitMsMax: 750, lookMs: 5 } as const
+
+export interface Subscription {
+  /** Resolves when the channel is gone: others get what it had. */
+  readonly ended: Promise<void>
+  isOver(): boolean
+  /** Has the server accepted it? */
+  hasBegun(): boolean
+  /** Why it has ended. */
+  failure(): unknown
+  /** Makes room for so many messages in all. Never less than before. */
+  widen(room: number): void
+  /** Makes room for so many more, or ends that with 0. Otherwise never less than before. */
+  extend(extra: number): void
+  /** @returns `false`: the channel was gone before the server had heard of it. */
+  settle(message: AmqpMessage, answer: Answer): Promise<boolean>
+  /** Takes no more. */
+  cancel(): Promise<void>
+  close(): Promise<void>
+}
+
+export function subscription(
+  channel: AmqpChannel,
+  queue: string,
+  { clock, timers }: Runtime,
+  take: (from: Subscription, message: AmqpMessage) => void,
+  begun: () => void,
+): Subscription {
+  const consumers: Promise<string | undefined>[] = []
+  const extras: Promise<string | undefined>[] = []
+  let extraRoom = 0
+  let answers = 0
+  let unanswered = 0
+  let activeMs = Number.NEGATIVE_INFINITY
+  /** Answers wait for it. */
+  let cancelling: Promise<void> | undefined
+  let isOver = false
+  let hasBegun = false
+  let room = 0
+  let failure: unknown
+  channel.on('error', (error) => {
+    failure ??= error
+  })
+  let end = (): void => {}
+  const ended = new Promise<void>((resolve) => {
+    end = () => {
+      isOver = true
+      resolve()
+    }
+  })
+  channel.on('close', end)
+  const close = async (): Promise<void> => {
+    await closeChannel(channel, timers)
+    end()
+  }
+  async function fail(error: unknown): Promise<undefined> {
+    failure ??= error
+    if (!isOver) await close()
+  }
+
+  /** The room is that of the consumers that follow, so each widening is a consumer of its own. */
+  async function consume(count: number): Promise<string | undefined> {
+    try {
+      const prefetched = channel.prefetch(count)
+      const consumed = channel.consume(queue, deliver)
+      const [, { consumerTag }] = await answered(timers, Promise.all([prefetched, consumed]))
+      hasBegun = true
+      activeMs = clock.monotonicMs()
+      begun()
+      return consumerTag
+    } catch (error) {
+      return fail(error)
+    }
+  }
+
+  function deliver(message: AmqpMessage | null): void {
+    if (message === null) {
+      const why = 'the queue was deleted or has moved, or its consumer timeout passed'
+      void fail(new Error(`the server cancelled the consumer: ${why}`))
+      return
+    }
+    unanswered += 1
+    activeMs = clock.monotonicMs()
+    take(own, message)
+  }
+
+  /**
+   * What a quorum queue has sent to a cancelled consumer never arrives, and counts against the delivery limit. So this
+   * withholds the answers, which would bring more, until the room is full or nothing comes.
+   */
+  function cancelInLull(
+    all: readonly Promise<string | undefined>[],
+    allRoom: number,
+  ): Promise<void> {
+    const own: Promise<void> = Promise.resolve(cancelling).then(async () => {
+      await Promise.all(all)
+      const endMs = clock.monotonicMs() + lull.waitMsMax
+      const isBusy = (): boolean => clock.monotonicMs() < Math.min(endMs, activeMs + lull.quietMs)
+      while (!isOver && unanswered < allRoom && isBusy()) await sleep(timers, lull.lookMs)
+      await Promise.all(all.map(cancel))
+      if (cancelling === own) cancelling = undefined
+    })
+    cancelling = own
+    return own
+  }
+
+  async function cancel(consumer: Promise<string | undefined>): Promise<void> {
+    const tag = await consumer
+    if (tag !== undefined && !isOver) await answered(timers, channel.cancel(tag)).catch(fail)
+  }
+
+  const heard = turnBatch<undefined, boolean>({
+    defer: timers.defer,
+    sizeMax: 1_000,
+    inFlightMax: 4,
+    async ask(questions) {
+      const hasHeard = await answered(timers, channel.prefetch(1)).then(() => true, fail)
+      return questions.map(() => hasHeard === true)
+    },
+  })
+
+  const own: Subscription = {
+    ended,
+    isOver: () => isOver,
+    hasBegun: () => hasBegun,
+    failure: () => failure ?? new Error('the channel was closed'),
+    widen(wanted) {
+      const more = wanted - room
+      if (more <= 0 || isOver) return
+      room = wanted
+      consumers.push(consume(more))
+    },
+    extend(extra) {
+      if (extra === 0 && extraRoom > 0) {
+        void cancelInLull(extras.splice(0), room + extraRoom)
+        extraRoom = 0
+      } else if (extra > extraRoom && !isOver) {
+        extras.push(consume(extra - extraRoom))
+        extraRoom = extra
+      }
+    },
+    async settle(message, answer) {
+      if (cancelling !== undefined) await cancelling
+      if (isOver) return false
+      answers += 1
+      unanswered -= 1
+      activeMs = clock.monotonicMs()
+      try {
+        if (answer === 'ack') channel.ack(message)
+        else channel.nack(message, false, answer === 'requeue')
+        return await heard(undefined)
+      } catch {
+        return false // it is closing
+      }
+    },
+    async cancel() {
+      answers = 0
+      await cancelInLull([...consumers, ...extras.splice(0)], room + extraRoom)
+    },
+    async close() {
+      if (answers >= burst.count) await settledWithin(timers, burst.drainMs, ended)
+      await close()
+    },
+  }
+  return own
+}
