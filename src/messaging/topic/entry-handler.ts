@@ -4,6 +4,7 @@
  */
 
 import type { StoredEntry } from '../../ports/log-store.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { handlerTurnsOf } from '../dispatch/handler-turns.ts'
 import { afterFailure, endedWithoutAnswer } from '../queue/failure.ts'
@@ -56,6 +57,14 @@ export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleE
     }
   }
 
+  /** Takes the note back: otherwise rebalances alone would make a dead letter of a message that waits for a slot. */
+  async function notBegun(entry: StoredEntry, attempt: number, isNoted: boolean): Promise<false> {
+    // If that fails, the message has one attempt less, as after a crash.
+    if (isNoted && !lost.aborted)
+      await untilAborted(notes.write(entry, attempt - 1), lost).catch(() => {})
+    return false
+  }
+
   return async (entry, isFirst) => {
     const delivery = { message: entry, receipt: '', publishedAtMs: entry.appendedAtMs }
     const before = isFirst ? await persist(() => notes.before(entry)) : 0
@@ -63,12 +72,13 @@ export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleE
     for (let attempt = before + 1; !revoked.aborted; attempt += 1) {
       const isNoted = attempt <= attemptsMax && (isFirst || attempt > 1)
       if (isNoted) await persist(() => notes.write(entry, attempt))
-      if (revoked.aborted) return false
+      if (revoked.aborted) return notBegun(entry, attempt, isNoted)
       const result =
         attempt <= attemptsMax
           ? await inSlot(entry, attempt)
           : { error: endedWithoutAnswer(attempt - 1, attemptsMax) }
-      if (lost.aborted || result === 'revoked') return false
+      if (result === 'revoked') return notBegun(entry, attempt, isNoted)
+      if (lost.aborted) return false
       if (result === undefined) {
         node.observer.count('topicHandled', { group: label })
         return true

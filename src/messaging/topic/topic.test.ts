@@ -235,4 +235,25 @@ describe('a topic', () => {
       await heir.stop()
     }),
   )
+
+  it(
+    'a message that only waited for its turn loses no attempt in a rebalance',
+    withNode(async ({ node, another }) => {
+      const attempts: number[] = []
+      const topicOf = (own: HoldfastNode) => topic<number>(own, 'numbers', { partitions: 4 })
+      await topicOf(node).sendAll(Array.from({ length: 24 }, (_, payload) => ({ payload })))
+      async function handler(_: number, { attempt }: { attempt: number }): Promise<void> {
+        attempts.push(attempt)
+        await passMs(node, 1_000)
+      }
+      for (const runMs of [500, 500, 500, 30_000]) {
+        const own = another()
+        topicOf(own).group('g').consume(handler, { concurrency: 1, attemptsMax: 2 })
+        await own.start()
+        await passMs(node, runMs)
+        await own.stop()
+      }
+      expect(attempts).toEqual(Array(24).fill(1))
+    }),
+  )
 })
