@@ -14,6 +14,7 @@ import { checkpointCommits, commitPace } from './checkpoint-commits.ts'
 import type { GroupPlan } from './contract.ts'
 import { entryHandler } from './entry-handler.ts'
 import { type HandledIds, handledIds } from './handled-ids.ts'
+import { keptIds } from './kept-ids.ts'
 import { slots } from './slots.ts'
 
 export interface PartitionWorker {
@@ -27,6 +28,8 @@ const waitMs = 30_000
 const storePause = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 /** A message of an unknown version waits for a process that knows it. */
 const unknownVersionMs = 5_000
+/** How long a rebalance may take beyond `ttlMs`. */
+const rebalanceMs = 60_000
 
 /** @param halted aborts handlers that did not end in time when the consumer stops. */
 export function partitionWorker<Payload>(
@@ -41,6 +44,7 @@ export function partitionWorker<Payload>(
   const free = slots(concurrency)
   const pace = commitPace(timers)
   const current = new Set<number>()
+  const kept = keptIds(timers, plan.ttlMs + rebalanceMs, halted)
 
   async function workOn(part: Partition): Promise<void> {
     const { number, revoked } = part
@@ -66,8 +70,18 @@ export function partitionWorker<Payload>(
     const guard = attemptGuard(runtime, plan.holdMaxMs, lost)
     const handle = entryHandler({ plan, free, guard, notes, persist, revoked, lost })
     const commits = checkpointCommits(node, label, part, pace)
-    let handled: HandledIds | undefined
+    const earlier = kept.take(number)
+    let handled: HandledIds | undefined = earlier?.ids
+    let position = earlier?.position
 
+    /** The ids from an earlier assignment hold if no other consumer has been in between. */
+    async function resume(first: StoredEntry): Promise<boolean> {
+      const after = position
+      const page = after && (await persist(() => store.read(name, number, after, { limit: 1 })))
+      if (page && !page.missed && page.entries[0]?.position === first.position) return true
+      position = undefined
+      return begin(first)
+    }
     async function begin(first: StoredEntry, windows: 1 | 2 = 1): Promise<boolean> {
       handled = await persist(() =>
         handledIds(store, { log: name, partition: number, first, windows, signal: revoked }),
@@ -88,6 +102,7 @@ export function partitionWorker<Payload>(
         return false
       }
       commits.done(entry.position)
+      position = entry.position
       return true
     }
 
@@ -96,7 +111,7 @@ export function partitionWorker<Payload>(
         const page = await read()
         if (page?.missed) observer.event('entriesMissed', { group: label, partition: number })
         for (const entry of page?.entries ?? []) {
-          if (revoked.aborted || (isFirst && !(await begin(entry)))) break
+          if (revoked.aborted || (isFirst && !(await resume(entry)))) break
           if (!(await take(entry, isFirst))) return
           // Should the next one kill the process, this one must not be taken for it.
           if (isFirst) await commits.flushed()
@@ -105,6 +120,7 @@ export function partitionWorker<Payload>(
       }
     }
     await takeAll()
+    if (handled && position) kept.keep(number, { ids: handled, position })
     await commits.flushed()
     guard.end()
   }
