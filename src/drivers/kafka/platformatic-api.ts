@@ -28,7 +28,7 @@ export interface MetadataResponse {
   }[]
 }
 
-interface Metadata {
+export interface Metadata {
   brokers: Map<number, Address>
   topics: Map<string, { id: string; partitions: { leader: number }[] }>
 }

@@ -7,6 +7,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { answerWithin } from '../../shared/answer-within.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
+import { answerWithinMs } from '../client.ts'
 import { subscribedTopics } from './assignor.ts'
 import {
   type CoordinatorClient,
@@ -30,7 +31,6 @@ export interface GroupCoordinator {
   close(): void
 }
 
-export const answerWithinMs = 10_000
 const movedPauseMs = 200
 
 export function groupCoordinator(

@@ -38,10 +38,13 @@ interface Cluster {
   addMultipleTargetTopics(topics: string[]): Promise<void>
   findTopicPartitionMetadata(topic: string): readonly unknown[]
   findGroupCoordinator(which: { groupId: string }): Promise<Broker>
+  getNodeIds(): string[]
+  findBroker(which: { nodeId: string }): Promise<Broker>
 }
 
 interface Broker {
   isConnected(): boolean
+  findGroupCoordinator(request: object): Promise<unknown>
   joinGroup(request: { memberId: string }): Promise<Generation>
   syncGroup(request: Generation): Promise<unknown>
   heartbeat(request: object): Promise<unknown>
@@ -98,6 +101,25 @@ function consumerOf(kafka: KafkaJs, options: object): { consumer: Consumer; clus
 
 /** A connection that fails to close is not used again either. */
 const disconnect = (cluster: Cluster): void => void cluster.disconnect().catch(() => {})
+
+/** KafkaJS drops the brokers' answers when it finds no coordinator, so they are asked again: it may be a refusal. */
+function coordinatorFinder(cluster: Cluster): Cluster['findGroupCoordinator'] {
+  const find = cluster.findGroupCoordinator.bind(cluster)
+  return async (which) => {
+    try {
+      return await find(which)
+    } catch (error) {
+      if (!isKafkaError(error, /GroupCoordinatorNotFound/)) throw error
+      const ask = async (nodeId: string) =>
+        (await cluster.findBroker({ nodeId })).findGroupCoordinator({
+          ...which,
+          coordinatorType: 0,
+        })
+      await Promise.any(cluster.getNodeIds().map(ask))
+      throw error
+    }
+  }
+}
 
 export function kafkaJsGroups(kafka: KafkaJs): GroupClient {
   return {
@@ -169,7 +191,7 @@ function groupConsumer(
     // KafkaJS leaves when it crashes, while handlers may still run.
     async leaveGroup() {},
   })
-  const find = cluster.findGroupCoordinator.bind(cluster)
+  const find = coordinatorFinder(cluster)
   cluster.findGroupCoordinator = async (which) =>
     intercepted(await whileOpen(find(which))) as Broker
 
@@ -218,7 +240,7 @@ function coordinatorOn(cluster: Cluster, { groupId, topic }: GroupAddress): Coor
     try {
       await cluster.connect()
       await cluster.addMultipleTargetTopics([topic])
-      return await cluster.findGroupCoordinator({ groupId })
+      return await coordinatorFinder(cluster)({ groupId })
     } finally {
       if (isClosed) disconnect(cluster) // KafkaJS cannot abort an attempt to connect
     }

@@ -8,7 +8,7 @@ import type { Timer } from '../../../runtime/clock.ts'
 import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
 import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
-import { answerWithinMs } from './coordinator.ts'
+import { answerWithinMs } from '../client.ts'
 import {
   type Assignment,
   type ConsumerHooks,

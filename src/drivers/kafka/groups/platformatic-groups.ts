@@ -3,7 +3,8 @@
  * coordinator, and it would repeat a rejected commit in the next generation.
  */
 import { CapabilityMissingError, ClosedError } from '../../../errors.ts'
-import { unref } from '../../shared/connection/process-hold.ts'
+import type { Metadata, PlatformaticClient } from '../platformatic-api.ts'
+import { connected } from '../platformatic-client.ts'
 import type { PlatformaticSource } from '../source.ts'
 import { assignorNames, assignRanges } from './assignor.ts'
 import type {
@@ -15,14 +16,6 @@ import type {
   GroupConsumer,
 } from './group-client.ts'
 
-interface Connection {
-  readonly socket?: { destroy(): unknown }
-}
-
-interface Metadata {
-  readonly topics: ReadonlyMap<string, { readonly partitionsCount: number } | undefined>
-}
-
 interface Joined {
   readonly memberId: string
   readonly generationId: number
@@ -30,21 +23,19 @@ interface Joined {
   readonly assignments: readonly { topic: string; partitions: number[] }[]
 }
 
-interface Consumer {
+interface Consumer extends PlatformaticClient {
+  groupId: string
   memberId: string | null
   generationId: number
   readonly topics: { track(topic: string): unknown }
-  readonly currentMetadata: Metadata | undefined
-  readonly connections: Iterable<[string, Connection]>
   on<Payload>(event: string, listener: (payload: Payload) => void): unknown
   clearMetadata(): void
   findGroupCoordinator(): Promise<number>
-  connectToBrokers(ids: number[]): Promise<ReadonlyMap<number, Connection>>
+  connectToBrokers(ids: number[]): Promise<ReadonlyMap<number, object>>
   joinGroup(options: object): Promise<unknown>
   leaveGroup(): Promise<void>
   commit(options: object): Promise<void>
   listCommittedOffsets(options: object): Promise<ReadonlyMap<string, readonly bigint[]>>
-  close(): Promise<void>
 }
 
 type Callback<Value = unknown> = (error: unknown, value?: Value) => void
@@ -71,6 +62,12 @@ interface Opened {
   readonly ready: Promise<Consumer>
   close(): void
 }
+
+type Open = (
+  address: GroupAddress,
+  options?: object,
+  interceptors?: [string, Interceptor][],
+) => Opened
 
 /** Our own deadlines come first. */
 const neverMs = 2 ** 31 - 1
@@ -109,7 +106,7 @@ function partitionAssigner(
   metadata: Metadata,
 ): object[] {
   const subscriptions = new Map([...members].map(([id, { topics }]) => [id, topics]))
-  const count = (topic: string) => metadata.topics.get(topic)?.partitionsCount ?? 0
+  const count = (topic: string) => metadata.topics.get(topic)?.partitions.length ?? 0
   return [...assignRanges(subscriptions, count)].map(([memberId, own]) => ({
     memberId,
     assignments: new Map([...own].map(([topic, partitions]) => [topic, { topic, partitions }])),
@@ -124,63 +121,44 @@ export function platformaticGroups(source: PlatformaticSource): GroupClient {
       "this version of @platformatic/kafka cannot delay a rebalance; expected 1.35, or groups: 'records'",
     )
   }
-  let clients = 0
 
-  const open = (options: object, interceptors: [string, Interceptor][] = []): Opened => {
-    let isClosed = false
-    const ready = source.options().then(({ bootstrapBrokers: seeds, ...common }) => {
-      if (isClosed) throw new ClosedError('the client of Kafka was closed')
-      // The library waits for its first seed, also if that one is frozen.
-      const first = clients++ % seeds.length
-      const consumer = new library.Consumer({
-        ...common,
-        bootstrapBrokers: [...seeds.slice(first), ...seeds.slice(0, first)],
-        ...{ retries: 0, requestTimeout: neverMs, metadataMaxAge: neverMs },
-        ...options,
-      })
-      intercept(
-        consumer,
-        kGetApi,
-        new Map([['Metadata', despiteOfflinePartitions], ...interceptors]),
-      )
-      // A node keeps the process alive for its consumers, and `groupCoordinator` does during a request.
-      consumer.on<{ connection: Connection }>('client:broker:connect', ({ connection }) =>
-        unref(connection.socket),
-      )
+  const open: Open = ({ groupId }, options = {}, interceptors = []) => {
+    const all = new Map([['Metadata', despiteOfflinePartitions], ...interceptors])
+    const made: Consumer[] = []
+    const { client, close } = connected(source, (common) => {
+      const limits = { requestTimeout: neverMs, metadataMaxAge: neverMs }
+      const consumer = new library.Consumer({ ...common, ...limits, ...options, groupId: 'unset' })
+      consumer.groupId = groupId // the constructor refuses spaces, which Kafka allows
+      intercept(consumer, kGetApi, all)
+      made.push(consumer)
       return consumer
     })
     return {
-      ready,
+      ready: client(),
       close() {
-        isClosed = true
-        // A failure to open is reported by the users of `ready`, and one to close changes nothing.
-        ready.then(disconnect).catch(() => {})
+        for (const consumer of made) {
+          // Without an id, `leaveGroup` sends nothing and only ends the heartbeats, so it cannot fail.
+          consumer.memberId = null
+          consumer.leaveGroup().catch(() => {})
+        }
+        close()
       },
     }
   }
 
   return {
     consumer: (address, settings, hooks) => groupConsumer(open, address, settings, hooks),
-    coordinator: (address) => coordinatorOn(library, open({ groupId: address.groupId }), address),
+    coordinator: (address) => coordinatorOn(library, open(address), address),
   }
 }
 
-async function disconnect(consumer: Consumer): Promise<void> {
-  // Without an id, `leaveGroup` sends nothing and only ends the heartbeats.
-  consumer.memberId = null
-  await consumer.leaveGroup()
-  const sockets = [...consumer.connections].map(([, { socket }]) => socket)
-  const closed = consumer.close()
-  for (const socket of sockets) socket?.destroy() // `close` alone waits until a frozen broker reads
-  await closed
-}
-
 function groupConsumer(
-  open: (options: object, interceptors: [string, Interceptor][]) => Opened,
-  { groupId, topic }: GroupAddress,
+  open: Open,
+  address: GroupAddress,
   settings: ConsumerSettings,
   hooks: ConsumerHooks,
 ): GroupConsumer {
+  const { topic } = address
   const { sessionMs, heartbeatMs } = settings
   let { memberId } = settings
   let running: Consumer | undefined
@@ -202,11 +180,11 @@ function groupConsumer(
     return answer
   }
   const options = {
-    ...{ groupId, partitionAssigner, heartbeatInterval: heartbeatMs },
+    ...{ partitionAssigner, heartbeatInterval: heartbeatMs },
     ...{ sessionTimeout: sessionMs, rebalanceTimeout: sessionMs },
     protocols: assignorNames.map((name) => ({ name, version: 0, metadata: Buffer.alloc(0) })),
   }
-  const opened = open(options, [
+  const opened = open(address, options, [
     ['JoinGroup', join],
     ['SyncGroup', sync],
     ['Heartbeat', heartbeat],
@@ -227,7 +205,7 @@ function groupConsumer(
         ...generation,
         partitions: assignments.find((one) => one.topic === topic)?.partitions ?? [],
         partitionCount: isLeader
-          ? consumer.currentMetadata?.topics.get(topic)?.partitionsCount
+          ? consumer.currentMetadata?.topics.get(topic)?.partitions.length
           : undefined,
       }),
     )

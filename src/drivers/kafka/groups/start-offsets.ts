@@ -50,10 +50,6 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
   let ends: GroupOffsets | undefined
   let mayBeNew = begin === 'newest'
 
-  async function declare(): Promise<void> {
-    declaredCount = (await store.declare(log, {})).partitions
-  }
-
   async function boundsOf(numbers: readonly number[], side: 'first' | 'end') {
     const bounds = numbers.length === 0 ? [] : await broker.bounds(log, numbers)
     return new Map(numbers.map((number, index) => [number, bounds[index]?.[side] ?? 0]))
@@ -70,18 +66,20 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
 
   return {
     async prepare() {
-      if (declaredCount === 0) await declare()
+      declaredCount ||= (await store.declare(log, {})).partitions
       if (mayBeNew) ends ??= await boundsOf(partitionNumbers(declaredCount), 'end')
     },
     async find(partitions, commit) {
-      if (partitions.some((number) => number >= declaredCount)) await declare()
       const identity = await broker.identity(log)
       const claim = await handover.claim(partitions, identity)
       const committed = await coordinator.committed(
         mayBeNew ? partitionNumbers(declaredCount) : partitions,
       )
       const isNew = mayBeNew && committed.size === 0 && !claim.hasBegun
-      const fresh = new Map([...((isNew && ends) || []), ...claim.offsets])
+      const fresh = new Map(isNew ? ends : [])
+      // Where both have an offset, the earlier one skips nothing.
+      for (const [number, offset] of claim.offsets)
+        fresh.set(number, Math.min(offset, committed.get(number) ?? offset))
       const unknown = claim.free.filter(
         (number) =>
           claim.unstarted.includes(number) || !(fresh.has(number) || committed.has(number)),
