@@ -26,6 +26,11 @@ function adapter(request: NatsClient['request']): Parameters<typeof jetstream>[0
   return { options: {}, features, request } as unknown as Parameters<typeof jetstream>[0]
 }
 
+/** The library gives every message headers, even an empty set. */
+function withContent(headers: RequestOptions['headers']): RequestOptions['headers'] {
+  return (headers as { size?(): number } | undefined)?.size?.() === 0 ? undefined : headers
+}
+
 export function jetStreamOf(client: NatsClient): JetStream {
   const managers = new Map<string | undefined, Promise<JetStreamManager>>()
 
@@ -44,7 +49,7 @@ export function jetStreamOf(client: NatsClient): JetStream {
   return {
     publisher: jetstream(
       adapter((subject, data, options?: RequestOptions) =>
-        client.request(subject, data, { headers: options?.headers }),
+        client.request(subject, data, { headers: withContent(options?.headers) }),
       ),
     ),
     manager(domain) {

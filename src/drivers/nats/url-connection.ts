@@ -52,6 +52,8 @@ export function urlConnection(given: string): (timers: Timers) => Promise<OwnedC
     pingInterval: pingEveryMs,
     maxReconnectAttempts: -1,
     ignoreAuthErrorAbort: true,
+    // Otherwise the client builds two stack traces for each request, also for one that succeeds.
+    noAsyncTraces: true,
   }
   return async (timers) => {
     const library = await loadNats()

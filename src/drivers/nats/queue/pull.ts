@@ -112,7 +112,11 @@ function pulledMessage(source: PullSource, message: NatsMessage): PulledMessage 
   const [deliveries, sequence, , nanos = ''] = words.slice(words.length === 9 ? 4 : 6)
   const whole = message as unknown as Pick<JsMsg, 'subject' | 'headers'>
   return {
-    ...{ source, reply, data, subject: whole.subject, headers: headerPairs(() => whole.headers) },
+    source,
+    reply,
+    data,
+    subject: whole.subject,
+    headers: headerPairs(() => whole.headers),
     deliveries: Number(deliveries),
     sequence: Number(sequence),
     storedAtMs: Number(nanos.slice(0, -6)),
