@@ -198,7 +198,7 @@ function full(queue: OpenedQueue): LimitExceededError {
   const lengthMax = queue.current()?.settings.lengthMax
   node.observer.count('queueRefused', { queue: name })
   return new LimitExceededError(
-    `queue "${name}" holds its maximum of ${lengthMax} messages; send again later, or wait with waitMs`,
+    `queue "${name}" holds its maximum of ${lengthMax} messages, or as many as its engine allows; send again later, or wait with waitMs`,
     { details: { queue: name, lengthMax, retryAfterMs: 1_000 } },
   )
 }

@@ -6,6 +6,7 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import {
   type AmqpConnection,
@@ -27,7 +28,7 @@ import type { EncodedMessage } from './message.ts'
 export interface SendOptions {
   /** The message then goes where its queue says. */
   readonly expiresInMs?: number | undefined
-  /** Called when an alarm holds the message up. With it, the call waits for the end of the alarm. */
+  /** Called when an alarm holds the message up. With it, a message that has left waits for the end of the alarm, and others are refused at once. */
   readonly blocked?: (() => void) | undefined
 }
 
@@ -46,6 +47,8 @@ export interface Publisher {
 export const commandHeartbeat = 5
 /** RabbitMQ confirms nothing while a queue has no majority, or during an alarm. */
 const silentMsMax = 30_000
+/** Memory alarms often pass within seconds, so a new message waits this long, unsent. */
+const alarmWaitMs = 10_000
 /** The operator may raise `max_message_size`. */
 const sizeKnownMs = 60_000
 
@@ -58,6 +61,7 @@ export function publisher(
   /** Also those that take no new messages. */
   const open = new Set<ConfirmLane>()
   let alarm: string | undefined
+  const waiting = new Set<() => void>()
   let size = { bytesMax: Number.POSITIVE_INFINITY, untilMs: 0 }
   let isWatching = false
   const alarmText = (): string => `RabbitMQ blocks publishers during a resource alarm (${alarm})`
@@ -71,14 +75,27 @@ export function publisher(
       for (const { blocked } of pending()) blocked?.()
     })
     opened.on('unblocked', () => {
-      alarm = undefined
+      endAlarm()
       for (const one of pending()) one.sentMs = clock.monotonicMs()
       publishing.recovered()
     })
-    opened.on('close', () => {
-      alarm = undefined
-    })
+    opened.on('close', endAlarm)
   })
+
+  function endAlarm(): void {
+    alarm = undefined
+    for (const wake of waiting) wake()
+  }
+
+  async function waitOutAlarm(): Promise<void> {
+    let wake = (): void => {}
+    const ended = new Promise<void>((resolve) => {
+      wake = resolve
+    })
+    waiting.add(wake)
+    await settledWithin(timers, alarmWaitMs, ended)
+    waiting.delete(wake)
+  }
 
   function watchSilence(): void {
     if (isWatching) return
@@ -159,6 +176,7 @@ export function publisher(
     message: EncodedMessage,
     options?: SendOptions,
   ): Promise<Sent> {
+    if (alarm !== undefined && options?.blocked === undefined) await waitOutAlarm()
     requireAccepted(message)
     const lane = await laneFor(target.exchange).catch((error: unknown) => {
       requireAccepted(message) // an alarm also holds up the opening of a channel
