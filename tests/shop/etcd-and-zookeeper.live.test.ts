@@ -63,8 +63,9 @@ for (const [engine, start, leaderOf, driverOf] of engines) {
       })
       const [registry, leases] = [await node.port('registry'), await node.port('leases')]
       const services = async () =>
-        new Set((await registry.list('service/')).map(({ key }) => key.split('/')[1])).size
-      await expect.poll(services, patiently).toBe(6)
+        new Set((await registry.list('service/')).map(({ key }) => key.split('/')[1]))
+      const served = 'account gift-cards incidents inventory office order payment refunds'
+      await expect.poll(services, patiently).toEqual(new Set(served.split(' ')))
       await expect
         .poll(async () => String((await leases.inspection?.list(''))?.names), patiently)
         .toContain('redrive/letters')
