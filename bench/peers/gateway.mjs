@@ -2,9 +2,11 @@
 // Load: wrk, 1 thread. Contestant: serve(port, backends) runs in a process of its own, or spawn(…)
 // starts a program. The floor is a bare node:http proxy. Every gateway gets one thread.
 // Needs Linux, wrk and nginx; --all adds haproxy, two more libraries, no gateway, and one connection.
+// --bounds adds bare proxies with undici as their client, and with no client at all.
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import http from 'node:http'
+import net from 'node:net'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -41,6 +43,48 @@ const rawNode = (port, backends) => {
     )
     up.on('error', () => response.writeHead(502).end())
     request.pipe(up)
+  }
+  http.createServer({ keepAliveTimeout: 60_000 }, proxy).listen(port, host)
+}
+
+// The same with undici's dispatcher as the client.
+const rawUndici = async (port, backends) => {
+  const { Pool } = await import('undici')
+  const pools = backends.map((backend) => new Pool(`http://${host}:${backend}`))
+  let next = 0
+  const proxy = ({ method, url: path, headers }, response) =>
+    pools[next++ % 2].dispatch(
+      { method, path, headers },
+      {
+        onRequestStart() {},
+        onResponseStart: (_, status, answered) => response.writeHead(status, answered),
+        onResponseData: (_, chunk) => response.write(chunk),
+        onResponseEnd: () => response.end(),
+        onResponseError: () => response.destroy(),
+      },
+    )
+  http.createServer({ keepAliveTimeout: 60_000 }, proxy).listen(port, host)
+}
+
+// A bound for any gateway on Node's HTTP server: a fixed request goes out, and the response is not parsed.
+const noClient = (port, backends) => {
+  const idle = []
+  let next = 0
+  const headers = (name) => ({ 'content-length': body.length, 'x-backend': name })
+  const connect = () => {
+    const index = next++ % 2
+    const link = { socket: net.connect({ host, port: backends[index], noDelay: true }) }
+    link.socket.on('data', (chunk) => {
+      link.response.writeHead(200, headers('AB'[index])).end(chunk.subarray(-body.length))
+      idle.push(link)
+    })
+    return link
+  }
+  idle.push(connect(), connect())
+  const proxy = (_, response) => {
+    const link = idle.shift() ?? connect()
+    link.response = response
+    link.socket.write('GET /hello HTTP/1.1\r\nhost: bench\r\n\r\n')
   }
   http.createServer({ keepAliveTimeout: 60_000 }, proxy).listen(port, host)
 }
@@ -151,6 +195,8 @@ ${servers}
 
 const inNode = {
   'raw node:http': rawNode,
+  'raw undici': rawUndici,
+  'no HTTP client': noClient,
   holdfast: holdfastGateway,
   httpxy,
   'http-proxy': httpProxy,
@@ -230,6 +276,13 @@ else {
       library('holdfast'),
       { name: 'httpxy', open: inProcess('httpxy') },
       await program('nginx', nginx),
+      ...(process.argv.includes('--bounds') ? ['raw undici', 'no HTTP client'] : []).map(
+        (name) => ({
+          name,
+          version: process.version,
+          open: inProcess(name),
+        }),
+      ),
       ...(all
         ? [
             { name: 'no gateway (one backend)', version: process.version, open: direct },

@@ -90,7 +90,10 @@ export class Http1Request extends ForwardedRequest {
   }
 }
 
-function withFraming(headers: string[], { request, content, isWebSocket }: Downstream): string[] {
+export function withFraming(
+  headers: string[],
+  { request, content, isWebSocket }: Downstream,
+): string[] {
   const length = content === undefined ? '0' : request.headers['content-length']
   const isRead = request.method === 'GET' || request.method === 'HEAD'
   if (length === undefined) headers.push('transfer-encoding', 'chunked')
