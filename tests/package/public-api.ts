@@ -51,6 +51,8 @@ import { ofWindows } from './public-windows.ts'
 import { ofWorkloads } from './public-workloads.ts'
 
 export const absent = { good: undefined, legal: [], either: ['undefined'] }
+/** `{}` trusts Node's default authorities. */
+export const clientTls = { ...absent, either: ['undefined', 'an object'] }
 
 /** One place among the arguments of a call, or one field of its options. */
 export interface Place {
@@ -336,7 +338,7 @@ function ofDrivers(node: HoldfastNode): { calls: Calls; objects: Record<string, 
 /** Drivers that open their own connections. A client that gets no wrong argument would open one, so none is left out. */
 function ofServers(node: HoldfastNode): { calls: Calls; objects: Record<string, object> } {
   const { runtime } = node
-  const credentials = { tls: absent, user: absent, password: absent }
+  const credentials = { tls: clientTls, user: absent, password: absent }
   const { etcd, etcdClient, fenceCondition, keysBelow } = etcdDriver
   const { zookeeper, zookeeperClient } = zookeeperDriver
   const [urls, hosts] = [only(['http://127.0.0.1:2379']), only(['127.0.0.1:2181'])]

@@ -105,7 +105,7 @@ export function ofJobs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
       only('sc://spark.invalid'),
       options({
         token: optional(text()),
-        tls: absent,
+        tls: { ...absent, either: ['undefined', 'an object'] },
         timeZone: optional(text()),
         reconnectMs: absent,
       }),

@@ -26,6 +26,7 @@ import { compareAndSet, ormDatabase, participant } from '../../src/transactions/
 import {
   absent,
   any,
+  clientTls,
   letters,
   type Made,
   name,
@@ -140,7 +141,7 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
     rabbitmq: row(rabbitmq, () => [only('amqp://localhost')]),
     memcached: row(memcached, () => [
       only('cache-1:11211'),
-      options({ tls: absent, user: absent, password: absent }),
+      options({ tls: clientTls, user: absent, password: absent }),
     ]),
     postgres: row(postgres, () => [only(pool), options({ locks: optional(only('advisory')) })]),
     redlock: row(redlock, () => [
