@@ -11,18 +11,25 @@ import { root } from './sources.mjs'
 /**
  * Whatever can load an ES module through `require` gets one, so that a process has a single copy: Node since 20.19 and
  * 22.12 (`module-sync`), bundlers (`module`), Bun and Deno. The CommonJS build is for the rest, above all Jest.
- * Node gets the ES modules as chunks, which load faster. Bundlers, Bun and Deno get the single modules.
+ * Node gets the ES modules as chunks, which load faster. So does Deno, whose `require` resolves as Node's does. Bundlers
+ * and Bun get the single modules.
  */
 const target = (folder) => {
   const [esm, cjs] = ['dist', 'dist/cjs'].map((build) => `./${posix.join(build, folder, 'index')}`)
-  const single = Object.fromEntries(['module', 'bun', 'deno'].map((name) => [name, `${esm}.js`]))
+  const single = Object.fromEntries(['module', 'bun'].map((name) => [name, `${esm}.js`]))
   const chunk = `./dist/esm/${chunkName(posix.join(folder, 'index.js'))}.js`
   // With this custom condition, TypeScript gives the names that changed their meaning the types of 0.1.
   const former = `compat/declarations/${folder || 'index'}`
   const hasFormer = existsSync(join(root, `src/${former}.ts`))
   return {
     ...(hasFormer && { 'holdfast-0.1': { types: `./dist/${former}.d.ts` } }),
-    require: { types: `${cjs}.d.ts`, ...single, 'module-sync': chunk, default: `${cjs}.js` },
+    require: {
+      types: `${cjs}.d.ts`,
+      ...single,
+      'module-sync': chunk,
+      deno: chunk,
+      default: `${cjs}.js`,
+    },
     default: { types: `${esm}.d.ts`, ...single, node: chunk, default: `${esm}.js` },
   }
 }

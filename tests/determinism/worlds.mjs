@@ -4,7 +4,7 @@
  * promises, sorting, maps, numbers in words, abort signals. The large ones are the trials of whole members of
  * Raft and Paxos: storage, links, clients, judges.
  */
-import { sleep } from 'holdfast/runtime'
+import { sleep } from '../../dist/runtime/index.js'
 import { roundRobinPicker } from '../../dist/services/balancing/round-robin.js'
 import { rpcClient } from '../../dist/services/rpc/client.js'
 import { rpcServer } from '../../dist/services/rpc/server.js'
