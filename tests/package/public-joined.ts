@@ -134,7 +134,7 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
       options({
         replicas: optional(only(3)),
         streamSizeBytesMax: optional(only(1_000_000)),
-        domain: optional(only('hub')),
+        domain: optional(text('hub')),
         format: optional(only('plain')),
       }),
     ]),

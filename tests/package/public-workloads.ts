@@ -30,7 +30,7 @@ export function ofWorkloads(started: HoldfastNode): Pick<Made, 'calls' | 'object
     'workload().remove': row(web.remove, () => []),
     'workload().toKubernetes': row(web.toKubernetes, () => [
       options({
-        image: optional(only('shop:1')),
+        image: optional(text('shop:1')),
         podSecurity: optional(only('restricted')),
         runAsUser: optional(only(1_000)),
       }),

@@ -75,7 +75,7 @@ const subjectOf = (name: string): string => `existing[${JSON.stringify(name)}] o
 
 /** Each becomes a token of an API subject. */
 function requireName(subject: string, value: unknown): void {
-  if (typeof value === 'string' && /^[^\s\p{Cc}.*>/\\]{1,255}$/u.test(value)) return
+  if (typeof value === 'string' && /^[^\s\p{Cc}\p{Cs}.*>/\\]{1,255}$/u.test(value)) return
   throw new InvalidArgumentError(
     `${subject} is ${shownValue(value)}; expected 1 to 255 characters without white space or any of . * > / \\`,
   )
