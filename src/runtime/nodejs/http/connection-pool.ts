@@ -34,17 +34,11 @@ export class ConnectionPool extends Agent {
 
   /** Node calls it for each request. @param options its `host` is the whole address, `host:port`. */
   addRequest(request: ClientRequest, { host: address }: { readonly host: string }): void {
-    const idle = this.takeIdle(address)
-    request.reusedSocket = idle !== undefined
-    request.onSocket(idle ?? this.connect(address))
-  }
-
-  /** The socket returns to the pool when it emits `free`, as does one from `connect`. */
-  takeIdle(address: string): Socket | undefined {
     const idle = this.#idle.get(address) ?? []
     let found = idle.pop()
     for (; found !== undefined && !isUsable(found); found = idle.pop()) found.socket.destroy()
-    return found?.socket
+    request.reusedSocket = found !== undefined
+    request.onSocket(found?.socket ?? this.#connect(address))
   }
 
   /** Closes each connection when its request has ended. */
@@ -58,7 +52,7 @@ export class ConnectionPool extends Agent {
     for (const socket of this.#all) socket.destroy()
   }
 
-  connect(address: string): Socket {
+  #connect(address: string): Socket {
     const socket = this.#dialer.dial(address, 'http/1.1')
     this.#all.add(socket)
     socket.on('error', () => {}).on('close', () => this.#all.delete(socket))

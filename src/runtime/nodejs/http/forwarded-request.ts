@@ -3,6 +3,7 @@
  * known to be HTTP, and a short response is held until it is whole, so that a failure leaves room for another attempt.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { Readable } from 'node:stream'
 import type { ForwardEnd, Forwarded, ForwardRequest } from '../../http/exchange.ts'
 import { appendRequestHeaders, hasForeignCoding, responseHeaders } from './proxy-headers.ts'
 import { keptBytesMax, type ReplayableBody } from './replayable-body.ts'
@@ -33,19 +34,12 @@ export interface ResponseHead {
   readonly isWhole?: boolean
 }
 
-/** The part of a `Readable` that is used here. */
-export interface ResponseBody {
-  on(event: 'data', listener: (chunk: Buffer) => void): unknown
-  pause(): unknown
-  resume(): unknown
-}
-
 export abstract class ForwardedRequest implements Forwarded {
   protected readonly downstream: Downstream
   protected readonly asked: ForwardRequest
   protected isOver = false
   #head: ResponseHead | undefined
-  #body: ResponseBody | undefined
+  #body: Readable | undefined
   /** Of a short response, while it is held. */
   #held: Buffer[] | undefined
   #isResponding = false
@@ -97,7 +91,7 @@ export abstract class ForwardedRequest implements Forwarded {
   }
 
   /** The caller calls `complete` when the body has ended. */
-  protected receive(head: ResponseHead, body: ResponseBody): void {
+  protected receive(head: ResponseHead, body: Readable): void {
     const { status, headers } = head
     if (status < 200 || status > 599 || hasForeignCoding(headers)) {
       const fault = hasForeignCoding(headers)

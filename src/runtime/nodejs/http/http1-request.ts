@@ -90,10 +90,7 @@ export class Http1Request extends ForwardedRequest {
   }
 }
 
-export function withFraming(
-  headers: string[],
-  { request, content, isWebSocket }: Downstream,
-): string[] {
+function withFraming(headers: string[], { request, content, isWebSocket }: Downstream): string[] {
   const length = content === undefined ? '0' : request.headers['content-length']
   const isRead = request.method === 'GET' || request.method === 'HEAD'
   if (length === undefined) headers.push('transfer-encoding', 'chunked')

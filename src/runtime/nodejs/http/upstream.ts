@@ -1,7 +1,6 @@
 /**
  * The connections to endpoints that share a protocol and TLS settings.
  */
-import { channel } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { request as httpRequest } from 'node:http'
 import { constants } from 'node:http2'
@@ -12,8 +11,6 @@ import type {
   UpstreamOptions,
 } from '../../http/exchange.ts'
 import { untilAborted } from '../../lifecycle/until-aborted.ts'
-import { BodilessRequest } from './bodiless/bodiless-request.ts'
-import { parserLibrary } from './bodiless/response-parser.ts'
 import { ConnectionPool } from './connection-pool.ts'
 import { plainDialer, tlsDialer } from './dialer.ts'
 import type { Downstream } from './forwarded-request.ts'
@@ -21,19 +18,10 @@ import { Http1Request } from './http1-request.ts'
 import { Http2Request } from './http2-request.ts'
 import { SessionPool } from './session-pool.ts'
 
-const clientChannels = ['request.created', 'request.start', 'request.error', 'response.finish'].map(
-  (name) => channel(`http.client.${name}`),
-)
-
-/** Tracers listen to the client of `node:http`, or wrap it as OpenTelemetry does, and must not lose their spans. */
-const isClientInstrumented = (): boolean =>
-  '__wrapped' in httpRequest || clientChannels.some((one) => one.hasSubscribers)
-
 export class NodeUpstream implements HttpUpstream {
   readonly #connections: ConnectionPool
   readonly #sessions: SessionPool | undefined
   readonly #servername: string | undefined
-  readonly #parser = parserLibrary()
 
   /** @throws {ConfigurationError} the certificate or the key cannot be used. */
   constructor({ tls, isHttp2 }: UpstreamOptions) {
@@ -44,16 +32,9 @@ export class NodeUpstream implements HttpUpstream {
   }
 
   forward(downstream: Downstream, asked: ForwardRequest): Forwarded {
-    const { isWebSocket, content } = downstream
-    if (this.#sessions !== undefined && !isWebSocket) {
-      return new Http2Request(downstream, asked, this.#sessions)
-    }
-    return this.#parser === undefined ||
-      isWebSocket ||
-      content !== undefined ||
-      isClientInstrumented()
+    return this.#sessions === undefined || downstream.isWebSocket
       ? new Http1Request(downstream, asked, this.#connections)
-      : new BodilessRequest(downstream, asked, this.#connections, this.#parser)
+      : new Http2Request(downstream, asked, this.#sessions)
   }
 
   async probe(address: string, path: string, signal: AbortSignal): Promise<number> {
