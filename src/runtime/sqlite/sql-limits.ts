@@ -57,12 +57,15 @@ function requireStatement(statement: SqlStatement, index: number): number {
   }
   let sizeBytes = 50 + sql.length
   parameters.forEach((value, position) => {
-    sizeBytes += sizeOf(value, `parameter ?${position + 1} of statement ${index}`)
+    sizeBytes += sizeOf(value, position, index)
   })
   return sizeBytes
 }
 
-function sizeOf(value: SqlValue, subject: string): number {
+const subjectOf = (position: number, statement: number): string =>
+  `parameter ?${position + 1} of statement ${statement}`
+
+function sizeOf(value: SqlValue, position: number, statement: number): number {
   if (value === null) return 1
   if (typeof value === 'number') {
     if (Number.isFinite(value)) return 8
@@ -70,14 +73,14 @@ function sizeOf(value: SqlValue, subject: string): number {
     if (value <= int64Max && value >= int64Min) return 8
   } else if (typeof value === 'string') {
     // SQLite would cut the text there without a word.
-    if (value.includes('\0')) refuse(`${subject} has a NUL character`)
+    if (value.includes('\0')) refuse(`${subjectOf(position, statement)} has a NUL character`)
     if (value.length <= valueBytesMax) return value.length
   } else if (value instanceof Uint8Array) {
     if (value.byteLength <= valueBytesMax) return value.byteLength
   }
   const got = value instanceof Uint8Array ? `${value.byteLength} bytes` : show(value)
   return refuse(
-    `${subject} is ${got}; expected null, a finite number, a 64-bit integer, text or bytes`,
+    `${subjectOf(position, statement)} is ${got}; expected null, a finite number, a 64-bit integer, text or bytes`,
   )
 }
 
