@@ -261,7 +261,9 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
     const { node } = open()
     const sides: Queue<string>[] = [queue(node, 'mixed'), messaging.queue(old, 'mixed')]
     const headers = { region: 'eu' }
-    const ids = await Promise.all(sides.map(async (side) => (await side.send('ä', { headers })).id))
+    const ids: string[] = []
+    // In turn: 0.2 fails if it creates the queue at the same moment, with its other arguments.
+    for (const side of sides) ids.push((await side.send('ä', { headers })).id)
     await Promise.all([node.start(), old.start()])
     for (const [index, side] of [...sides, ...sides].entries()) {
       const seen: object[] = []
