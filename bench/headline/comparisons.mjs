@@ -55,11 +55,12 @@ export const groups = [
   },
   {
     title: 'Locks',
-    command: ['peers/locks.mjs', '--only', `${onRedis},raw ioredis,raw ioredis autopipelined,raw BLPOP/RPUSH,redis-semaphore,verrou`, '--measure', 'cycle-1,cycle-64,handover-32-default'],
+    command: ['peers/locks.mjs', '--only', `${onRedis},raw ioredis,raw ioredis autopipelined,raw BLPOP/RPUSH,fencing script alone,redis-semaphore,verrou`, '--measure', 'cycle-1,cycle-64,handover-32-default'],
     rows: [
       ['cycles, 64 in flight, Redis', 'cycle-64', onRedis, 'raw ioredis autopipelined', 1.2],
       ['the same', 'cycle-64', onRedis, 'verrou'],
       ['cycles, one at a time', 'cycle-1', onRedis, 'raw ioredis', 0.9],
+      ['the same', 'cycle-1', onRedis, 'fencing script alone'],
       ['the same', 'cycle-1', onRedis, 'redis-semaphore'],
       ['handover among 32 waiters', 'handover-32-default', onRedis, 'raw BLPOP/RPUSH', 0.8],
     ],
@@ -89,8 +90,8 @@ export const groups = [
     title: 'Shared cache',
     command: ['peers/cache.mjs', '--measure', 'two-tier-redis-hit-1,two-tier-redis-hit-64'],
     rows: [
-      ['hits, 64 in flight', 'two-tier-redis-hit-64', 'holdfast lru', 'raw GET, ioredis'],
-      ['hits, one at a time', 'two-tier-redis-hit-1', 'holdfast lru', 'raw GET, ioredis', 0.9],
+      ['hits, 64 in flight', 'two-tier-redis-hit-64', 'holdfast lru', 'raw GET on ioredis'],
+      ['hits, one at a time', 'two-tier-redis-hit-1', 'holdfast lru', 'raw GET on ioredis', 0.9],
       ['the same', 'two-tier-redis-hit-1', 'holdfast lru', 'bentocache memory + redis'],
     ],
   },

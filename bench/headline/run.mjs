@@ -88,7 +88,7 @@ function writePage(text) {
   )
 }
 
-run(process.execPath, ['scripts/build.mjs', '--if-stale'])
+run(process.execPath, ['scripts/build.mjs', '--if-stale', '--complete'])
 const versions = installPeers()
 const node = nodeOfPeers()
 const measured = groups
