@@ -81,6 +81,41 @@ describe.each(Object.entries(kinds))('%s', (_, make) => {
       }, options)(),
   )
 
+  it.each([[{}], [{ 'x-tenant': 'eu' }], [{ 'group-reason': 'mine', 'group-key': 'other' }]])(
+    'adds nothing to the headers %j in a dead letter or after a redrive',
+    (headers) =>
+      withNode(async ({ node }) => {
+        const { sender, reader } = make(node)
+        const got = failingTwice(reader)
+        await node.start()
+        await sender.send(1, { key: 'k', headers })
+        await pass(node)
+        expect((await lettersOf(reader)).map((letter) => letter.headers)).toEqual([headers])
+        await reader.redrive('all')
+        await pass(node)
+        expect(got).toEqual(Array(3).fill({ payload: 1, key: 'k', headers }))
+      })(),
+  )
+
+  it('reports each failed attempt once, also the last', async () => {
+    const failures = []
+    const event = (name, fields) => name === 'messageFailed' && failures.push(fields)
+    await withNode(
+      async ({ node }) => {
+        const { sender, reader } = make(node)
+        reader.consume(() => Promise.reject(new Error('down')), { concurrency: 1, attemptsMax: 2 })
+        await node.start()
+        await sender.send(1)
+        await pass(node)
+        expect(failures.map(({ attempt }) => attempt)).toEqual([1, 2])
+        await reader.redrive('all')
+        await pass(node)
+        expect(failures.map(({ attempt }) => attempt)).toEqual([1, 2, 1, 2])
+      },
+      { observe: [{ event }] },
+    )()
+  })
+
   it(
     'reads JSON with a byte order mark and a missing body, and names the codec for a binary one',
     withNode(async ({ node }) => {

@@ -3,7 +3,13 @@
  * the reason. There is one rule for all queues.
  */
 import { type ErrorFields, errorFields, errorMessage } from '../../errors/describe-error.ts'
-import { DeadlineExceededError, isHoldfastError, isRefusal } from '../../errors.ts'
+import {
+  DeadlineExceededError,
+  isHoldfastError,
+  isRefusal,
+  type Refusal,
+  refuse,
+} from '../../errors.ts'
 import type { Delivery, Settlement } from '../../ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../runtime/backoff.ts'
 import { reasonOf, verdictOf } from '../dispatch/failure-reason.ts'
@@ -19,6 +25,14 @@ export interface FailureRule {
 }
 
 const dayMs = 86_400_000
+const reported = new WeakSet<object>()
+
+/** Makes a dead letter without the event `messageFailed`, for a failure that was reported where it happened. */
+export function reportedRefusal(reason: string): Refusal {
+  const refusal = refuse(reason)
+  reported.add(refusal)
+  return refusal
+}
 
 export function afterFailure(rule: FailureRule, delivery: Delivery, error: unknown): Settlement {
   const { queue, attemptsMax, parksKey } = rule
@@ -26,7 +40,8 @@ export function afterFailure(rule: FailureRule, delivery: Delivery, error: unkno
   const { attempt, message } = delivery
   const told = { queue: queue.name, id: message.id, attempt, attemptsMax, ...failureFields(error) }
   if (attempt >= attemptsMax || isFinal(error)) {
-    observer.event('messageFailed', { ...told, next: 'dead letter' })
+    if (!reported.has(error as object))
+      observer.event('messageFailed', { ...told, next: 'dead letter' })
     observer.count('queueDead', { queue: queue.name })
     const reason = isVerdict(error) ? verdictOf(error) : reasonOf(error)
     return {

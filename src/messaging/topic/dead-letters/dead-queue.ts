@@ -4,12 +4,13 @@
  * has put back goes to the handler: a record says so.
  */
 
-import { FormatTooNewError, isRefusal, refuse } from '../../../errors.ts'
+import { FormatTooNewError, isRefusal } from '../../../errors.ts'
 import { traceHeaders } from '../../../observability/tracing/propagation.ts'
 import { encryptedBodyBytesMax } from '../../../ports/data/encryption.ts'
 import type { LogEntry } from '../../../ports/log-store.ts'
 import type { HoldfastNode, Page } from '../../../ports/node.ts'
 import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
+import { reportedRefusal } from '../../queue/failure.ts'
 import { Body, versionHeader } from '../../queue/payloads.ts'
 import { queue } from '../../queue/queue.ts'
 import type { DeadQueue, GroupDefinition } from '../contract.ts'
@@ -25,6 +26,7 @@ const versionCopy = 'group-version'
 const originalHeader = 'group-original'
 /** As the version of a letter that has only the beginning of its body, so that release 0.2 leaves it alone. */
 const shortened = 'shortened'
+const letterHeaders = new Set([reasonHeader, attemptsHeader, keyCopy, versionCopy, originalHeader])
 const bodyLengthMax = 262_144
 const traceLengthMax = 600
 /** Records of those that were put back. Kept for as long as a handler may still fail on them. */
@@ -56,9 +58,12 @@ export function deadQueue<Payload>({
     return (await (await node.port('records')).get(space, keyOf(id))) !== undefined
   }
 
-  /** The message as it was in the topic. It also has the headers of the letter. */
-  async function restored({ id, key, headers: all, payload }: Letter): Promise<Restored> {
-    const { [originalHeader]: reference, ...headers } = all
+  /** The message as it was in the topic. Handlers pass headers on, so those of the letter, with its stack trace, are left out. */
+  async function restored({ id, key, headers, payload }: Letter): Promise<Restored> {
+    const reference = headers[originalHeader]
+    const kept = Object.fromEntries(
+      Object.entries(headers).filter(([one]) => !letterHeaders.has(one)),
+    )
     const original = reference === undefined ? {} : await stored.load(id, reference)
     const version = headers[versionCopy]
     const isOwn = version !== undefined && version !== shortened
@@ -66,7 +71,7 @@ export function deadQueue<Payload>({
       id,
       key: original.key ?? headers[keyCopy] ?? key,
       body: original.body ?? (original.isText ? String(payload) : JSON.stringify(payload)),
-      headers: { ...headers, ...(isOwn && { [versionHeader]: version }), ...original.headers },
+      headers: { ...kept, ...(isOwn && { [versionHeader]: version }), ...original.headers },
     }
   }
 
@@ -99,7 +104,7 @@ export function deadQueue<Payload>({
     consume(handler, options) {
       return made.consume(async (payload, delivery) => {
         const { id, headers } = delivery
-        if (!(await isReleased(id))) return refuse(headers[reasonHeader] ?? 'given up')
+        if (!(await isReleased(id))) return reportedRefusal(headers[reasonHeader] ?? 'given up')
         const { key, ...message } = await restored({ ...delivery, payload })
         if (!payloads.knows(message)) {
           throw new FormatTooNewError(
