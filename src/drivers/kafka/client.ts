@@ -128,7 +128,9 @@ const refusals =
 /** @param written how many partitions the request wrote to: the error of one says nothing about the others. */
 export function kafkaError(cause: unknown, written: number, access?: Access): Error {
   if (isHoldfastError(cause)) return cause
-  const messages = causesOf(cause).flatMap((one) => [one.message, one.serverErrorMessage])
+  const messages = causesOf(cause)
+    .flatMap((one) => [one.message, one.serverErrorMessage])
+    .filter((one) => one !== 'All promises were rejected') // of `Promise.any` over the brokers
   const text = [...new Set(messages.filter(Boolean))].join(' ')
   const where = access === undefined ? '' : ` (topic "${access.topic}")`
   if (access !== undefined && isKafkaError(cause, /AUTHORIZATION_FAILED/)) {

@@ -117,3 +117,9 @@ test('beyond its limit, the read-ahead drops the partition that was read longest
     3,
   ])
 })
+
+test('an error names the refusal, without the text of the search for a broker', () => {
+  const refusal = Object.assign(new Error('Wrong login.'), { apiId: 'SASL_AUTHENTICATION_FAILED' })
+  const cause = new AggregateError([refusal], 'All promises were rejected')
+  expect(kafkaError(cause, 0).message).toBe('Kafka refuses: Wrong login.')
+})

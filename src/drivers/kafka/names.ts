@@ -11,6 +11,8 @@ export interface KafkaNames {
   topic(log: string): string
   groupId(log: string, group: string): string
   isExisting(log: string): boolean
+  /** Whether `existing` names group ids for it, as for a takeover. */
+  hasNamedGroups(log: string): boolean
 }
 
 export function kafkaNames(namespace: string, existing: KafkaOptions['existing'] = {}): KafkaNames {
@@ -32,5 +34,6 @@ export function kafkaNames(namespace: string, existing: KafkaOptions['existing']
     groupId: (log, group) =>
       mapped.get(log)?.groups.get(group) ?? `${escaped(log)}.${escapedName(group)}`,
     isExisting: (log) => mapped.has(log),
+    hasNamedGroups: (log) => (mapped.get(log)?.groups.size ?? 0) > 0,
   }
 }

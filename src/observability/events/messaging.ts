@@ -38,15 +38,16 @@ export const messages: Section = {
   ),
   claimFailed: warn('{queue}: could not fetch messages[: {error}][; {next}]'),
   workDropped: error('{queue}: the queue is full, so the oldest were dropped: {dropped} × {what}'),
-  partitionDelayed: warn(
-    '{group}: a store did not answer, so partition {partition} waits[: {error}][; {next}]',
-  ),
+  partitionDelayed: warn('{group}: partition {partition} waits[: {error}][; {next}]'),
   partitionsIgnored: warn(
-    '{topic}: the topic keeps its {partitions} partitions, although this process names {wanted}; for another number, use a new topic',
+    '{topic}: the topic keeps its {partitions} partitions, although this process names {wanted}; for another number, use a new topic, or on Kafka add partitions with its tools',
   ),
   groupDelayed: warn('{group}: its assigned partitions cannot start yet[: {error}][; {next}]'),
   groupHandedOver: info(
     '{group}: the checkpoints of {partitions} partitions moved from records to the Kafka group {groupId}',
+  ),
+  groupHasNoOffsets: warn(
+    '{group}: the Kafka group {groupId} has no offsets in {topic}, so it starts at {start}; to continue the group of another service, check its name and id in the option existing of kafka()',
   ),
   retentionIgnored: warn(
     '{topic}: retainMs is ignored, because the existing topic {existing} keeps its own settings',

@@ -27,6 +27,7 @@ export interface GroupCoordinator {
   commit(generation: Generation, offsets: GroupOffsets): Promise<boolean>
   /** Counts those that subscribe to the topic, and during a rebalance all. */
   members(): Promise<number>
+  hasMember(memberId: string): Promise<boolean>
   leave(memberId: string): Promise<void>
   close(): void
 }
@@ -87,9 +88,12 @@ export function groupCoordinator(
       return answer
     },
     async members() {
-      const topics = (await ask((own) => own.subscriptions())).map(subscribedTopics)
+      const all = await ask((own) => own.members())
+      const topics = all.map(({ memberMetadata }) => subscribedTopics(memberMetadata))
       return topics.filter((own) => own.length === 0 || own.includes(address.topic)).length
     },
+    hasMember: async (id) =>
+      (await ask((own) => own.members())).some(({ memberId }) => memberId === id),
     leave: async (memberId) => void (await ask((own) => own.leave(memberId).catch(rejected))),
     close() {
       isClosed = true

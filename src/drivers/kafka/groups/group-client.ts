@@ -55,6 +55,9 @@ export interface Assignment extends Generation {
   readonly partitions: readonly number[]
   /** Only for the group's leader: how many partitions of the topic it has assigned. */
   readonly partitionCount: number | undefined
+  readonly leaderId: string
+  /** Topics of which the leader has assigned partitions, although this member does not subscribe to them. */
+  readonly otherTopics: readonly string[]
 }
 
 export interface GroupConsumer {
@@ -69,13 +72,18 @@ export interface GroupConsumer {
 /** By partition: the offset of the next record to handle. */
 export type GroupOffsets = ReadonlyMap<number, number>
 
+export interface DescribedMember {
+  readonly memberId: string
+  /** The encoded subscription. It is empty during a rebalance. */
+  readonly memberMetadata: Uint8Array
+}
+
 export interface CoordinatorClient {
   /** Leaves out partitions without a committed offset. */
   committed(partitions: readonly number[]): Promise<GroupOffsets>
   /** One call at a time. */
   commit(generation: Generation, offsets: GroupOffsets): Promise<void>
-  /** The encoded subscription of each member. It is empty during a rebalance. */
-  subscriptions(): Promise<readonly Uint8Array[]>
+  members(): Promise<readonly DescribedMember[]>
   leave(memberId: string): Promise<void>
   close(): void
 }

@@ -56,7 +56,7 @@ export function withKafkaGroups(
       const place = placeOf(log, group)
       requireJoin(join, capabilities, work)
       const coordinator = groupCoordinator(client, place.address, runtime)
-      const shared = { context, client, broker, store }
+      const shared = { context, client, broker, store, expectsOffsets: names.hasNamedGroups(log) }
       const member = joinKafkaGroup({ ...place, ...shared, coordinator, join, work })
       members.add(member)
       return {

@@ -16,6 +16,7 @@ import type {
   ConsumerHooks,
   ConsumerSettings,
   CoordinatorClient,
+  DescribedMember,
   Generation,
   GroupAddress,
   GroupClient,
@@ -23,7 +24,7 @@ import type {
 } from './group-client.ts'
 
 interface Consumer {
-  readonly events: { readonly GROUP_JOIN: string; readonly CRASH: string }
+  readonly events: Readonly<Record<'GROUP_JOIN' | 'CRASH' | 'RECEIVED_UNSUBSCRIBED_TOPICS', string>>
   on<Payload>(event: string, listener: (event: { payload: Payload }) => void): unknown
   connect(): Promise<void>
   subscribe(options: { topics: string[] }): Promise<void>
@@ -53,13 +54,12 @@ interface Broker {
   offsetFetch(
     request: object,
   ): Promise<{ responses: { partitions: { partition: number; offset: string }[] }[] }>
-  describeGroups(
-    request: object,
-  ): Promise<{ groups: [{ members: { memberMetadata: Uint8Array }[] }] }>
+  describeGroups(request: object): Promise<{ groups: [{ members: DescribedMember[] }] }>
 }
 
 interface Joined {
   readonly isLeader: boolean
+  readonly leaderId: string
   readonly memberAssignment: Readonly<Record<string, number[]>>
 }
 
@@ -144,6 +144,7 @@ function groupConsumer(
   let generation: Generation | undefined
   let joining: Promise<unknown> = Promise.resolve()
   let joins = 0
+  let otherTopics: readonly string[] = []
   let isClosed = false
 
   /** KafkaJS cannot abort a join, and logs a crash for an error. So a closed consumer gets no answer. */
@@ -179,6 +180,7 @@ function groupConsumer(
     },
     syncGroup(request) {
       generation = { memberId: request.memberId, generationId: request.generationId }
+      otherTopics = []
       hooks.beforeSync()
       return whileOpen(broker.syncGroup(request))
     },
@@ -198,6 +200,13 @@ function groupConsumer(
   consumer.on<{ error: unknown }>(consumer.events.CRASH, ({ payload }) =>
     hooks.failed(payload.error),
   )
+  // KafkaJS removes them from the assignment that it announces.
+  consumer.on<{ topicsNotSubscribed: string[] }>(
+    consumer.events.RECEIVED_UNSUBSCRIBED_TOPICS,
+    ({ payload }) => {
+      otherTopics = payload.topicsNotSubscribed
+    },
+  )
   consumer.on<Joined>(consumer.events.GROUP_JOIN, ({ payload }) => {
     // Each of its fetchers can start a join, and the last one counts.
     if (joins > 0 || generation === undefined) return
@@ -206,6 +215,8 @@ function groupConsumer(
       ...generation,
       partitions: payload.memberAssignment[topic] ?? [],
       partitionCount: payload.isLeader ? count : undefined,
+      leaderId: payload.leaderId,
+      otherTopics,
     })
   })
 
@@ -266,9 +277,9 @@ function coordinatorOn(cluster: Cluster, { groupId, topic }: GroupAddress): Coor
         topics: [{ topic, partitions }],
       })
     },
-    async subscriptions() {
+    async members() {
       const { groups } = await (await coordinator()).describeGroups({ groupIds: [groupId] })
-      return groups[0].members.map(({ memberMetadata }) => memberMetadata)
+      return groups[0].members
     },
     async leave(memberId) {
       await (await coordinator()).leaveGroup({ groupId, memberId })

@@ -9,6 +9,7 @@ import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
 import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
 import { answerWithinMs } from '../client.ts'
+import { leaderGone, misassigned } from './foreign-leader.ts'
 import {
   type Assignment,
   type ConsumerHooks,
@@ -40,6 +41,8 @@ interface Member {
   readonly sessionMs: number
   owned(): Ownership | undefined
   own(assignment: Assignment, sentMs: number, expired: () => void): void
+  /** The next join waits until the leader that made this assignment has gone. */
+  decline(assignment: Assignment): void
   release(): Promise<void>
   failed(error: unknown): void
   recovered(): void
@@ -96,6 +99,10 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
     },
     assigned(assignment) {
       if (signal.aborted) return
+      if (assignment.otherTopics.length > 0) {
+        member.decline(assignment)
+        return ending.abort(misassigned(plan.address, assignment))
+      }
       expectHeartbeat()
       member.recovered()
       member.own(assignment, syncMs, () => ending.abort(expelled()))
@@ -143,6 +150,7 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
   /** Also those of earlier generations whose work has not returned. */
   const unfinished = new Set<Ownership>()
   let owned: Ownership | undefined
+  let declined: Assignment | undefined
   let consumer: GroupConsumer | undefined
   let closed: Promise<void> = Promise.resolve()
   let failures = 0
@@ -163,6 +171,9 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
       void one.ended.then(() => unfinished.delete(one))
       one.renew(sentMs)
     },
+    decline(assignment) {
+      declined = assignment
+    },
     async release() {
       owned = undefined
       const why: Error = over.signal.reason ?? new ClosedError('the group is rebalancing')
@@ -175,8 +186,17 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
     },
   }
 
+  async function stayOut(assignment: Assignment): Promise<void> {
+    if (consumer !== undefined)
+      await untilAborted(coordinator.leave(assignment.memberId), over.signal)
+    consumer = undefined
+    await leaderGone(plan, assignment, over.signal)
+    declined = undefined
+  }
+
   /** Runs one consumer. @throws why it has ended. */
   async function consume(): Promise<never> {
+    if (declined !== undefined) await stayOut(declined)
     await untilAborted(starts.prepare(), over.signal)
     over.signal.throwIfAborted()
     const ending = new AbortController()

@@ -11,6 +11,7 @@ import type {
   ConsumerHooks,
   ConsumerSettings,
   CoordinatorClient,
+  DescribedMember,
   GroupAddress,
   GroupClient,
   GroupConsumer,
@@ -51,9 +52,7 @@ interface Library {
   readonly kGetApi?: symbol
   readonly describeGroupsV5: {
     readonly api: {
-      async(
-        ...fields: unknown[]
-      ): Promise<{ groups: [{ members: { memberMetadata: Uint8Array }[] }] }>
+      async(...fields: unknown[]): Promise<{ groups: [{ members: DescribedMember[] }] }>
     }
   }
 }
@@ -162,13 +161,16 @@ function groupConsumer(
   const { sessionMs, heartbeatMs } = settings
   let { memberId } = settings
   let running: Consumer | undefined
+  let leaderId = ''
   let isClosed = false
 
   const join: Interceptor = async (send) => {
     await hooks.beforeJoin()
     if (isClosed) throw new ClosedError('the consumer was closed')
     running?.clearMetadata() // the leader assigns the partitions that exist now
-    return send()
+    const answer = (await send()) as { leader: string }
+    leaderId = answer.leader
+    return answer
   }
   const sync: Interceptor = (send) => {
     hooks.beforeSync()
@@ -207,6 +209,10 @@ function groupConsumer(
         partitionCount: isLeader
           ? consumer.currentMetadata?.topics.get(topic)?.partitions.length
           : undefined,
+        leaderId,
+        otherTopics: assignments
+          .filter((one) => one.topic !== topic && one.partitions.length > 0)
+          .map((one) => one.topic),
       }),
     )
     await consumer.joinGroup({})
@@ -243,14 +249,14 @@ function coordinatorOn(
       }))
       await Object.assign(await ready, { memberId, generationId }).commit({ offsets })
     },
-    async subscriptions() {
+    async members() {
       const consumer = await ready
       const [connection] = (
         await consumer.connectToBrokers([await consumer.findGroupCoordinator()])
       ).values()
       if (connection === undefined) throw new Error('the coordinator is not among the brokers')
       const { groups } = await library.describeGroupsV5.api.async(connection, [groupId], false)
-      return groups[0].members.map(({ memberMetadata }) => memberMetadata)
+      return groups[0].members
     },
     leave: async (memberId) => Object.assign(await ready, { memberId }).leaveGroup(),
     close,

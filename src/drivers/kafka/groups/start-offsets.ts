@@ -22,6 +22,8 @@ export interface MemberPlan {
   readonly address: GroupAddress
   readonly log: string
   readonly group: string
+  /** The group may be that of another service. If it then has no offsets, its name or id is probably wrong. */
+  readonly expectsOffsets: boolean
   readonly join: JoinOptions
   readonly work: Parameters<LogStore['join']>[3]
 }
@@ -48,7 +50,7 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
    * that generation, so none skips what was appended after a member had joined.
    */
   let ends: GroupOffsets | undefined
-  let mayBeNew = begin === 'newest'
+  let mayBeNew = begin === 'newest' || plan.expectsOffsets
 
   async function boundsOf(numbers: readonly number[], side: 'first' | 'end') {
     const bounds = numbers.length === 0 ? [] : await broker.bounds(log, numbers)
@@ -67,13 +69,16 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
   return {
     async prepare() {
       declaredCount ||= (await store.declare(log, {})).partitions
-      if (mayBeNew) ends ??= await boundsOf(partitionNumbers(declaredCount), 'end')
+      if (mayBeNew && begin === 'newest')
+        ends ??= await boundsOf(partitionNumbers(declaredCount), 'end')
     },
     async find(partitions, commit) {
       const identity = await broker.identity(log)
       const claim = await handover.claim(partitions, identity)
       const committed = await coordinator.committed(
-        mayBeNew ? partitionNumbers(declaredCount) : partitions,
+        mayBeNew
+          ? [...new Set([...partitionNumbers(identity.partitions), ...partitions])]
+          : partitions,
       )
       const isNew = mayBeNew && committed.size === 0 && !claim.hasBegun
       const fresh = new Map(isNew ? ends : [])
@@ -86,6 +91,11 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
       )
       for (const [number, offset] of await beginnings(unknown)) fresh.set(number, offset)
       if (fresh.size > 0) await commit(fresh)
+      if (isNew && fresh.size > 0 && claim.offsets.size === 0 && plan.expectsOffsets) {
+        const start = begin instanceof Date ? begin.toISOString() : `the ${begin} message`
+        const fields = { group: `${log}.${group}`, ...address, start }
+        plan.context.observer.event('groupHasNoOffsets', fields)
+      }
       mayBeNew = false
       await claim.copied()
       if (claim.offsets.size > 0) {

@@ -124,6 +124,50 @@ engineSuiteWith(describe)('kafka', 'the group of another service', () => {
   )
 
   test.each(kafkaClients)(
+    '%s stays out while a leader in KafkaJS gives it partitions of another topic',
+    async (client) => {
+      const { topic, existing } = await legacyTopic()
+      const other = bench.unique()
+      await bench.createTopic(other)
+      const options = { groupId: topic, heartbeatInterval: 200, maxWaitTimeInMs: 100 }
+      const old = kafkaJsAt([bench.server.url]).consumer(options)
+      onTestFinished(() => old.disconnect())
+      const oldGot: number[] = []
+      await old.subscribe({ topics: [topic, other], fromBeginning: true })
+      await old.run({ eachMessage: async ({ message }) => void oldGot.push(Number(message.value)) })
+      await expect.poll(() => oldGot.length, patience).toBe(8)
+
+      const service = bench.service(client, topic, { existing })
+      const got = await consumed(service)
+      await expect.poll(() => service.events.join(), patience).toContain(`of "${other}"`)
+      await bench.producer.send({ topic, messages: messagesOf(numbers(8, 12)) })
+      await bench.producer.send({ topic: other, messages: messagesOf(numbers(12, 16)) })
+      await expect.poll(() => [...new Set(sorted(oldGot))], patience).toEqual(numbers(0, 16))
+      const stats = () => service.orders.group('billing').stats()
+      await expect.poll(stats, patience).toMatchObject({ waiting: 0, members: 1 })
+
+      await old.disconnect()
+      await bench.producer.send({ topic, messages: messagesOf(numbers(16, 20)) })
+      await expect.poll(() => sorted(got), patience).toEqual(numbers(16, 20))
+      expect(service.events).not.toContain('groupHasNoOffsets')
+    },
+  )
+
+  test.each([
+    ['a wrong id', (topic: string) => ({ billing: `${topic}-server` }), 1],
+    ['a wrong name', (topic: string) => ({ biling: topic }), 1],
+    ['no takeover', () => undefined, 0],
+  ])('a group without offsets is reported as needed, for %s', async (_, groupsOf, warnings) => {
+    const { topic } = await legacyTopic()
+    const groups = groupsOf(topic)
+    const existing = { [topic]: { topic, ...(groups && { groups }) } }
+    const service = bench.service('platformatic', topic, { existing })
+    const got = await consumed(service)
+    await expect.poll(() => got.length, patience).toBe(8)
+    expect(service.events.filter((one) => one === 'groupHasNoOffsets')).toHaveLength(warnings)
+  })
+
+  test.each(kafkaClients)(
     '%s warns and waits while a member offers no common assignor',
     async (client) => {
       const { topic, existing } = await legacyTopic()
