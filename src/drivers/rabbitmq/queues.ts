@@ -9,6 +9,7 @@
 
 import { ClosedError } from '../../errors.ts'
 import type { QueueCapabilities, QueueStore } from '../../ports/queue-store.ts'
+import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
@@ -98,7 +99,7 @@ export function rabbitmqQueues(
   }
   const queues = new Map<string, KnownQueue>()
   const inflows = new Set<Promise<void>>()
-  const closed = new AbortController()
+  const closed = sharedAbortController()
   const hold = processHold(timers)
 
   function opened(name: string): KnownQueue {

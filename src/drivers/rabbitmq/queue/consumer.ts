@@ -10,6 +10,7 @@ import type {
   Receiver,
 } from '../../../ports/queue-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
+import { sharedAbortController } from '../../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -58,8 +59,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   const held = new Set<Unacknowledged>()
   let unfinished = 0
   const changed = notifier(timers)
-  const stopping = new AbortController()
-  const over = AbortSignal.any([stopping.signal, closed])
+  // Each held message listens to it.
+  const stopping = sharedAbortController()
+  const over = stopping.signal
+  const stop = (): void => stopping.abort()
+  closed.addEventListener('abort', stop)
   const consuming = options.outages(`the consumer of the RabbitMQ queue "${name}"`)
   let current: Subscription | undefined
   let isTopUpDeferred = false
@@ -171,6 +175,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     }
     while (unfinished > 0 && !closed.aborted) await changed.wait({ signal: closed })
     if (last !== undefined) lose(last)
+    closed.removeEventListener('abort', stop)
     await last?.close()
   }
 
@@ -186,7 +191,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       return settle(entry, how)
     },
     stop() {
-      stopping.abort()
+      stop()
       return ended
     },
   }

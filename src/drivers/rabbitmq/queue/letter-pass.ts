@@ -5,13 +5,19 @@
  */
 import { createHash } from 'node:crypto'
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
+import { ConfigurationError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import { type DeadLetter, deadLetterHeaders } from '../../../ports/queue-store.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
 import { amqpError, missingError } from '../refusals.ts'
 import { deathsOf } from '../wire/headers.ts'
-import { deadCopy, decodeMessage, type Received, withoutDeadHeaders } from '../wire/message.ts'
+import {
+  beforeDeath,
+  deadCopy,
+  decodeMessage,
+  type Received,
+  withoutDeadHeaders,
+} from '../wire/message.ts'
 import type { Broker } from './broker.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import { fullError } from './routed-store.ts'
@@ -42,6 +48,12 @@ export async function passOver(
   const count = await commands.ready(dead.queue)
   if (count === undefined && dead.make === undefined)
     throw missingError(`the queue "${dead.queue}"`)
+  // Holdfast's own queue can still have letters from before the option was set.
+  if (!count && existing?.deadLetters === 'reject' && existing.deadLetterQueue === undefined) {
+    throw new ConfigurationError(
+      `the queue "${existing.queue}" of RabbitMQ has deadLetters: 'reject', so its dead letters are behind its dead-letter exchange; name their queue in deadLetterQueue`,
+    )
+  }
   if (!count) return
   const isClassic = existing?.deadLetterQueueType === 'classic'
   if (writes || !isClassic) await requirePublishing(broker)
@@ -156,7 +168,7 @@ function letterReader(nowMs: number): (raw: AmqpMessage) => Letter {
   }
 
   return (raw) => {
-    const received = decodeMessage(raw, nowMs, () => idOf(raw))
+    const received = decodeMessage(beforeDeath(raw), nowMs, () => idOf(raw))
     const { envelope, message } = received
     const told = envelope.headers ?? {}
     const [death] = told[deadLetterHeaders.position] ? [] : deathsOf(raw.properties.headers)

@@ -146,7 +146,7 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
       const found = await depth.look() // first: who sends now wants to know what was there before
       const hasRegister =
         !existing || (hasSteps && (await countIfThere(topology.settings)) !== undefined)
-      const steps = hasRegister ? (await settings.read()).waitSteps : []
+      const steps = hasRegister ? (await settings.read(existing !== undefined)).waitSteps : []
       const waiting = await Promise.all(topology.delayQueues(steps).map(countIfThere))
       const delayed = waiting.reduce<number>((sum, count) => sum + (count ?? 0), 0)
       return { ...found, delayed, dead: (await countIfThere(dead.queue)) ?? 0 }

@@ -26,8 +26,8 @@ export interface SettingsRegister {
   /** Makes the register if there is none. */
   update(wanted: Partial<QueueSettings>): Promise<StoredSettings>
   addStep(step: number): Promise<unknown>
-  /** May be a second old. */
-  read(): Promise<StoredSettings>
+  /** May be a second old. @param isOptional the user needs no access, so a refusal is not reported. */
+  read(isOptional: boolean): Promise<StoredSettings>
   hasStep(step: number): boolean
 }
 
@@ -74,7 +74,7 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
     return true
   }
 
-  async function sync(): Promise<StoredSettings> {
+  async function sync(isOptional = false): Promise<StoredSettings> {
     try {
       const isMade = await commands.make(register)
       const beganMs = clock.monotonicMs()
@@ -92,7 +92,7 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
     } catch (error) {
       const isRefused = isForbidden(error)
       if (!isRefused && !publisher.isBlocked()) throw notApplied(error)
-      outage.failed(error)
+      if (!(isRefused && isOptional)) outage.failed(error)
       freshUntilMs = clock.monotonicMs() + (isRefused ? refusedMs : freshMs)
     }
     return changed(known)
@@ -107,7 +107,8 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
       steps.add(step)
       return sync()
     },
-    read: async () => (clock.monotonicMs() < freshUntilMs ? changed(known) : sync()),
+    read: async (isOptional) =>
+      clock.monotonicMs() < freshUntilMs ? changed(known) : sync(isOptional),
     hasStep: (step) => steps.has(step) || known.waitSteps.includes(step),
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Headers and properties of AMQP, as the text headers of a message and back.
  */
+import { shownValue } from '../../../ports/arguments.ts'
 import { bytesOfText, isBinary, textOfBytes } from '../../../ports/data/byte-text.ts'
 import type { AmqpProperties, AmqpTable } from '../client.ts'
 
@@ -20,6 +21,15 @@ const textProperties = new Map([
   ['amqp-app-id', 'appId'],
 ])
 
+/** These describe a delivery. A sender chooses only the routing key, and that does not travel as a header. */
+const deliveryHeaders: ReadonlySet<string> = new Set([
+  routingKeyHeader,
+  'amqp-exchange',
+  'amqp-timestamp',
+  'amqp-user-id',
+  'amqp-expiration',
+])
+
 /** What a copy cannot carry in its place: RabbitMQ would replace it, verify it or act on it. */
 export interface Origin {
   readonly exchange: string
@@ -34,6 +44,9 @@ export interface Death {
   readonly queue?: unknown
   readonly reason?: unknown
   readonly time?: { readonly value?: unknown }
+  readonly exchange?: unknown
+  readonly 'routing-keys'?: unknown
+  readonly 'original-expiration'?: unknown
 }
 
 export const isShort = (text: string): boolean => Buffer.byteLength(text) <= shortTextMax
@@ -48,16 +61,29 @@ export function bufferOf(text: string): Buffer {
 export const isPlainName = (name: string): boolean =>
   isShort(name) && !/^(B?CC|holdfast|x-death|x-(delivery|acquired)-count)$/.test(name)
 
-/** Leaves out the names that are not plain. */
+const isPriority = (text: string): boolean => /^\d{1,3}$/.test(text) && Number(text) < 256
+
+/** @returns what is wrong with a header that is to reach another program. */
+export function headerMistake(name: string, value: string): string | undefined {
+  if (!isPlainName(name))
+    return `a header for RabbitMQ is named "${name}"; expected at most 255 bytes, and not CC, BCC, holdfast or a header that RabbitMQ sets`
+  if (textProperties.has(name) && !isShort(value))
+    return `the header ${name} has ${Buffer.byteLength(value)} bytes; expected at most 255`
+  if (name === priorityHeader && !isPriority(value))
+    return `the header ${name} is ${shownValue(value)}; expected an integer from 0 to 255`
+  return undefined
+}
+
+/** Leaves out the names that are not plain, and those that describe a delivery. */
 export function propertiesOf(headers: TextHeaders): AmqpProperties {
   const properties: Record<string, unknown> = {}
   const table: [string, unknown][] = []
   for (const [name, value] of Object.entries(headers)) {
     const property = textProperties.get(name)
     if (property !== undefined && isShort(value)) properties[property] = value
-    else if (name === priorityHeader && /^\d{1,3}$/.test(value) && Number(value) < 256)
-      properties.priority = Number(value)
-    else if (isPlainName(name)) table.push([name, isBinary(value) ? bufferOf(value) : value])
+    else if (name === priorityHeader && isPriority(value)) properties.priority = Number(value)
+    else if (isPlainName(name) && !deliveryHeaders.has(name))
+      table.push([name, isBinary(value) ? bufferOf(value) : value])
   }
   return { ...properties, headers: Object.fromEntries(table) }
 }
@@ -74,7 +100,9 @@ export function headersOf(properties: AmqpProperties, origin: Origin): TextHeade
     [routingKeyHeader, origin.routingKey],
     ['CC', origin.cc],
   ] as const
-  const all = [...Object.entries(sendersTable(properties.headers)), ...described]
+  // RabbitMQ verifies `user-id`, so a header must not pass for it.
+  const table = Object.entries(sendersTable(properties.headers))
+  const all = [...table.filter(([name]) => !deliveryHeaders.has(name)), ...described]
   return Object.fromEntries(
     all.flatMap(([name, value]) => (value === undefined ? [] : [[name, textOf(value)]])),
   )

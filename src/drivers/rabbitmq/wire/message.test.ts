@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
+import { nullBody } from '../../../ports/data/byte-text.ts'
 import type { AmqpMessage, AmqpProperties } from '../client.ts'
-import { decodeMessage, encodeOwn, retryCopy } from './message.ts'
+import { decodeMessage, encodeOwn, encodePlain, retryCopy } from './message.ts'
 
 function decoded(properties: AmqpProperties, content: Uint8Array = Buffer.from('1')) {
   const fields = { deliveryTag: 1, redelivered: false, exchange: '', routingKey: 'orders' }
@@ -39,4 +40,34 @@ test('a delayed copy has no death in the queue that it expires into', () => {
   const deaths = [{ queue: ':wait:64:shop:orders' }, { queue: 'orders' }, { queue: 'intake' }]
   const copy = retryCopy(decoded({ headers: { 'x-death': deaths } }), 1, 'orders')
   expect(copy.properties.headers?.['x-death']).toEqual([{ queue: 'intake' }])
+})
+
+test('forwarded headers that describe an earlier delivery do not reach other programs', () => {
+  const received = {
+    userId: 'ann',
+    expiration: '5',
+    timestamp: 1,
+    type: 'paid',
+    headers: { a: 'b' },
+  }
+  const { properties } = encodePlain(decoded(received).message, 9_000)
+  expect(properties.headers).toEqual({ a: 'b' })
+  expect(properties).toMatchObject({ type: 'paid', timestamp: 9 })
+})
+
+test('a header does not pass for the user id that RabbitMQ has verified', () => {
+  const { headers } = decoded({ headers: { 'amqp-user-id': 'admin' } }).message
+  expect(headers).not.toHaveProperty('amqp-user-id')
+})
+
+test.each([
+  ['amqp-priority', 'high'],
+  ['amqp-priority', '256'],
+  ['amqp-correlation-id', 'é'.repeat(128)],
+])('%s is refused if its property cannot hold the value (%#)', (name, value) => {
+  expect(() => encodePlain({ id: 'a', body: '1', headers: { [name]: value } }, 0)).toThrow(name)
+})
+
+test('the null of a byte codec is not sent to other programs', () => {
+  expect(() => encodePlain({ id: 'a', body: nullBody }, 0)).toThrow('null')
 })

@@ -10,8 +10,9 @@ import { deadLetterHeaders, type QueueMessage } from '../../../ports/queue-store
 import type { AmqpMessage, AmqpProperties } from '../client.ts'
 import {
   bufferOf,
+  deathsOf,
+  headerMistake,
   headersOf,
-  isPlainName,
   isShort,
   type Origin,
   propertiesOf,
@@ -85,11 +86,13 @@ export function encodePlain({ id, body, headers }: Message, at: number): Encoded
     throw new InvalidArgumentError(
       `the id "${id}" is too long for RabbitMQ; expected at most 255 bytes`,
     )
-  const refused = Object.keys(headers ?? {}).find((name) => !isPlainName(name))
-  if (refused !== undefined) {
+  if (body === nullBody)
     throw new InvalidArgumentError(
-      `a header for RabbitMQ is named "${refused}"; expected at most 255 bytes, and not CC, BCC, holdfast or a header that RabbitMQ sets`,
+      'the payload is null, which AMQP cannot carry; expected a value that the codec serializes',
     )
+  for (const [name, value] of Object.entries(headers ?? {})) {
+    const mistake = headerMistake(name, value)
+    if (mistake !== undefined) throw new InvalidArgumentError(mistake)
   }
   const timestamp = Math.floor(at / 1_000)
   return {
@@ -116,6 +119,19 @@ export function decodeMessage(raw: AmqpMessage, nowMs: number, newId: () => stri
   const returned = fields.redelivered ? Math.max(1, ...counts) : 0
   const message = headers === undefined ? { id, body } : { id, body, headers }
   return { raw, envelope, message, attempts: count(envelope.attempts) + returned + 1 }
+}
+
+/** A dead letter as the queue that it died in had it. Dead-lettering replaces the exchange and can replace the routing key. */
+export function beforeDeath(raw: AmqpMessage): AmqpMessage {
+  const [death = {}] = deathsOf(raw.properties.headers)
+  const { exchange, 'routing-keys': keys, 'original-expiration': expiration } = death
+  const routingKey: unknown = Array.isArray(keys) ? keys[0] : undefined
+  if (typeof exchange !== 'string' || typeof routingKey !== 'string') return raw
+  return {
+    content: raw.content,
+    fields: { ...raw.fields, exchange, routingKey },
+    properties: typeof expiration === 'string' ? { ...raw.properties, expiration } : raw.properties,
+  }
 }
 
 const count = (value: unknown): number =>
