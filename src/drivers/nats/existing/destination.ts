@@ -3,8 +3,14 @@
  * Sending needs no permission but that for the subject.
  */
 import type { ConsumerConfig, ConsumerInfo, PubAck, StreamInfo } from '@nats-io/jetstream'
-import { ConfigurationError, InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
+import {
+  ConfigurationError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
+import { nullBody } from '../../../ports/data/byte-text.ts'
 import type { LogEntry } from '../../../ports/log-store.ts'
 import { escapedName } from '../../shared/names.ts'
 import { type Durable, ensureDurable, findDurable } from '../durables.ts'
@@ -19,7 +25,7 @@ export interface Destination {
   readonly stream: Stream
   /** @throws {ConfigurationError} the stream is missing, or does not have the subject. */
   info(): Promise<StreamInfo>
-  /** @throws {InvalidArgumentError} the message has no subject, or a header that cannot be sent. */
+  /** @throws {InvalidArgumentError} the message has no body or no subject, or a header that cannot be sent. */
   check(message: LogEntry): void
   /** For a message that has passed `check`. */
   send(message: LogEntry): Promise<PubAck>
@@ -57,15 +63,44 @@ export function destination(
   const groups = new Map(Object.entries(given.groups ?? {}))
   const isWildcard = hasWildcard(subject)
   const label = `stream ${stream.name} of NATS, which the option existing names for "${name}",`
+  /** As of the last `info`. */
+  let isUnconfirmed = false
 
   async function info(): Promise<StreamInfo> {
     const found = await streams.find(stream)
     if (found === undefined) throw new ConfigurationError(`${label} does not exist`)
     const { subjects = [], sources, mirror, subject_transform } = found.config
+    isUnconfirmed = found.config.no_ack === true
     const hasOthers = Boolean(sources?.length || mirror || subject_transform)
     if (hasOthers || subjects.some((one) => overlaps(one, subject))) return found
     throw new ConfigurationError(
       `${label} has the subjects ${subjects.join(', ')}; expected ${subject}`,
+    )
+  }
+
+  /** The stream would store each message, and each send would time out. */
+  async function requireConfirms(): Promise<void> {
+    await info()
+    if (isUnconfirmed)
+      throw new ConfigurationError(
+        `${label} has no_ack, so it confirms no message; expected a stream without it`,
+      )
+  }
+
+  /** Not checked before a send, because the server can map a subject to another. */
+  async function unansweredError(to: string, cause: unknown): Promise<unknown> {
+    const found = await ifPermitted(info())
+    if (found === undefined) {
+      return new UnavailableError(
+        `nothing in NATS answers on ${to}; check that stream ${stream.name} exists, has this subject and has a leader`,
+        { cause },
+      )
+    }
+    const { subjects = [] } = found.config
+    if (subjects.some((one) => covers(one, to))) return cause
+    return new ConfigurationError(
+      `${label} has the subjects ${subjects.join(', ') || '(none)'}; expected ${to}`,
+      { cause },
     )
   }
 
@@ -95,7 +130,11 @@ export function destination(
     stream,
     info,
     durable,
-    check({ headers = {} }) {
+    check({ body, headers = {} }) {
+      if (body === nullBody)
+        throw new InvalidArgumentError(
+          'the payload is null, which NATS cannot carry; expected a value that the codec serializes',
+        )
       for (const [header, value] of Object.entries(headers)) {
         if (header === subjectHeader || (fitsHeader(header, value) && !isServerHeader(header)))
           continue
@@ -110,12 +149,12 @@ export function destination(
       )
     },
     async send(entry) {
+      if (isUnconfirmed) await requireConfirms()
       const { [subjectHeader]: named = subject, ...headers } = entry.headers ?? {}
       const to = isWildcard ? named : subject
       const wire = encodePlain({ message: { ...entry, headers }, publishedAtMs: 0, attempts: 0 })
       const ack = await streams.publish({ ...stream, subject: to }, wire).catch(async (error) => {
-        if (isNoResponders(error)) await ifPermitted(info())
-        throw error
+        throw isNoResponders(error) ? await unansweredError(to, error) : error
       })
       if (ack.stream === stream.name) return ack
       throw new OutcomeUnknownError(

@@ -70,6 +70,30 @@ engineSuiteWith(describe, { controlled: true })('nats', 'queues on existing stre
     },
   )
 
+  test('a send that the stream cannot take or confirm is refused with the cause', async () => {
+    const { url } = await startedNats()
+    const other = await otherProgram(url)
+    await other.api.streams.add({ name: 'ORDERS', subjects: ['orders.eu'] })
+    await other.api.streams.add({ name: 'TAPS', subjects: ['taps'], no_ack: true })
+    const existing = { orders: 'ORDERS', taps: { stream: 'TAPS', subject: 'taps' } }
+    const { node } = shopNodes()(nats(url, { existing }))
+    const orders = queue<Uint8Array | null>(node, 'orders', { codec: rawBytes })
+    const taps = queue(node, 'taps')
+    const to = (subject: string) => ({ headers: { 'nats-subject': subject } })
+    const invalid = (text: string) => ({
+      outcome: 'invalid',
+      message: expect.stringContaining(text),
+    })
+
+    await expect(orders.send(bytes, to('orders.us'))).rejects.toMatchObject(invalid('orders.eu'))
+    await expect(orders.send(null, to('orders.eu'))).rejects.toMatchObject(invalid('null'))
+    await expect(taps.send(1)).rejects.toMatchObject(invalid('no_ack'))
+    expect([await other.count('ORDERS'), await other.count('TAPS')]).toEqual([0, 0])
+    await other.api.streams.update('TAPS', { no_ack: false })
+    await taps.send(1)
+    expect(await other.count('TAPS')).toBe(1)
+  })
+
   test('another program reads the id, headers and bytes that we send', async () => {
     const { url } = await startedNats()
     const other = await otherProgram(url)
