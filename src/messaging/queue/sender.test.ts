@@ -152,6 +152,7 @@ describe('sending again', () => {
       await expect(orders.sendAll(batch(1, 1))).rejects.toHaveProperty('code', 'unavailable')
       await expect(orders.sendAll(batch(0, 1, 0, 1))).rejects.toMatchObject({
         code: 'outcome-unknown',
+        message: expect.stringContaining('were not stored, and the others were'),
         details: { indexes: [1, 3] },
       })
       expect(await orders.stats()).toMatchObject({ waiting: 2 })

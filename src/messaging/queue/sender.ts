@@ -213,16 +213,20 @@ function ofAll(queue: string, ids: readonly string[], failed: readonly Failed[])
   const isSure = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
   if (isSure && failed.length === ids.length) return failed[0]?.error
   const which = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-  return perhapsSent(queue, which, failed[0]?.error)
+  return perhapsSent(queue, which, failed[0]?.error, isSure)
 }
 
 function perhapsSent(
   queue: string,
   which: readonly (readonly [index: number, id: string])[],
   cause: unknown,
+  isSure = false,
 ): HoldfastError {
+  const fate = isSure
+    ? 'were not stored, and the others were; details.indexes lists them'
+    : 'may not have been stored; send again with the same id'
   return new OutcomeUnknownError(
-    `${which.length} of the messages for queue "${queue}" may not have been stored; send again with the same id: ${errorMessage(cause)}`,
+    `${which.length} of the messages for queue "${queue}" ${fate}: ${errorMessage(cause)}`,
     {
       cause,
       details: { queue, ids: which.map(([, id]) => id), indexes: which.map(([index]) => index) },

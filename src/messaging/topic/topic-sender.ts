@@ -156,7 +156,7 @@ export function topicSender<Payload>(
         const isSure = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
         if (isSure && failed.length === ids.length) throw first.error
         const which = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-        throw perhapsSent(name, which, first.error)
+        throw perhapsSent(name, which, first.error, isSure)
       })
       observer.count('topicSent', labels, ids.length)
     },
@@ -167,14 +167,18 @@ function perhapsSent(
   topic: string,
   which: readonly (readonly [index: number, id: string])[],
   cause: unknown,
+  isSure = false,
 ): HoldfastError {
+  const fate = isSure
+    ? 'were not stored, and the others were; details.indexes lists them'
+    : 'may not have been stored; send again with the same id'
   const details = {
     topic,
     ids: which.map(([, id]) => id),
     indexes: which.map(([index]) => index),
   }
   return new OutcomeUnknownError(
-    `${which.length} of the messages for topic "${topic}" may not have been stored; send again with the same id: ${errorMessage(cause)}`,
+    `${which.length} of the messages for topic "${topic}" ${fate}: ${errorMessage(cause)}`,
     { cause, details },
   )
 }

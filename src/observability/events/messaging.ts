@@ -12,7 +12,7 @@ export const messages: Section = {
   },
   deliveryLost: warn('{queue}: the lease on message {id} was lost[: {error}]; it is redelivered'),
   settlementLost: warn(
-    '{queue}: message {id} was handled after its lease was lost; it is redelivered',
+    '{queue}: message {id} was handled, but its lease was lost or its retry or dead letter was not stored; it is redelivered',
   ),
   settlementFailed: error('{queue}: the result of message {id} could not be stored[: {error}]'),
   messageVersionUnknown: info(
