@@ -4,8 +4,10 @@
 import process from 'node:process'
 import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/contract.ts'
 import { type StoredWork, storedWork } from '../../console/work/stored-work.ts'
+import { storeOf } from '../../console/work/stores.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { instantOf } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { openNode } from '../store/open-node.ts'
@@ -23,9 +25,12 @@ interface NameRequest
   readonly name: string
 }
 
-async function withWork(request: Request, run: (work: StoredWork) => Promise<number>) {
+async function withWork(
+  request: Request,
+  run: (work: StoredWork, node: HoldfastNode) => Promise<number>,
+) {
   const node = await openNode(request)
-  return run(storedWork(node)).finally(() => node.stop())
+  return run(storedWork(node), node).finally(() => node.stop())
 }
 
 function print({ json }: Request, value: object, text: string): void {
@@ -55,12 +60,18 @@ function filterOf({ since, until, text }: NameRequest, status: string): WorkFilt
 
 const elsewhere = 'for work on another engine, add --queues, --jobs or --database'
 
-/** A misspelt name must not look like an empty one. */
-async function known(work: StoredWork, { kind, name }: NameRequest) {
+/** A misspelt name must not look like an empty one. A broker cannot tell, and lists only dead letters. */
+async function known(work: StoredWork, node: HoldfastNode, { kind, name }: NameRequest) {
   requireOneOf('KIND', kind as WorkKind, work.kinds)
   const found = await work.names(kind as WorkKind)
   const all = found.names.map((one) => one.name)
-  if (all.includes(name)) return found
+  if (all.includes(name)) return { ...found, none: 'there is none' }
+  const queues = kind === 'message' ? await storeOf(node, 'queues') : undefined
+  if (queues !== undefined && queues.admin === undefined) {
+    const statuses = found.statuses.filter(({ status }) => status === 'dead')
+    const none = `there is no dead letter, or no queue named ${shownValue(name)}; a queue in the option existing needs --engine`
+    return { ...found, statuses, none }
+  }
   const others =
     all.length === 0
       ? `it has none; ${elsewhere}`
@@ -84,8 +95,8 @@ export function names(request: Request): Promise<number> {
 }
 
 export function list(request: NameRequest & { readonly limit: number }): Promise<number> {
-  return withWork(request, async (work) => {
-    const { kind, statuses } = await known(work, request)
+  return withWork(request, async (work, node) => {
+    const { kind, statuses, none } = await known(work, node, request)
     let left = request.limit
     for (const status of request.status ? [request.status] : statuses.map((one) => one.status)) {
       const filter = filterOf(request, status)
@@ -100,7 +111,7 @@ export function list(request: NameRequest & { readonly limit: number }): Promise
         after = page.next
       } while (after !== undefined)
     }
-    return left === request.limit ? remark('there is none', 0) : 0
+    return left === request.limit ? remark(none, 0) : 0
   })
 }
 
@@ -128,8 +139,8 @@ export function act(
   }
   const target = ids?.length ? { ids } : status ? { filter: filterOf(request, status) } : {}
   const user = `${process.env.USER ?? process.env.USERNAME ?? 'unknown'} (command line)`
-  return withWork(request, async (work) => {
-    const { kind } = await known(work, request)
+  return withWork(request, async (work, node) => {
+    const { kind } = await known(work, node, request)
     const total = { applied: 0, skipped: 0 }
     for (let after: string | undefined; ; ) {
       const acted = await work

@@ -1,9 +1,16 @@
 /**
  * An existing quorum queue whose dead letters are handled by an operator's policy, and users with few permissions.
  */
-import { expect, onTestFinished, test } from 'vitest'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { act, list } from '../../../src/cli/work/work.ts'
+import { rabbitmq } from '../../../src/drivers/rabbitmq/index.ts'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { refuse } from '../../../src/errors.ts'
 import { type Delivery, queue } from '../../../src/messaging/index.ts'
+import { holdfast } from '../../../src/node/index.ts'
 import { json, lettersOf, onBothVersions, patience, quorum, untilDead } from './fixture.ts'
 
 const setUp = {
@@ -63,6 +70,33 @@ onBothVersions('a queue with a dead-letter policy', setUp, ({ plain, open, take,
     const { node, failures } = open({ existing }, urlOf('reader'))
     expect(await queue(node, 'uk').stats()).toMatchObject({ waiting: 0, dead: 0 })
     expect(failures).toEqual([])
+  })
+
+  test('the command line lists and retries the dead letters of a broker', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-work-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const store = join(folder, 'shop.db')
+    const queues = urlOf('guest')
+    const node = holdfast({
+      namespace: 'shop',
+      queues: rabbitmq(queues),
+      otherwise: sqlite(store),
+      observe: [],
+    })
+    onTestFinished(() => node.stop())
+    const mails = queue(node, 'mails')
+    let calls = 0
+    mails.consume(() => (++calls === 1 ? refuse('no address') : 0), { concurrency: 1 })
+    await node.start()
+    await mails.send('hello', { id: 'mail-1' })
+    await untilDead(mails, 1)
+    const printed = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+    onTestFinished(() => printed.mockRestore())
+    const request = { namespace: 'shop', store, queues, json: true, kind: 'message', name: 'mails' }
+    expect(await list({ ...request, limit: 10 })).toBe(0)
+    expect(printed.mock.calls.join()).toContain('"id":"mail-1"')
+    expect(await act({ ...request, action: 'retry', ids: ['mail-1'] })).toBe(0)
+    await expect.poll(() => calls, patience).toBe(2)
   })
 
   test('many held retries cause no warning of a listener leak', async () => {
