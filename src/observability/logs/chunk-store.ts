@@ -2,6 +2,7 @@
  * The chunk store: writes, lists and expires the chunks of one name in the search port.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SearchConditions, SearchShard } from '../../ports/search/search-store.ts'
@@ -54,11 +55,15 @@ export function inTime<Answer>(
   name: string,
   { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
   work: Promise<Answer>,
+  lastFailure?: () => unknown,
 ): Promise<Answer> {
   const over = new AbortController()
   const either = signal ? AbortSignal.any([signal, over.signal]) : over.signal
   const late = sleep(timers, timeoutMs, { signal: either }).then(() => {
-    throw new UnavailableError(`the store of the logs "${name}" needs more than ${timeoutMs} ms`)
+    const message = `the store of the logs "${name}" needs more than ${timeoutMs} ms`
+    const cause = lastFailure?.()
+    if (cause === undefined) throw new UnavailableError(message)
+    throw new UnavailableError(`${message}; last failure: ${errorMessage(cause)}`, { cause })
   })
   return Promise.race([late, work]).finally(() => over.abort())
 }

@@ -22,6 +22,8 @@ export interface CollectorOptions {
   readonly signal: AbortSignal
   /** Must bear repeating. */
   send(batch: Batch): Promise<void>
+  /** For how long `send` is certain to fail. */
+  readonly pauseMs?: (() => number) | undefined
 }
 
 export interface LogStats {
@@ -41,6 +43,8 @@ export interface Collector {
   /** Resolves when the complete lines that the files have now are stored, or `run` has ended. */
   flush(isFinal?: boolean): Promise<void>
   stats(): LogStats
+  /** The last error since the collector reached the end of all files. */
+  failure(): unknown
 }
 
 /** What a collector knows from loading the checkpoints until it meets a conflict. */
@@ -50,7 +54,7 @@ interface Session extends CollectorOptions {
   readonly tracker: FileTracker
   readonly checkpoints: FileCheckpoints
   /** Repeats the work until it succeeds. */
-  retried<Result>(work: () => Promise<Result>): Promise<Result>
+  retried<Result>(work: () => Promise<Result>, pauseMinMs?: () => number): Promise<Result>
   /** Scans while it waits. */
   scanning(work: Promise<unknown>): Promise<void>
   lost(bytes: number): void
@@ -74,7 +78,7 @@ async function save(session: Session, tail: Tail, next: FileCheckpoint): Promise
 
 async function deliver(session: Session, tail: Tail, batch: Batch): Promise<void> {
   await save(session, tail, batch.before)
-  await session.retried(() => session.send(batch))
+  await session.retried(() => session.send(batch), session.pauseMs)
   await save(session, tail, batch.after)
   session.node.observer.count('logLinesCollected', { name: session.name }, batch.lines.length)
 }
@@ -168,6 +172,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
   let scanAtMs = 0
   let behindSinceMs: number | undefined
   let lostBytes = 0
+  let lastError: unknown
   let wake = (): void => {}
   signal.addEventListener('abort', () => wake())
 
@@ -194,11 +199,16 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
     scanAtMs = clock.monotonicMs() + everyMs
   }
 
-  function retried<Result>(work: () => Promise<Result>): Promise<Result> {
-    return retryUntilDone(
-      runtime,
-      { outage: sending, signal, backoff, stream: 'log-collector' },
-      work,
+  function retried<Result>(
+    work: () => Promise<Result>,
+    pauseMinMs?: () => number,
+  ): Promise<Result> {
+    const retry = { outage: sending, signal, backoff, pauseMinMs, stream: 'log-collector' }
+    return retryUntilDone(runtime, retry, () =>
+      work().catch((error: unknown) => {
+        lastError = error
+        throw error
+      }),
     )
   }
 
@@ -237,6 +247,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
       await scan()
       while (await round(session, flushing > 0 ? kind : 'none'));
       behindSinceMs = undefined
+      lastError = undefined
       for (const { resolve } of flushes.splice(0, flushing)) resolve()
       if (flushes.length === 0) await pause(everyMs)
     }
@@ -259,6 +270,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
         flushes.push({ isFinal, resolve })
         wake()
       }),
+    failure: () => lastError,
     stats() {
       const held = [...(tracker?.tails ?? [])].filter(isHeld)
       const lagBytes = held.reduce((sum, tail) => sum + lagOf(tail), 0)

@@ -213,7 +213,8 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const { name, files, retainMs, machine, otlp } = definition
   const { clock, timers, tasks } = node.runtime
   const life = lifecycle(`the logs "${name}"`, {
-    drain: (drainMs): Promise<unknown> => settledWithin(timers, drainMs, flushed()),
+    drain: (drainMs): unknown =>
+      (exporter?.pauseMs() ?? 0) <= drainMs && settledWithin(timers, drainMs, flushed()),
     async close() {
       for (const withdraw of withdrawals) withdraw()
       await running
@@ -223,7 +224,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const store = chunkStore(node, name, machine)
   const exporter = otlp && otlpExporter(node, { ...otlp, name, machine }, signal)
   const send = exporter?.send ?? store.write
-  const collecting = collector(node, { ...definition, signal, send })
+  const collecting = collector(node, { ...definition, signal, send, pauseMs: exporter?.pauseMs })
   const { stats } = collecting
   let running: Promise<void> | undefined
 
@@ -271,7 +272,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       const { timeoutMs = minuteMs } = options
       requireInteger('timeoutMs', timeoutMs, 1, dayMs)
       const stored = start().then(() => flushed(options.final === true))
-      await inTime(timers, name, { ...options, timeoutMs }, stored)
+      await inTime(timers, name, { ...options, timeoutMs }, stored, collecting.failure)
       signal.throwIfAborted()
     },
     stats,

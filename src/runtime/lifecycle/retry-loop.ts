@@ -18,6 +18,8 @@ export interface RetryOptions {
   readonly stream: string
   /** Errors that another attempt cannot fix: the loop throws them. Default: none. */
   isFinal?(error: unknown): boolean
+  /** The least pause before the next attempt, such as a server's `Retry-After`. Default: none. */
+  readonly pauseMinMs?: (() => number) | undefined
   /** The pauses alone do not keep the process alive. Default `false`. */
   readonly background?: boolean
   /** An attempt may take any time, as one that runs the user's code does: watch its calls to the engine yourself. */
@@ -53,7 +55,10 @@ export async function retryUntilDone<Result>(
       cause = error
       if (signal.aborted) break
       failures += 1
-      const retryMs = backoffMs(backoff, random, stream, failures)
+      const retryMs = Math.max(
+        backoffMs(backoff, random, stream, failures),
+        options.pauseMinMs?.() ?? 0,
+      )
       outage.failed(error, { retryMs: Math.round(retryMs) })
       await sleep(timers, retryMs, { signal, background }).catch(aborted)
     }

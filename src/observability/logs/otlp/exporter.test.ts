@@ -107,3 +107,65 @@ it.each([
 ])('LG-6: %j asks to wait %i ms', (given, delayMs) => {
   expect(retryAfterMs({ status: 503, headers: given }, 10_000)).toBe(delayMs)
 })
+
+function receiving({ node, world }: NodeFixture, reply: (body: string) => HttpReply) {
+  const received: string[] = []
+  world.receives('10.0.0.9:4318', ({ body = '' }) => {
+    const answer = reply(body)
+    if (answer.status === 200) received.push(...(body.match(/line-\d+/g) ?? []))
+    return answer
+  })
+  const otlp = { url: 'http://10.0.0.9:4318/v1/logs' }
+  return { received, app: logs(node, 'app', { files: ['/*.log'], retainMs: 60_000, otlp }) }
+}
+
+it.each([429, 413])(
+  'LG-6: each line reaches a rate-limited receiver once, if it answers %i to a large request',
+  (status) =>
+    observed(async (fixture) => {
+      const { clock, disk } = fixture.node.runtime
+      let freeAtMs = 0
+      const { app, received } = receiving(fixture, (body) => {
+        if (body.length > 20_000) return { status }
+        if (clock.monotonicMs() < freeAtMs) return { status: 429 }
+        freeAtMs = clock.monotonicMs() + 1_000
+        return { status: 200 }
+      })
+      const lines = Array.from({ length: 200 }, (_, index) => `line-${index}`)
+      await append(disk, '/a.log', `${lines.join('\n')}\n`)
+      await app.flush({ timeoutMs: 300_000 })
+      expect(received).toEqual(lines)
+    })(),
+)
+
+it(
+  'LG-6: without Retry-After, the batches of all files share one backoff',
+  observed(async (fixture) => {
+    const { clock, disk } = fixture.node.runtime
+    const untilMs = clock.monotonicMs() + 10_000
+    let refused = 0
+    const { app, received } = receiving(fixture, () => {
+      if (clock.monotonicMs() > untilMs) return { status: 200 }
+      refused += 1
+      return { status: 429 }
+    })
+    for (let file = 0; file < 10; file++) await append(disk, `/${file}.log`, `line-${file}\n`)
+    await app.flush()
+    expect(received).toHaveLength(10)
+    expect(refused).toBeLessThan(20)
+  }),
+)
+
+it(
+  'LG-7: a long Retry-After is in the warning and in the error of flush, and does not delay a stop',
+  observed(async (fixture) => {
+    const { clock, disk } = fixture.node.runtime
+    const { app } = receiving(fixture, () => ({ status: 429, headers: { 'retry-after': '600' } }))
+    await append(disk, '/a.log', 'line-1\n')
+    await expect(app.flush({ timeoutMs: 3_000 })).rejects.toThrow(/3000 ms.*answered 429/)
+    expect(eventsOf('logCollectionPaused')).toMatchObject([{ retryMs: 600_000 }])
+    const startMs = clock.monotonicMs()
+    await app.stop({ drainMs: 10_000 })
+    expect(clock.monotonicMs() - startMs).toBeLessThan(1_000)
+  }),
+)
