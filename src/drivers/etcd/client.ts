@@ -3,6 +3,7 @@
  * to another server when one does not answer, and logs in again when its token is too old.
  */
 
+import { unescape as decoded } from 'node:querystring'
 import { type HoldfastError, InvalidArgumentError } from '../../errors.ts'
 import { requireRuntime } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -56,7 +57,7 @@ export interface EtcdClient {
 
 /**
  * Creates a low-level etcd client with transactions, leases and watches. It fails over between the servers.
- * @param servers URLs such as `http://127.0.0.1:2379`; `https:` uses TLS.
+ * @param servers URLs such as `http://127.0.0.1:2379`; `https:` uses TLS. A login is in `credentials` or in a URL.
  */
 export function etcdClient(
   runtime: Runtime,
@@ -79,8 +80,9 @@ export function reportingClient(
   const { timers, random } = runtime
   const first = Math.floor(random.fraction('etcd-server') * servers.length)
   const http = gateway(timers, credentials)
-  const asking = failover(timers, first, http, requireUrls(servers, credentials), {
-    ...credentials,
+  const urls = requireUrls(servers, credentials)
+  const asking = failover(timers, first, http, urls, {
+    ...(credentials.user === undefined ? loginIn(urls) : credentials),
     outage: outages('the connection to etcd'),
   })
   const { ask, close } = asking
@@ -147,6 +149,12 @@ export function requireUrls(servers: readonly string[], { tls }: Credentials = {
       `a server of etcd() is ${shownServer(server)}; expected ${expected}`,
     )
   })
+}
+
+/** The URLs keep their login, which a proxy with basic authentication may need. */
+function loginIn(urls: readonly URL[]): Credentials {
+  const url = urls.find(({ username }) => username !== '')
+  return url ? { user: decoded(url.username), password: decoded(url.password) } : {}
 }
 
 const grantOf = ({ ID, TTL }: { readonly ID: string; readonly TTL: string }) => ({

@@ -101,6 +101,16 @@ for (const engine of ['etcd', 'etcd3.6'] as const) {
       )
     })
 
+    it('logs in with the user of a URL in a list', async () => {
+      await using server = await etcdServer({ engine, settings: {} })
+      await enableAuth(server.url)
+      await asRoot(server.url, 'auth/user/changepw', { name: 'app', password: 'a/b@c' })
+      const url = server.url.replace('//', '//app:a%2Fb%40c@')
+      await useEveryPort(await open(url))
+      const write = { compare: [], success: [{ put: 'holdfast/4:shop:x', value: '1' }] }
+      expect(await clientOf(url).transact(write)).toMatchObject({ succeeded: true })
+    })
+
     it('LE-5: calls, renewals and watches log in again after a change of users', async () => {
       await using server = await etcdServer({ engine, settings: jwt() })
       await enableAuth(server.url)
@@ -250,6 +260,15 @@ describe('an address that is not etcd', () => {
     const client = clientOf(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
     const written = client.transact({ compare: [], success: [{ put: 'a', value: '' }] })
     await expect(written).rejects.toMatchObject(expected)
+  })
+
+  it('a write is not applied if its login gets no answer, and the error suggests TLS', async () => {
+    const server = createServer((_, response) => response.destroy())
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    onTestFinished(() => void server.close())
+    const client = clientOf(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, app)
+    const written = client.transact({ compare: [], success: [{ put: 'a', value: '' }] })
+    await expect(written).rejects.toMatchObject(failure('unavailable', /log in.*use https:/))
   })
 
   it('a tls function that never returns does not outlast the deadline', async () => {

@@ -3,13 +3,18 @@
  * not answer. A server that hangs keeps its streams open, so while there are any it is asked whether it lives.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { ClosedError, ConfigurationError } from '../../../errors.ts'
+import {
+  ClosedError,
+  ConfigurationError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors.ts'
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { Gateway } from './gateway.ts'
 import type { Refusal } from './refusals.ts'
-import type { Question } from './transport.ts'
+import type { Question, Reply } from './transport.ts'
 
 export interface Call extends Pick<Question, 'method' | 'body'> {
   readonly timeoutMs?: number
@@ -55,6 +60,8 @@ export function failover(
   let login: Promise<string | undefined> | undefined
   let issued: string | undefined
   let isLoggedIn = false
+  /** The method of a call that lacked a right or a login. Calls that need neither go on working, and are no recovery. */
+  let denied: Call['method'] | undefined
   let probe: Timer | undefined
   const streams = new Set<() => void>()
   const serverAt = (move: number): URL => servers[move % servers.length] as URL
@@ -83,7 +90,9 @@ export function failover(
       (error: unknown) => {
         login = undefined
         if (/is not enabled/.test(errorMessage(error))) return undefined // then nobody asks who we are
-        throw error
+        if (!(error instanceof OutcomeUnknownError)) throw error
+        // The request that needs the token has not been sent.
+        throw new UnavailableError(`cannot log in: ${error.message}`, { cause: error })
       },
     )
     return login
@@ -100,10 +109,11 @@ export function failover(
       const from = moves
       const known = withToken ? await token() : undefined
       const question = { server: serverAt(from), method, body, token: known, timeoutMs }
-      const answer = await gateway.ask(question)
+      const answer = await (withToken ? gateway.ask(question) : askForToken(gateway, question))
       if ('json' in answer) {
         answers += 1
-        outage.recovered()
+        if (method === denied || method.startsWith('kv/')) denied = undefined
+        if (denied === undefined) outage.recovered()
         return answer.json
       }
       if (answer.elsewhere) moveFrom(from)
@@ -113,8 +123,9 @@ export function failover(
       } else if (tries < servers.length && mayRepeat(answer, repeatable)) {
         tries += 1
       } else {
-        if (answer.elsewhere || answer.error instanceof ConfigurationError)
-          outage.failed(answer.error)
+        const isDenied = answer.error instanceof ConfigurationError
+        if (isDenied) denied = method
+        if (answer.elsewhere || isDenied) outage.failed(answer.error)
         throw answer.error
       }
     }
@@ -132,7 +143,7 @@ export function failover(
         if ('error' in answer && answer.elsewhere) {
           outage.failed(answer.error)
           moveFrom(from)
-        } else outage.recovered()
+        } else if (denied === undefined) outage.recovered()
       }
       probe = undefined
       probeLater()
@@ -161,6 +172,14 @@ export function failover(
       gateway.close()
     },
   }
+}
+
+/** etcd 3.4 takes the basic authentication of a URL for an invalid token, even in a login. */
+async function askForToken(gateway: Gateway, question: Question): Promise<Reply> {
+  const answer = await gateway.ask(question)
+  if ('json' in answer || !answer.login || question.server.username === '') return answer
+  const server = Object.assign(new URL(question.server), { username: '', password: '' })
+  return gateway.ask({ ...question, server })
 }
 
 const mayRepeat = ({ error, elsewhere }: Refusal, repeatable: boolean): boolean =>

@@ -127,7 +127,9 @@ function lostOf({ server }: Question, attempt: Attempt, thrown: unknown): Refusa
   if (isHttp2Only(cause)) {
     return { error: new ConfigurationError(`${words} does not accept HTTP/1.1`), needsGrpc: true }
   }
-  const why = problem?.() ?? errorMessage(cause)
+  const mayWantTls = server.protocol === 'http:' && Object(cause).code === 'ECONNRESET'
+  const advice = mayWantTls ? '; if that port has TLS, use https://' : ''
+  const why = `${problem?.() ?? errorMessage(cause)}${advice}`
   const error =
     hasLeft && !isCertificateAlert(cause)
       ? new OutcomeUnknownError(`${words} did not answer: ${why}`, { cause })

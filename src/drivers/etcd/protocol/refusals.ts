@@ -45,7 +45,7 @@ export function refusalOf(code: number | undefined, message: string): Refusal {
   }
   if (code === 7 || /permission denied/.test(reason)) {
     const advice =
-      'the user needs readwrite on these keys; those of Holdfast start with "holdfast/"'
+      'the user needs readwrite on these keys; those of Holdfast start with "holdfast/LENGTH:NAMESPACE:", such as "holdfast/4:shop:"'
     return { error: new ConfigurationError(`${words}; ${advice}`) }
   }
   if (/not enabled|authentication failed/.test(reason)) {

@@ -1,0 +1,36 @@
+import { expect, it } from 'vitest'
+import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { withNode } from '../../../testing/with-node.ts'
+import { failover } from './failover.ts'
+import type { Gateway } from './gateway.ts'
+import { refusalOf } from './refusals.ts'
+
+it.each([
+  ['auth/authenticate', refusalOf(3, 'authentication failed, invalid user ID or password')],
+  ['kv/range', refusalOf(7, 'permission denied')],
+])('a live server that refuses %s has not recovered', (refused, refusal) =>
+  withNode(async ({ node: { runtime } }) => {
+    const events: string[] = []
+    const observer = { event: (name: string) => void events.push(name) }
+    let isRefusing = true
+    const gateway: Gateway = {
+      ask: async ({ method }) => (isRefusing && method === refused ? refusal : { json: {} }),
+      async *stream() {},
+      close() {},
+    }
+    const asking = failover(runtime.timers, 0, gateway, [new URL('http://etcd')], {
+      ...{ user: 'app', password: 'secret' },
+      outage: outage({ runtime, observer }, { task: 'etcd' }),
+    })
+    const read = () => asking.ask({ method: 'kv/range', body: {} })
+    asking.streaming(() => {})
+    await expect(read()).rejects.toBe(refusal.error)
+    await sleep(runtime.timers, 10_000)
+    expect(events).toEqual(['backgroundFailed'])
+    isRefusing = false
+    await read()
+    expect(events).toEqual(['backgroundFailed', 'backgroundRecovered'])
+    asking.close()
+  })(),
+)
