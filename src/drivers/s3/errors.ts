@@ -29,6 +29,13 @@ export const isAbsent = (error: unknown): boolean =>
   Object(error).name === 'NoSuchKey' ||
   (statusOf(error) === 404 && Object(error).name !== 'NoSuchBucket')
 
+/** The SDK takes the store's time from such an answer, but does not always repeat the request. */
+export const isClockSkew = (error: unknown): boolean =>
+  Object(error).name === 'RequestTimeTooSkewed'
+
+/** The answer to the TLS handshake was plain text. */
+const notTls = /^write EPROTO.*(wrong version number|packet length too long)/
+
 const notSent =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|^connect E|CERT|UNABLE_TO_VERIFY|did not establish a connection|^CredentialsProviderError|^Region is missing/
 
@@ -38,7 +45,7 @@ export function isRefusal(error: unknown): boolean {
   if (status > 0) return (status >= 300 && status < 500) || [501, 503, 507].includes(status)
   const { code, name } = Object(error)
   return [code, name, errorMessage(error)].some(
-    (text) => typeof text === 'string' && notSent.test(text),
+    (text) => typeof text === 'string' && (notSent.test(text) || notTls.test(text)),
   )
 }
 
@@ -46,7 +53,7 @@ export function describeFailure({ action, bucket, key }: S3Request, cause: unkno
   const status = statusOf(cause)
   const { name, code } = Object(cause)
   const answer = status >= 300 ? `${status} ${name}: ` : ''
-  return `S3, bucket "${bucket}": ${action} "${key}" failed: ${answer}${errorMessage(cause) || code}`
+  return `S3, bucket "${bucket}": ${action} "${key}" failed: ${answer}${errorMessage(cause).trim() || code}`
 }
 
 /** The error for a request that has changed nothing. */
@@ -62,6 +69,9 @@ export function refusal(request: S3Request, cause: unknown): HoldfastError {
   if (status === 429 || /SlowDown|Throttl/.test(name))
     return new UnavailableError(`${message}; the store is throttling requests`, options)
   if (status === 409) return new StoreBusyError(message, options)
+  if (notTls.test(errorMessage(cause)))
+    return new UnavailableError(`${message}; if the store has no TLS, use http://`, options)
+  if (isClockSkew(cause)) return configuration('synchronize the clock of this machine')
   if (isAccessDenied(cause)) return configuration(`expected the permission s3:${request.action}`)
   if (
     status === 301 ||

@@ -122,6 +122,30 @@ it('G-8: a write that never connected was not applied, although the client retri
   )
 })
 
+it('a request is signed again after the store has refused its time', async () => {
+  const { faults, store } = await bucket()
+  const skewed = error(403, 'RequestTimeTooSkewed')
+  faults.PUT.push(skewed)
+  expect(await store.create('a', byte)).toBe(true)
+  faults.GET.push(skewed)
+  expect(await store.get('a')).toHaveLength(1)
+  faults.PUT.push(...times(20, skewed))
+  await expect(store.create('b', byte)).rejects.toMatchObject(
+    failure('configuration', 'invalid', 'synchronize the clock'),
+  )
+})
+
+it('G-8: a write over TLS to a port without TLS was not applied', async () => {
+  const server = createServer()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const { port } = server.address() as AddressInfo
+  const store = await s3(`https://key:secret@127.0.0.1:${port}/shop`).objectStore()
+  await expect(store.create('a', byte)).rejects.toMatchObject(
+    failure('unavailable', 'not-applied', 'use http://'),
+  )
+})
+
 it('an error does not show the session token that S3 quotes', async () => {
   const { faults, store } = await bucket()
   faults.GET.push(error(400, 'ExpiredToken', '<Token-0>only-for-this-test</Token-0>'))

@@ -8,6 +8,7 @@ import type { Timer, Timers } from '../../runtime/clock.ts'
 import {
   describeFailure,
   isAbsent,
+  isClockSkew,
   isRefusal,
   refusal,
   removeSecrets,
@@ -76,7 +77,10 @@ export function read<Answer>(
 ): Promise<Answer | undefined> {
   return within(request, timing, 'not-applied', async (options) => {
     try {
-      return await call(options)
+      return await call(options).catch((cause: unknown) => {
+        if (!isClockSkew(cause)) throw cause
+        return call(options)
+      })
     } catch (cause) {
       if (request.action === 'GetObject' && (isAbsent(cause) || statusOf(cause) === 412))
         return undefined
@@ -94,6 +98,7 @@ export function write<Name extends 'putObject' | 'deleteObject', Answer>(
 ): Promise<Written<Answer>> {
   return within(request, timing, 'unknown', async (options) => {
     let isInDoubt = false
+    let skews = 0
     for (let conflicts = 0; ; conflicts++) {
       const failures: unknown[] = []
       try {
@@ -110,6 +115,7 @@ export function write<Name extends 'putObject' | 'deleteObject', Answer>(
         isInDoubt ||= isUnseen || ![cause, ...failures].every(isRefusal)
         const isGone = isAbsent(cause) && ('IfMatch' in input || method === 'deleteObject')
         if (status === 412 || isGone) return { exists: !isGone, isInDoubt }
+        if (isClockSkew(cause) && skews++ === 0) continue
         if (status === 409 && conflicts < conflictsMax) {
           const { timers = realTimers } = timing
           await new Promise<void>((resolve) => timers.schedule(25 * 2 ** conflicts, resolve))
