@@ -99,7 +99,7 @@ async function exported({ name, options, scaling, podSecurity, runAsUser }): Pro
     const bounds = { copiesMin: 0, copiesMax: 1_000, stabilizationMs }
     autoscaler(node, name, { workload: defined, target, ...bounds })
   }
-  return defined.toKubernetes({ podSecurity, runAsUser })
+  return defined.toKubernetes({ podSecurity, runAsUser, envSecret: name })
 }
 
 const suite = engineSuiteWith(describe)

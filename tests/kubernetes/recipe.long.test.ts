@@ -200,11 +200,10 @@ suite(['kubernetes', 'postgres', 'prometheus'], 'the recipe for Kubernetes', () 
   test('on SIGTERM the running handlers finish, and no new one starts', async () => {
     for (const { child } of running) child.kill('SIGTERM')
     for (const pod of running) {
-      await until(() =>
-        expect(pod.probe('readinessProbe')).rejects.toMatchObject({
-          cause: { code: 'ECONNREFUSED' },
-        }),
-      )
+      await until(async () => expect(await pod.probe('readinessProbe')).toBe(503))
+      await until(async () => expect(await pod.probe('livenessProbe')).toBe(200))
+      const metrics = await fetch(`http://${pod.address}/metrics`)
+      expect(await metrics.text()).toMatch(/^holdfast_queue_messages\{.*in_flight.* 20$/m)
       expect(pod.printed('sent')).toEqual([])
     }
     writeFileSync(join(folder, 'release'), '')

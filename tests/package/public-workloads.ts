@@ -33,6 +33,7 @@ export function ofWorkloads(started: HoldfastNode): Pick<Made, 'calls' | 'object
         image: optional(text('shop:1')),
         podSecurity: optional(only('restricted')),
         runAsUser: optional(only(1_000)),
+        envSecret: optional(only('shop')),
       }),
     ]),
     agent: row(compute.agent, () => [

@@ -89,3 +89,17 @@ it('refuses an image and a path with which no pod would become ready', () => {
   const { web } = defined({ health: { path: '//health', everyMs: 1_000 } })
   expect(() => web.toKubernetes()).toThrow('health.path')
 })
+
+it('envSecret gives the container the keys of a Secret as variables', () => {
+  const { web } = defined()
+  const containerOf = (yaml: string) => objectsOf(yaml)[0].spec.template.spec.containers[0]
+  expect(containerOf(web.toKubernetes()).envFrom).toBeUndefined()
+  expect(containerOf(web.toKubernetes({ envSecret: 'shop.env' })).envFrom).toEqual([
+    { secretRef: { name: 'shop.env' } },
+  ])
+  for (const envSecret of ['Shop', 'a..b', 'a-', 'postgres://app:hidden@db']) {
+    expect(() => web.toKubernetes({ envSecret })).toThrow(
+      /^envSecret(?!.*hidden).*name of a Secret/,
+    )
+  }
+})

@@ -105,7 +105,7 @@ function podOf(exported: Exported, labelSelector: object): object {
   }
 }
 
-function containerOf({ name, image, isRestricted, specification }: Exported): object {
+function containerOf({ name, image, isRestricted, envSecret, specification }: Exported): object {
   const { command, needs, health } = specification
   return {
     name,
@@ -117,6 +117,7 @@ function containerOf({ name, image, isRestricted, specification }: Exported): ob
       { name: 'HOLDFAST_INSTANCE', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } },
       ...(health ? [{ name: 'PORT', value: String(port) }] : []),
     ],
+    ...(envSecret && { envFrom: [{ secretRef: { name: envSecret } }] }),
     resources: {
       requests: {
         cpu: needs.cpu > 0 ? quantity(needs.cpu) : undefined,
