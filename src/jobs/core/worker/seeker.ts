@@ -5,6 +5,7 @@
 import type { Exchange, Exchanged, Surveyed } from '../../../ports/jobs/job-exchange.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { CoreOptions } from '../core-contract.ts'
+import { hintBackoff } from './hint-backoff.ts'
 import { admit, isLimited, rateLifeMs } from './limits.ts'
 
 export type Search = Omit<Exchange, 'writes'>
@@ -12,6 +13,8 @@ export type Search = Omit<Exchange, 'writes'>
 export interface Seeker {
   /** Jobs may have become available. */
   stir(): void
+  /** The same, by a hint of the store, which the other workers get too. */
+  hinted(): void
   /** Monotonic: when the store should be asked even if there is nothing to write. */
   dueAtMs(slots: number): number
   /** @param frees the exchange ends leases, which may admit other jobs. */
@@ -38,17 +41,24 @@ export function seeker(options: CoreOptions, ttlMs: number, pollMs: () => number
   let tendedAtMs = Number.NEGATIVE_INFINITY
   /** Whether there was a hint since the last question. */
   let isStirred = false
+  const hints = hintBackoff(runtime)
+
+  function stir(): void {
+    isStirred = true
+    takeAtMs = 0
+    tendAtMs = Math.min(tendAtMs, tendedAtMs + tendEveryMs)
+  }
 
   return {
-    stir() {
-      isStirred = true
-      takeAtMs = 0
-      tendAtMs = Math.min(tendAtMs, tendedAtMs + tendEveryMs)
+    stir,
+    hinted: hints.heard,
+    dueAtMs(slots) {
+      const atMs = Math.min(tendAtMs, hints.dueAtMs())
+      return slots > 0 ? Math.min(takeAtMs, atMs) : Math.max(atMs, tendedAtMs + blockedPollMs)
     },
-    dueAtMs: (slots) =>
-      slots > 0 ? Math.min(takeAtMs, tendAtMs) : Math.max(tendAtMs, tendedAtMs + blockedPollMs),
     ask(slots, frees) {
       const nowMs = clock.monotonicMs()
+      if (hints.follow(nowMs)) stir()
       const tends = nowMs >= tendAtMs
       if (tends) {
         tendedAtMs = nowMs
@@ -70,6 +80,7 @@ export function seeker(options: CoreOptions, ttlMs: number, pollMs: () => number
         tendAtMs = Math.min(tendAtMs, Math.max(nowMs + nextInMs, tendedAtMs + tendEveryMs))
       }
       if (take === undefined && survey === undefined) return
+      hints.searched(taken.length > 0 || Boolean(answer.surveyed?.groups.length))
       after = taken.at(-1)?.group ?? after
       let pauseMs = Number.POSITIVE_INFINITY
       if (survey !== undefined)

@@ -38,9 +38,9 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part {
   /** A take whose answer was lost. */
   let unanswered: { readonly lease: string; readonly sentAtMs: number } | undefined
 
-  function heard(hint: 'ready' | 'interrupted'): void {
+  function heard(hint: 'ready' | 'interrupted', stir = search.stir): void {
     if (hint === 'interrupted') checkAtMs = Math.min(checkAtMs, checkedAtMs + checkEveryMs)
-    else search.stir()
+    else stir()
     wake.notify()
   }
 
@@ -76,7 +76,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part {
     const retry = { outage: failures, signal, backoff, stream: 'job-worker' }
     const store = await core.open()
     for (const hint of ['ready', 'interrupted'] as const)
-      cleanups.push(store.watch(name, hint, () => heard(hint)))
+      cleanups.push(store.watch(name, hint, () => heard(hint, search.hinted)))
     while (!signal.aborted && !(stopping.aborted && held.isIdle)) {
       wake.clear()
       const nowMs = clock.monotonicMs()

@@ -1,0 +1,60 @@
+import { expect, it } from 'vitest'
+import { withWorkflows } from '../../../testing/scenarios/workflow/fixture.sim.ts'
+import { job } from '../../job/job.ts'
+
+/** Idle workers in processes of their own. The answers to all but the first are slower. */
+async function workers({ deploy, pass }, count, handler) {
+  const seen = { exchanges: 0 }
+  for (let number = 0; number < count; number++) {
+    const { node } = await deploy((own) =>
+      job(own, 'mail').consume((input) => handler(input, number)),
+    )
+    const store = await node.port('jobs')
+    const { exchange } = store
+    store.exchange = async (...values) => {
+      seen.exchanges += 1
+      if (number > 0) await pass(2)
+      return exchange(...values)
+    }
+  }
+  return seen
+}
+
+it(
+  'does not ask the store once for each idle worker and job, and delays no job while the fastest is free',
+  withWorkflows(async (fixture) => {
+    const { node, pass } = fixture
+    const handled = []
+    const seen = await workers(fixture, 6, (input) => void handled.push(input))
+    const mail = job(node, 'mail')
+    for (let number = 0; number < 100; number++) {
+      if (number === 70) seen.exchanges = 0
+      await mail.begin(number)
+      await pass(30)
+      expect(handled).toHaveLength(number + 1)
+    }
+    // Two of the worker that runs it, and one of each other without the backoff.
+    expect(seen.exchanges / 30).toBeLessThan(4)
+  }),
+)
+
+it(
+  'lets a waiting worker take over within 250 ms when the fastest is busy, and at once from then on',
+  withWorkflows(async (fixture) => {
+    const { node, pass } = fixture
+    const handled = []
+    await workers(fixture, 2, (input, number) =>
+      input === 'long' ? pass(2_000) : void handled.push(number),
+    )
+    const mail = job(node, 'mail')
+    for (let number = 0; number < 80; number++) await mail.begin(number).then(() => pass(30))
+    expect(handled.splice(0)).toEqual(Array(80).fill(0))
+    await mail.begin('long')
+    await mail.begin('next')
+    await pass(270)
+    expect(handled).toEqual([1])
+    await mail.begin('another')
+    await pass(20)
+    expect(handled).toEqual([1, 1])
+  }),
+)
