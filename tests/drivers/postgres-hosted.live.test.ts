@@ -256,7 +256,10 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
     expect((await examined(postgres(url))).migrations.severity).toBe('error')
     await ask(`${postgresStoreSchema.baseline.postgres.join(';')};
       grant select, insert, update, delete on all tables in schema public to app`)
-    expect(await warningsOf({})).toEqual(['the migration stores/topic-positions'])
+    expect(await warningsOf({})).toEqual([
+      'the migration stores/topic-positions',
+      'the migration stores/queue-vacuum',
+    ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))
     expect(await migrate(postgres(ownerUrl, { schema: 'jobs' }))).toEqual([])

@@ -51,14 +51,22 @@ const listSql = ({ isNewestFirst }: JobPage): string => `
   where scope = $1::text and status = $2::text and ($3::text is null or grp = $3::text) and ${live}
     and (changed, id) ${isNewestFirst ? '<' : '>'} ($4::bigint, $5::text) and changed ${isNewestFirst ? '>=' : '<='} $6::bigint
   order by ${isNewestFirst ? 'changed desc, id desc' : 'changed, id'} limit $7::int`
-const STATUSES =
-  'select status, count(*) as count from holdfast_job where scope = $1::text group by status'
-const LOAD = `
-  select count(*) as ready, ${now} - min(due) as oldest,
-    (select count(*) from holdfast_job where scope || state = $1::text || 'running' and due > ${now}) as leased,
-    (select paused::int from holdfast_job_name where scope = $1::text) as paused
-  from holdfast_job
-  where scope || state in ($1::text || 'delayed', $1::text || 'waiting', $1::text || 'running') and due <= ${now}`
+const dueIn = (state: string): string =>
+  `holdfast_job where scope || state = $1::text || '${state}' and due <= ${now}`
+/**
+ * A row for each status, or one without, each with the totals. Waiting jobs are counted by their status, which reads only an
+ * index; a count by state would read every row. Pinned ones have another status.
+ */
+const COUNTS = `
+  with statuses as (select status, count(*) as count from holdfast_job where scope = $1::text group by status),
+  load as materialized (
+    select count(*) + coalesce((select count from statuses where status = 'waiting'), 0)
+        + (select count(*) from holdfast_job where scope || '' = $1::text and state = 'waiting' and status <> 'waiting') as ready,
+      ${now} - least(min(due), (select due from ${dueIn('waiting')} order by due limit 1)) as oldest,
+      (select count(*) from holdfast_job where scope || state = $1::text || 'running' and due > ${now}) as leased,
+      (select paused::int from holdfast_job_name where scope = $1::text) as paused
+    from (select due from ${dueIn('delayed')} union all select due from ${dueIn('running')}) overdue)
+  select * from load left join statuses on true`
 
 /** A table or a function is missing. */
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
@@ -156,11 +164,11 @@ export function postgresJobs(
       )
     },
     async counts(name) {
-      const [statuses, [load]] = await Promise.all([
-        ask(STATUSES, [scope(name)]),
-        ask(LOAD, [scope(name)]),
-      ])
-      return countsOf(statuses, load)
+      const rows = await ask(COUNTS, [scope(name)])
+      return countsOf(
+        rows.filter(({ status }) => status !== null),
+        rows[0],
+      )
     },
     watch: (name, hint, wake) => hints.watch(scope(name), hint, wake),
     close: hints.close,

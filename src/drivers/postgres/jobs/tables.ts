@@ -4,12 +4,11 @@
  * A plan that was made while the table was empty is kept when it is full. So each way of finding jobs has an index on an
  * expression of its own, and no query can use a wrong one. `scope` is the prefix of no other scope.
  */
+import { vacuumed } from '../queue/tables.ts'
 
 export const planned =
   'set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off'
 export const nowMs = 'floor(extract(epoch from clock_timestamp()) * 1000)::bigint'
-
-const vacuumed = 'autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0'
 
 export const jobTables: string = `
 create sequence if not exists holdfast_job_seq;
@@ -26,6 +25,7 @@ create table if not exists holdfast_job (
   lease text, receipt text, meta text not null, progress text, result text, input text not null
 ) with (fillfactor = 80, ${vacuumed});
 create index if not exists holdfast_job_ready on holdfast_job ((scope || grp), priority desc, seq) where state = 'waiting';
+create index if not exists holdfast_job_resumable on holdfast_job ((scope || '')) where state = 'waiting' and status <> 'waiting';
 create index if not exists holdfast_job_due on holdfast_job ((scope || state), due);
 create index if not exists holdfast_job_listed on holdfast_job (scope, status, changed, id);
 create unique index if not exists holdfast_job_debounce on holdfast_job ((scope || debounce)) where debounce is not null;

@@ -15,10 +15,27 @@ made as (
   returning q.id, q.length_max, q.retain_ms)
 select * from known union all select * from made`
 
-export const isFullStatement = `
-select exists (select from holdfast_queue_message m where m.queue = q.id and m.state = 'r'
-  union all select from holdfast_queue_message m where m.queue = q.id and m.state = 'b'
-  offset q.length_max - 1 limit 1) as is_full from holdfast_queue q where q.id = $1::int`
+/**
+ * The ready messages of one class. Only their own index gives this order; with `urgent = false`, the primary key would too,
+ * and a plan could walk through all other queues.
+ */
+const ready = (queue: string, isUrgent: boolean, order = 'm.urgent desc, m.row_id'): string =>
+  `holdfast_queue_message m where m.queue = ${queue} and m.state = 'r'
+    and m.urgent ${isUrgent ? '> false' : '< true'} order by ${order}`
+
+/** There are no more ordinary ready messages than row ids from the first to the last, so they are counted only if those could fill the queue. */
+export const isFullStatement: string = `
+select case when room <= 0 then true
+  when (select m.row_id from ${ready('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
+      - (select m.row_id from ${ready('q.id', false)} limit 1) + 1 >= room
+    then exists (select from ${ready('q.id', false)} offset room - 1 limit 1)
+  else false end as is_full
+from holdfast_queue q, lateral (
+  select q.length_max - count(*) as room from (
+    (select from ${ready('q.id', true)} limit q.length_max)
+    union all select from holdfast_queue_message m where m.queue = q.id and m.state = 'b'
+    limit q.length_max) others) counted
+where q.id = $1::int`
 
 /** After the commit of what it announces: an idle consumer that lies down now looks once more. */
 export const wakeStatement = `
@@ -34,8 +51,8 @@ const countOf = (state: string): string =>
   `(select count(*)::int from holdfast_queue_message m where m.queue = $1::int and m.state = '${state}')`
 
 /** What came back stands in front, so the oldest need not be the first. */
-const frontOf = (urgent: boolean): string => `(select m.since from holdfast_queue_message m
-  where m.queue = $1::int and m.state = 'r' and m.urgent = ${urgent} order by m.row_id limit 100)`
+const frontOf = (urgent: boolean): string =>
+  `(select m.since from ${ready('$1::int', urgent)} limit 100)`
 
 const delayedRows = `holdfast_queue_message m where m.queue = $1::int and m.state = 'l'`
 const heldRows = `holdfast_queue_consumer c join holdfast_queue_message m on m.consumer = c.id and m.state = 'f'

@@ -6,12 +6,30 @@
  * it is parked; whoever publishes or settles a message of the key locks this row first, so that the next
  * one is never forgotten.
  */
+import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 
 /**
  * A plan made while a queue is empty would read the whole table, and go on when it is full. What has no
  * index then looks so dear that Postgres compiles it first, for 100 ms a statement.
  */
 export const planned = 'set enable_seqscan = off set jit = off'
+
+/**
+ * Every take passes the index entries of what was taken since the last vacuum. By default, autovacuum waits until a fifth
+ * of the table is dead, and skips the indexes if the dead rows lie on few pages, as those at the front of a queue do.
+ */
+export const vacuumed =
+  'autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = true'
+
+/** Settings that an operator has given the table stay. Its lock blocks neither reads nor writes. */
+export const vacuumMigration: SqlMigration = {
+  name: 'queue-vacuum',
+  postgres: [
+    `if (select reloptions from pg_class where oid = 'holdfast_queue_message'::regclass) is null then
+  alter table holdfast_queue_message set (${vacuumed});
+end if`,
+  ],
+}
 
 const tables = `
 create table if not exists holdfast_queue (

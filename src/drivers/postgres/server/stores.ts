@@ -26,6 +26,7 @@ import { postgresJobs } from '../jobs/jobs.ts'
 import { postgresLeases } from '../leases.ts'
 import { postgresLogs } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
+import { vacuumMigration } from '../queue/tables.ts'
 import { postgresQueues } from '../queues.ts'
 import { postgresRates } from '../rates/rates.ts'
 import { postgresRecords } from '../records.ts'
@@ -152,6 +153,15 @@ async function requireSameDatabase(connection: PostgresConnection): Promise<void
   )
 }
 
+/** What a node risks while one of these migrations is pending. */
+const risksWithout = new Map([
+  [
+    positionMigration.name,
+    'consumer groups of topics can skip messages after a failover or a restore',
+  ],
+  [vacuumMigration.name, 'long queues are vacuumed late, and their consumers slow down'],
+])
+
 /**
  * A role without DDL rights can run on the tables of release 0.2 until their owner migrates.
  * @returns whether topics have their position offsets.
@@ -166,15 +176,18 @@ async function ensureStoreTables(
   } catch (error) {
     if (!isHoldfastError(error) || !['configuration', 'busy'].includes(error.code)) throw error
     const pending = await sqlTarget(context, database, postgresStoreSchema).pending()
-    if (pending.join() !== positionMigration.name) throw error
-    reportFindings(context.observer, 'postgres', [
-      finding(`the migration stores/${positionMigration.name}`, 'pending', [
+    const findings = pending.map((name) => {
+      const risk = risksWithout.get(name)
+      if (risk === undefined) throw error
+      return finding(`the migration stores/${name}`, 'pending', [
         'warning',
-        'consumer groups of topics can skip messages after a failover or a restore',
+        risk,
         errorMessage(error),
-      ]),
-    ])
-    return false
+      ])
+    })
+    if (findings.length === 0) throw error
+    reportFindings(context.observer, 'postgres', findings)
+    return !pending.includes(positionMigration.name)
   }
 }
 

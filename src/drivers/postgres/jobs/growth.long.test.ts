@@ -1,0 +1,66 @@
+/** Flat cost of jobs in Postgres: the server counts the rows that a call fetches from the table while many jobs wait. */
+import { Client, Pool } from 'pg'
+import { describe, expect, it } from 'vitest'
+import { holdfast } from '../../../index.ts'
+import { engineSuiteWith, postgresServer } from '../../../testing/engines/index.ts'
+import { postgres } from '../index.ts'
+
+engineSuiteWith(describe, { controlled: true })('postgres', 'many jobs in Postgres', () => {
+  it('counts 20,000 waiting jobs from an index, and pinned and due ones with them', async () => {
+    await using server = await postgresServer({ settings: { autovacuum: 'off' } })
+    const client = new Client(server.url)
+    await client.connect()
+    /** A session reports its counters at the latest when it ends. */
+    async function rowsFetchedAfter(use) {
+      const pool = new Pool({ connectionString: server.url })
+      const node = holdfast({ namespace: 'shop', otherwise: postgres(pool), observe: [] })
+      const store = await node.port('jobs')
+      await store.declare('mail', 'workflow')
+      await use(store)
+      await node.stop()
+      await pool.end()
+      const sessions = "select from pg_stat_activity where backend_type = 'client backend'"
+      await expect
+        .poll(async () => (await client.query(sessions)).rowCount, { timeout: 20_000 })
+        .toBe(1)
+      const fetched = `select (seq_tup_read + idx_tup_fetch)::int as count from pg_stat_user_tables
+        where relname = 'holdfast_job'`
+      return (await client.query(fetched)).rows[0].count
+    }
+    const made = (id, delayMs = 0) => {
+      return {
+        id,
+        input: 'x'.repeat(200),
+        meta: '',
+        group: '',
+        priority: 0,
+        delayMs,
+        hasParent: false,
+      }
+    }
+
+    await rowsFetchedAfter(async (store) => {
+      for (let batch = 0; batch < 20; batch++)
+        await store.add(
+          'mail',
+          Array.from({ length: 1_000 }, (_, n) => made(`${batch}-${n}`)),
+        )
+      await store.add('mail', [made('due', 1), made('later', 3_600_000)])
+      const take = { lease: 'l', ttlMs: 3_600_000, pins: true, limit: 3, after: '' }
+      const { taken } = await store.exchange('mail', { writes: [], take })
+      const move = { to: 'release', inMs: 0 }
+      await store.exchange('mail', { writes: [{ id: taken[0].id, lease: 'l', move }] })
+    })
+    await client.query('vacuum analyze holdfast_job')
+    const before = await rowsFetchedAfter(() => {})
+    const after = await rowsFetchedAfter(async (store) => {
+      expect(await store.counts('mail')).toMatchObject({
+        statuses: { waiting: 19_997, running: 3, delayed: 2 },
+        ready: 19_999,
+        leased: 2,
+      })
+    })
+    await client.end()
+    expect(after - before).toBeLessThan(100)
+  }, 120_000)
+})
