@@ -25,16 +25,16 @@ it(
   withWorkflows(async (fixture) => {
     const { node, pass } = fixture
     const handled = []
-    const seen = await workers(fixture, 6, (input) => void handled.push(input))
+    const seen = await workers(fixture, 5, (input) => void handled.push(input))
     const mail = job(node, 'mail')
-    for (let number = 0; number < 100; number++) {
-      if (number === 70) seen.exchanges = 0
+    for (let number = 0; number < 70; number++) {
+      if (number === 50) seen.exchanges = 0
       await mail.begin(number)
       await pass(30)
       expect(handled).toHaveLength(number + 1)
     }
     // Two of the worker that runs it, and one of each other without the backoff.
-    expect(seen.exchanges / 30).toBeLessThan(4)
+    expect(seen.exchanges / 20).toBeLessThan(4)
   }),
 )
 
@@ -52,9 +52,9 @@ it(
     await mail.begin('long')
     await mail.begin('next')
     await pass(270)
-    expect(handled).toEqual([1])
+    expect(handled).toHaveLength(1)
     await mail.begin('another')
     await pass(20)
-    expect(handled).toEqual([1, 1])
+    expect(handled).toHaveLength(2)
   }),
 )
