@@ -63,8 +63,6 @@ import { ofTopics } from './public-topics.ts'
 import { ofWindows } from './public-windows.ts'
 import { ofWorkloads } from './public-workloads.ts'
 
-export * from './places.ts'
-
 export interface Call {
   readonly call: (...values: never[]) => unknown
   readonly places: () => readonly Place[]

@@ -3,7 +3,8 @@
  */
 import { job, schedules, workflow } from '../../src/jobs/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { any, type Made, name, only, optional, options, row, text, work } from './public-api.ts'
+import { any, only, optional, options, text } from './places.ts'
+import { type Made, name, row, work } from './public-api.ts'
 
 export function ofBackgroundJobs(started: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   // Its parts are made, and never started.

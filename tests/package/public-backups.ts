@@ -6,17 +6,8 @@ import { files } from '../../src/drivers/files/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { reencrypt } from '../../src/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-} from './public-api.ts'
+import { notYet, only, optional, options, signal, text } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofBackups(started: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   // Its parts are made, and never started.

@@ -3,20 +3,8 @@
  */
 import { cache, lfu, lru } from '../../src/data/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  waiting,
-  work,
-} from './public-api.ts'
+import { any, notYet, only, optional, options, signal, text, waiting } from './places.ts'
+import { type Made, name, row, work } from './public-api.ts'
 
 export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | 'objects'> {
   const rows = cache(node, 'rows', { freshMs: 1_000, load: work })

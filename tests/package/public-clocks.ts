@@ -8,7 +8,8 @@ import {
   vectorClock,
 } from '../../src/coordination/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { type Made, name, only, optional, options, row, text } from './public-api.ts'
+import { only, optional, options, text } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofClocks(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const [vector, lamport, hybrid] = [vectorClock(), lamportClock(), hybridClock(node, 'orders')]

@@ -4,18 +4,8 @@
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { BankModel } from '../../src/testing/scenarios/commit/bank-model.sim.ts'
 import { type Atomic, tcc, threePhaseCommit, twoPhaseCommit } from '../../src/transactions/index.ts'
-import {
-  any,
-  type Call,
-  type Made,
-  named,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  text,
-} from './public-api.ts'
+import { any, notYet, only, optional, options, text } from './places.ts'
+import { type Call, type Made, named, row } from './public-api.ts'
 
 export function ofCommits(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const work = only(() => 1)

@@ -3,18 +3,8 @@
  */
 import { consensus, paxos, raft, stateMachine } from '../../src/coordination/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  waiting,
-} from './public-api.ts'
+import { any, only, optional, options, signal, text, waiting } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofConsensus(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const members = [node.runtime.identity.process]

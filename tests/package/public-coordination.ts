@@ -3,20 +3,8 @@
  */
 import * as coordination from '../../src/coordination/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  type Call,
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  waiting,
-  work,
-} from './public-api.ts'
+import { notYet, only, optional, options, signal, text, waiting } from './places.ts'
+import { type Call, type Made, name, row, work } from './public-api.ts'
 import { ofConsensus } from './public-consensus.ts'
 
 const ttlMs = 1_000

@@ -5,18 +5,8 @@ import { aggregate, projection } from '../../src/data/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
-import {
-  any,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  waiting,
-} from './public-api.ts'
+import { any, only, optional, options, signal, text, waiting } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofEventSourcing(node: HoldfastNode, db: object): Pick<Made, 'calls' | 'objects'> {
   const apply = () => 0

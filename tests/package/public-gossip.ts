@@ -2,7 +2,8 @@
 import { phiAccrual, swim } from '../../src/coordination/index.ts'
 import { gossip, lwwMap, orSet, pnCounter } from '../../src/data/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { any, type Made, name, only, optional, options, row, text } from './public-api.ts'
+import { any, only, optional, options, text } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofGossip(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const [set, counter, map] = [orSet().create('a'), pnCounter().create('a'), lwwMap().create('a')]

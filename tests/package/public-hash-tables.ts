@@ -3,7 +3,8 @@
  */
 import { dht } from '../../src/data/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { any, type Made, name, only, optional, options, row, text, waiting } from './public-api.ts'
+import { any, only, optional, options, text, waiting } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofHashTables(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const table = dht(node, 'thumbnails', { copies: 3 })

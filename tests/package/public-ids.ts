@@ -9,18 +9,8 @@ import {
   snowflake,
 } from '../../src/coordination/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  everything,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  text,
-  waiting,
-} from './public-api.ts'
+import { any, everything, only, optional, options, text, waiting } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofIds(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const stock = counter(node, 'stock')

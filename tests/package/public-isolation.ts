@@ -6,21 +6,8 @@ import { topic } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import * as transactions from '../../src/transactions/index.ts'
-import {
-  any,
-  type Made,
-  name,
-  named,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  waiting,
-  work,
-} from './public-api.ts'
+import { any, notYet, only, optional, options, signal, text, waiting } from './places.ts'
+import { type Made, name, named, row, work } from './public-api.ts'
 import type { Connection } from './public-joined.ts'
 
 type Rows = Pick<Made, 'calls' | 'objects'>

@@ -14,19 +14,8 @@ import {
   training,
 } from '../../src/compute/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  atOnce,
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  type Place,
-  row,
-  signal,
-  text,
-} from './public-api.ts'
+import { notYet, only, optional, options, type Place, signal, text } from './places.ts'
+import { atOnce, type Made, name, row } from './public-api.ts'
 
 export function ofJobs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const learner = kMeans({ clusters: 2 })

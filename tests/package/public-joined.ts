@@ -23,19 +23,8 @@ import {
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncTransaction } from '../../src/ports/transaction.ts'
 import { compareAndSet, ormDatabase, participant } from '../../src/transactions/index.ts'
-import {
-  absent,
-  any,
-  clientTls,
-  letters,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  text,
-} from './public-api.ts'
+import { absent, any, clientTls, only, optional, options, text } from './places.ts'
+import { letters, type Made, name, row } from './public-api.ts'
 import { ofEventSourcing } from './public-event-sourcing.ts'
 
 export interface Connection extends SyncTransaction {

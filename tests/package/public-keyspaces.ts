@@ -3,18 +3,8 @@
  */
 import { keyspace, replicated } from '../../src/data/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-} from './public-api.ts'
+import { any, notYet, only, optional, options, signal, text } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofKeyspaces(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const members = [node.runtime.identity.process]

@@ -4,18 +4,8 @@
 import { schedule } from '../../src/compute/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import * as resilience from '../../src/resilience/index.ts'
-import {
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  type Place,
-  row,
-  signal,
-  text,
-  work,
-} from './public-api.ts'
+import { only, optional, options, type Place, signal, text } from './places.ts'
+import { type Made, name, row, work } from './public-api.ts'
 
 export function ofLimits(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const { limiter, takeAll, tokenBucket } = resilience

@@ -3,7 +3,8 @@
  */
 import { logs } from '../../src/observability/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { type Made, name, only, optional, options, row, signal, text } from './public-api.ts'
+import { only, optional, options, signal, text } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 export function ofLogs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const shop = logs(node, 'shop', { files: [], retainMs: 60_000 })

@@ -12,19 +12,8 @@ import {
   prometheus,
 } from '../../src/observability/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  type Made,
-  name,
-  named,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  work,
-} from './public-api.ts'
+import { notYet, only, optional, options, signal, text } from './places.ts'
+import { type Made, name, named, row, work } from './public-api.ts'
 
 export function ofMetrics(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const own = metric(node, 'own')

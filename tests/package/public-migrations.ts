@@ -3,7 +3,8 @@
  */
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
-import { type Call, notYet, only, options, type Place, row } from './public-api.ts'
+import { notYet, only, options, type Place } from './places.ts'
+import { type Call, row } from './public-api.ts'
 
 export function ofMigrations(): Record<string, Call> {
   const tables: Place = { good: undefined, legal: [], either: ['undefined', 'a list'] }

@@ -3,18 +3,8 @@
  */
 import { queue, transactionalMessage, verifyWebhook, webhook } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  letters,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  text,
-  work,
-} from './public-api.ts'
+import { any, only, optional, options, text } from './places.ts'
+import { letters, type Made, name, row, work } from './public-api.ts'
 
 const secrets = [`whsec_${'A'.repeat(32)}`]
 const undone = new Error('undone')

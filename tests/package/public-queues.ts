@@ -3,19 +3,8 @@
  */
 import { queue } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  letters,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  work,
-} from './public-api.ts'
+import { any, only, optional, options, signal, text } from './places.ts'
+import { letters, type Made, name, row, work } from './public-api.ts'
 
 export function ofQueues(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const orders = queue(node, 'orders')

@@ -4,17 +4,8 @@
 import { readWriteSplit, replication } from '../../src/data/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  work,
-} from './public-api.ts'
+import { notYet, only, optional, options, signal } from './places.ts'
+import { type Made, name, row, work } from './public-api.ts'
 
 export function ofReplicas(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const refuse = () => Promise.reject(new Error('out of reach'))

@@ -7,7 +7,8 @@ import { searchEngines, searchIndex } from '../../src/data/index.ts'
 import { opensearch } from '../../src/drivers/opensearch/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { type Made, name, only, optional, options, row, signal, text } from './public-api.ts'
+import { only, optional, options, signal, text } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 const schema = z.object({ name: z.string(), price: z.number() })
 const fields = { name: 'text', price: 'number' } as const

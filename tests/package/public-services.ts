@@ -7,19 +7,16 @@ import type { HoldfastNode } from '../../src/ports/node.ts'
 import * as services from '../../src/services/index.ts'
 import {
   any,
-  type Call,
-  name,
-  named,
   notYet,
   only,
   optional,
   options,
   type Place,
-  row,
   signal,
   text,
   waiting,
-} from './public-api.ts'
+} from './places.ts'
+import { type Call, name, named, row } from './public-api.ts'
 
 export function ofServices(node: HoldfastNode): {
   calls: Record<string, Call>

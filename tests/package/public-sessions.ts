@@ -11,19 +11,8 @@ import { queue } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { limiter, tokenBucket } from '../../src/resilience/index.ts'
 import { idempotency } from '../../src/transactions/index.ts'
-import {
-  any,
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  type Place,
-  row,
-  text,
-  work,
-} from './public-api.ts'
+import { any, notYet, only, optional, options, type Place, text } from './places.ts'
+import { type Made, name, row, work } from './public-api.ts'
 
 /** A legal call loads NestJS, which reads the real clock. The live tests make those calls. */
 function wrongOnly(place: Place): Place {

@@ -7,18 +7,8 @@ import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import { userDatabase } from '../../src/testing/scenarios/user-database.sim.ts'
-import {
-  type Made,
-  name,
-  notYet,
-  only,
-  optional,
-  options,
-  row,
-  signal,
-  text,
-  waiting,
-} from './public-api.ts'
+import { notYet, only, optional, options, signal, text, waiting } from './places.ts'
+import { type Made, name, row } from './public-api.ts'
 
 // Virtual time does not wait for an import.
 await loadBuilder('sqlite')

@@ -3,18 +3,8 @@
  */
 import { topic } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import {
-  any,
-  letters,
-  type Made,
-  name,
-  only,
-  optional,
-  options,
-  row,
-  text,
-  work,
-} from './public-api.ts'
+import { any, only, optional, options, text } from './places.ts'
+import { letters, type Made, name, row, work } from './public-api.ts'
 
 export function ofTopics(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const events = topic(node, 'events')

@@ -15,7 +15,8 @@ import {
 } from '../../src/compute/index.ts'
 import { topic } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { atOnce, type Made, name, only, optional, options, row } from './public-api.ts'
+import { only, optional, options } from './places.ts'
+import { atOnce, type Made, name, row } from './public-api.ts'
 
 export function ofWindows(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const fixed = { sizeMs: only(10), offsetMs: { good: 0, legal: ['undefined', '-1'] } }

@@ -3,7 +3,8 @@
  */
 import * as compute from '../../src/compute/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { type Made, name, named, only, optional, options, row, text, work } from './public-api.ts'
+import { only, optional, options, text } from './places.ts'
+import { type Made, name, named, row, work } from './public-api.ts'
 
 export function ofWorkloads(started: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   // Its parts are made, and never started.
