@@ -13,9 +13,12 @@ const EXISTING = `SELECT id, input, meta FROM holdfast_job WHERE ${IDS}`
 const CLOSE_DEBOUNCE = `
   UPDATE holdfast_job SET debounce = NULL
   WHERE scope = ?1 AND debounce IN (SELECT value ->> 7 FROM json_each(?2)) AND due <= ${now}`
+/** In a plain join, SQLite would read every debounced job of the name. */
 const DEBOUNCE = `
+  WITH found AS MATERIALIZED (
+    SELECT seq AS target, value FROM json_each(?2) CROSS JOIN holdfast_job WHERE scope = ?1 AND debounce = value ->> 7)
   UPDATE holdfast_job SET input = value ->> 1, meta = value ->> 2, due = min(latest, ${now} + (value ->> 5))
-  FROM json_each(?2) WHERE scope = ?1 AND debounce = value ->> 7
+  FROM found WHERE seq IN (SELECT target FROM found) AND seq = target
   RETURNING holdfast_job.id, debounce`
 
 const STATE = "iif(value ->> 5 = 0, 'waiting', 'delayed')"

@@ -64,7 +64,10 @@ const GROUPS = `
   found AS MATERIALIZED (
     SELECT * FROM (SELECT * FROM later UNION ALL SELECT * FROM earlier) WHERE grp IS NOT NULL AND place <= ?3)`
 
-/** Leases up to ?3 of the jobs that `shares` offer. ?4 is the lease, ?5 its duration, and ?6 says whether it pins. */
+/**
+ * Leases up to ?3 of the jobs that `shares` offer. ?4 is the lease, ?5 its duration, and ?6 says whether it pins. Without the
+ * `IN`, SQLite scans the whole table for the join.
+ */
 const lease = (shares: string, condition: string): string => `
   WITH RECURSIVE ${shares},
   offered AS MATERIALIZED (
@@ -77,7 +80,7 @@ const lease = (shares: string, condition: string): string => `
   UPDATE holdfast_job SET state = 'running', lease = ?4, due = ${now} + ?5, attempt = attempt + 1, mark = place,
     started = coalesce(started, ${now}), status = iif(pinned, status, 'running'), changed = iif(pinned, changed, ${now}),
     pinned = pinned OR ?6
-  FROM picked WHERE seq = picked AND ${condition}
+  FROM picked WHERE seq IN (SELECT picked FROM picked) AND seq = picked AND ${condition}
   RETURNING ${jobColumns}, mark`
 
 const ROUND_ROBIN = lease(
