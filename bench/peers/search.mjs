@@ -2,7 +2,6 @@
 // query of two words, both required. Instance: index(docs), find('w1 w2') => ids, bytes() and close().
 // The words of a query come from one document, so each has an answer; `answered` is the share that got one.
 // Holdfast runs as a user calls it: its writes are durable, and it also gives the total and the ten documents.
-// `--growth` fills Holdfast alone up to 1,000,000 documents (`--growth=100000`: fewer), which takes minutes.
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
@@ -231,40 +230,6 @@ async function timed(find, queries, ms) {
   }
 }
 
-// The same packages again and again, so the usual queries match ever more. Each ten documents share a
-// word of their own: `selective` asks for that and a usual word, and has at most ten matches at any size.
-async function growth(engine, documentsMax) {
-  const { index, find, bytes, close } = await holdfast(engine, 4)()
-  const docAt = (id) => ({
-    id,
-    title: `${docs[id % DOCS].title} lot${Math.floor(id / 10)}`,
-    body: docs[id % DOCS].body,
-  })
-  let documents = 0
-  for (const size of [DOCS, 100_000, 300_000, 1_000_000].filter((size) => size <= documentsMax)) {
-    const batch = Array.from({ length: size - documents }, (_, i) => docAt(documents + i))
-    const start = now()
-    await index(batch)
-    const writesPerSecond = (batch.length * 1000) / (now() - start)
-    documents = size
-    const rare = queries
-      .map((_, i) => docAt((i * size) / 200))
-      .map(({ title, body }) => `${title.split(' ')[1]} ${body.split(' ')[0]}`)
-    const [usual, selective] = [await timed(find, queries, 1000), await timed(find, rare, 1000)]
-    const row = {
-      subject: 'search-growth',
-      engine,
-      documents,
-      writesPerSecond,
-      savedMB: (await bytes()) / 2 ** 20,
-      usual,
-      selective,
-    }
-    console.log(JSON.stringify(row, (_, x) => (typeof x === 'number' ? +x.toPrecision(3) : x)))
-  }
-  await close()
-}
-
 const contestant = (name, version, build, floor) => ({
   name,
   version,
@@ -272,30 +237,25 @@ const contestant = (name, version, build, floor) => ({
   floor,
   open: async () => ({}),
 })
-const grown = process.argv.find((argument) => argument.startsWith('--growth'))
-if (grown)
-  for (const engine of ['SQLite', 'Postgres'])
-    await growth(engine, Number(grown.split('=')[1] ?? 1_000_000))
-else
-  await bench({
-    seconds: 0.4,
-    subject: 'search',
-    rounds: 3,
-    contestants: [
-      contestant('sorted postings, plain JS', process.version, postings, true),
-      contestant('minisearch', version('minisearch'), minisearch),
-      contestant('orama', version('@orama/orama'), orama),
-      contestant('SQLite FTS5', version('holdfast/node_modules/@photostructure/sqlite'), fts5),
-      contestant('Postgres tsvector + GIN', version('pg'), tsvector),
-      contestant('holdfast on SQLite', version('holdfast'), holdfast('SQLite', 1)),
-      contestant('holdfast on SQLite in 4 shards', version('holdfast'), holdfast('SQLite', 4)),
-      contestant('holdfast on Postgres', version('holdfast'), holdfast('Postgres', 1)),
-    ],
-    measures: [
-      { metric: 'index-20k', unit: 's', better: 'lower', warmMs: 0, run: build },
-      { metric: 'find-200', unit: 'queries/s', better: 'higher', run: ask },
-    ],
-  })
+await bench({
+  seconds: 0.4,
+  subject: 'search',
+  rounds: 3,
+  contestants: [
+    contestant('sorted postings, plain JS', process.version, postings, true),
+    contestant('minisearch', version('minisearch'), minisearch),
+    contestant('orama', version('@orama/orama'), orama),
+    contestant('SQLite FTS5', version('holdfast/node_modules/@photostructure/sqlite'), fts5),
+    contestant('Postgres tsvector + GIN', version('pg'), tsvector),
+    contestant('holdfast on SQLite', version('holdfast'), holdfast('SQLite', 1)),
+    contestant('holdfast on SQLite in 4 shards', version('holdfast'), holdfast('SQLite', 4)),
+    contestant('holdfast on Postgres', version('holdfast'), holdfast('Postgres', 1)),
+  ],
+  measures: [
+    { metric: 'index-20k', unit: 's', better: 'lower', warmMs: 0, run: build },
+    { metric: 'find-200', unit: 'queries/s', better: 'higher', run: ask },
+  ],
+})
 for (const instance of built.values()) await instance.close?.()
 await pool.end()
 await server.stop()

@@ -1,13 +1,9 @@
-// Sessions on one Redis, beside express-session's store, and then among many others.
+// Sessions on one Redis, beside express-session's store.
 // An instance has: create(userId) → id, request(id) → data, add(id, item), logout(userId).
 //
 // A request is two reads in a row. In a profile of the whole run, socket writes and garbage
 // collection take the most time, an eighth each.
-//
-//   node bench/peers/sessions.mjs                      200,000 sessions
-//   node bench/peers/sessions.mjs --sessions=1000000   creating them takes minutes
 import { randomUUID } from 'node:crypto'
-import { parseArgs } from 'node:util'
 import { RedisStore } from 'connect-redis'
 import { holdfast } from 'holdfast'
 import { central, jwt, sealedCookie, sessions } from 'holdfast/data'
@@ -16,7 +12,6 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { bench, check, load, now, redisServer, version } from './lib.mjs'
 
-const total = Number(parseArgs({ strict: false }).values.sessions ?? 200_000)
 const server = await redisServer()
 const client = new Redis(server.port)
 const peerClient = await createClient({
@@ -109,31 +104,25 @@ const logout = {
   },
 }
 
-async function fill({ open }, from, to) {
+const stored = 10_000
+
+async function fill({ open }) {
   const { create } = open()
-  let made = from
+  let made = 0
   await times(512, async () => {
-    while (made < to) await create(`user-${made++}`)
+    while (made < stored) await create(`user-${made++}`)
   })
 }
 
-const few = 10_000
 const main = ours(central())
 const tokens = [sealedCookie({ secrets }), jwt({ issuer: 'bench', secrets })].map(ours)
-const run = (count, contestants, measures) =>
-  bench({ subject: `${count} sessions`, contestants, measures, seconds: 0.3 })
-for (const contestant of [main, peer]) await fill(contestant, 0, few)
-await run(few, [floor, peer, main, ...tokens], [requests, parallel, logout])
-
-const usedBytes = async () => Number(/used_memory:(\d+)/.exec(await client.info('memory'))[1])
-const beforeBytes = await usedBytes()
-await fill(main, few, total)
-console.log(
-  JSON.stringify({
-    bytesPerSession: Math.round(((await usedBytes()) - beforeBytes) / (total - few)),
-  }),
-)
-await run(total, [floor, main], [requests, logout])
+for (const contestant of [main, peer]) await fill(contestant)
+await bench({
+  subject: `${stored} sessions`,
+  contestants: [floor, peer, main, ...tokens],
+  measures: [requests, parallel, logout],
+  seconds: 0.3,
+})
 
 await node.stop()
 client.disconnect()
