@@ -30,9 +30,14 @@ export function requirePayloadOptions(subject: string, options: PayloadOptions<u
     requireText(`contentType of the codec of ${subject}`, codec.contentType, 100)
 }
 
+interface Globals {
+  readonly Buffer?: { from(buffer: ArrayBufferLike, offset: number, length: number): Uint8Array }
+}
+
+/** A `Buffer`, which codecs for Node expect. The Lab runs in a browser, which has none. */
 export function bufferOf(body: string): Uint8Array {
-  const { buffer, byteOffset, byteLength } = bytesOfText(body)
-  return Buffer.from(buffer, byteOffset, byteLength)
+  const bytes = bytesOfText(body)
+  return (globalThis as Globals).Buffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes
 }
 
 export function readJson(body: string): unknown {
