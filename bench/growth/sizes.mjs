@@ -1,5 +1,6 @@
 /**
- * The same operations in a store of each size. A new node measures each size, so its heap holds nothing of the fill.
+ * The same operations in a store of each size. A new node measures each size, so its heap holds nothing of the fill. On
+ * SQLite, RSS includes the page cache that the fill has used.
  *
  * A store has `fill(engine)`, which returns `grow(from, to)`, and `open(node, size)`, which returns its operations by name.
  * Each resolves with the number of operations that it has done.
