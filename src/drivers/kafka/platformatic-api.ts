@@ -42,6 +42,7 @@ export interface PlatformaticClient {
       listener: (made: { broker: Address; connection: PlatformaticConnection }) => void,
     ): unknown
   }
+  clearMetadata(): void
   listApis(): Promise<{ name: string; minVersion: number; maxVersion: number }[]>
   metadata(options: { topics: string[]; forceUpdate: boolean }): Promise<Metadata>
   close(): Promise<void>

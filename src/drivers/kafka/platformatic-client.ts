@@ -44,6 +44,24 @@ function requireVersions(apis: Awaited<ReturnType<PlatformaticClient['listApis']
 }
 
 /**
+ * The library looks a new coordinator up in its cached metadata, which lacks a broker that has just come back.
+ * It would then throw inside a callback, and end the process.
+ */
+function guardUnknownBrokers(client: PlatformaticClient): void {
+  type Get = (broker: Address | undefined, callback?: (error: Error) => void) => unknown
+  const pool: { get: Get } = client.connections as { get: Get }
+  const get = pool.get.bind(pool)
+  pool.get = (broker, callback) => {
+    if (broker !== undefined) return get(broker, callback)
+    client.clearMetadata()
+    const error = Object.assign(new Error('the coordinator is not in the metadata yet'), {
+      apiId: 'COORDINATOR_NOT_AVAILABLE',
+    })
+    return callback === undefined ? Promise.reject(error) : callback(error)
+  }
+}
+
+/**
  * A client of the library without retries, which starts from the first seed that answers. The library itself takes the first
  * that accepts a connection, which a paused broker does, too.
  */
@@ -76,6 +94,7 @@ export function connected<Client extends PlatformaticClient>(
       for (const { socket } of open) socket?.destroy() // `close` alone waits until a paused broker reads
     })
     requireVersions(await client.listApis())
+    guardUnknownBrokers(client)
     return client
   }
 
