@@ -43,7 +43,8 @@ export async function simulateOn(
     }
     if (first.failure === undefined) continue
     const shrinks = options.shrink === true && failures.length === 0
-    failures.push(await explained(platform, settings, first, shrinks, run))
+    const shrinkMs = shrinks ? settings.shrinkMs : undefined
+    failures.push(await explained(platform, settings, first, shrinkMs, run))
   }
   return {
     seeds: tally.seeds,
@@ -67,7 +68,7 @@ async function explained(
   platform: Platform,
   settings: Settings,
   { failure, optional, events }: RunResult,
-  shrinks: boolean,
+  shrinkMs: number | undefined,
   run: Run,
 ): Promise<SimulationFailure> {
   if (failure === undefined) throw new Error('only a failure can be explained')
@@ -75,7 +76,10 @@ async function explained(
   const eventsMax = Math.min(settings.eventsMax, 2 * events + 100_000)
   const within: Run = (given) => run({ eventsMax, ...given })
   const whole: Candidate = { faults: failure.faults, absent: [...settings.absent] }
-  const least = shrinks ? await shrunk(platform, failure, { optional, events }, within) : whole
+  const shrinks = shrinkMs !== undefined
+  const least = shrinks
+    ? await shrunk(platform, failure, { optional, events }, within, shrinkMs)
+    : whole
   const { durationMs, livenessMs, rough } = settings
   const fixture: Fixture = {
     format: 1,
@@ -101,14 +105,13 @@ async function explained(
   }
 }
 
-const shrinkMs = 10_000
-
 /** The least that makes this seed fail under the same name and in the same way. */
 function shrunk(
   platform: Platform,
   { name, kind, faults }: SimulationFailure,
   { optional, events }: Pick<RunResult, 'optional' | 'events'>,
   run: Run,
+  shrinkMs: number,
 ): Promise<Candidate> {
   let lastEvents = events
   const isFailingLong = (): boolean => events > 3 * lastEvents
@@ -131,6 +134,7 @@ interface Settings extends Omit<RunOptions, 'seed' | 'plan'> {
   readonly seeds: number
   readonly firstSeed: number
   readonly failuresMax: number
+  readonly shrinkMs: number
   readonly twiceEvery: number
   readonly faultsMax: number
   readonly kinds: readonly FaultKind[]
@@ -152,6 +156,7 @@ function settled(options: SimulateOptions): Settings {
     seeds: whole('seeds', 1, 1),
     firstSeed: whole('firstSeed', 1, 0),
     failuresMax: whole('failuresMax', 1, 1),
+    shrinkMs: options.shrinkMs === Infinity ? Infinity : whole('shrinkMs', 10_000, 1),
     twiceEvery: whole('twiceEvery', 50, 1),
     faultsMax: whole('faultsMax', 20, 0),
     durationMs: whole('durationMs', 60_000, 1),

@@ -165,9 +165,11 @@ export interface SimulateOptions {
   readonly failuresMax?: number
   /**
    * Looks for the fewest and shortest faults, and the fewest optional processes, with which the first
-   * failing seed still fails: for at most 10 s or 2,000 runs.
+   * failing seed still fails: for at most `shrinkMs` or 2,000 runs.
    */
   readonly shrink?: boolean
+  /** Real time for shrinking. With `Infinity` the result does not depend on the machine's speed. Default 10_000. */
+  readonly shrinkMs?: number
   /** A run of more events than this never ends: it fails. Default 20_000_000. */
   readonly eventsMax?: number
   /** Writes the picture of each failing seed there, as `SEED.html`; the folder must exist. */

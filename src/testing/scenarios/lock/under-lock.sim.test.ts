@@ -19,12 +19,15 @@ it('G-14: three processes under one lock are right under every fault', async () 
 })
 
 it('G-14: a holder that trusts its own copy is found, and shrinks to what made it late', async () => {
-  const report = await simulate({ seeds: 300, faults: 'all', shrink: true }, (world) => {
-    for (const name of ['a', 'b', 'c']) {
-      world.process(name, (node) => updateUnderLock(node, world.history(), { careless: true }))
-    }
-    world.check(linearizable(register))
-  })
+  const report = await simulate(
+    { seeds: 300, faults: 'all', shrink: true, shrinkMs: Infinity },
+    (world) => {
+      for (const name of ['a', 'b', 'c']) {
+        world.process(name, (node) => updateUnderLock(node, world.history(), { careless: true }))
+      }
+      world.check(linearizable(register))
+    },
+  )
   const [failure] = report.failures
   expect(failure?.name).toBe('linearizable(register)')
   expect(failure?.shrunkFaults?.length ?? 99).toBeLessThanOrEqual(2)

@@ -41,7 +41,7 @@ describe('a seed', () => {
       world.invariant('alive', () => process.alive || 'the process died')
       world.client('client', (runtime) => sleep(runtime.timers, 60_000))
     }
-    const options = { seeds: 50, faults: 'all', shrink: true } as const
+    const options = { seeds: 50, faults: 'all', shrink: true, shrinkMs: Infinity } as const
     const [failure] = (await simulate(options, broken)).failures
     expect(failure?.name).toBe('alive')
     expect(failure?.shrunkFaults).toHaveLength(1)

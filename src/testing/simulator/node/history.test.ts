@@ -81,7 +81,7 @@ describe('a history judged at the end', () => {
   })
 
   it('of one that lies now and then fails, names the few operations, and shows them', async () => {
-    const asked = { ...options, seeds: 60, durationMs: 3_000, shrink: true }
+    const asked = { ...options, seeds: 60, durationMs: 3_000, shrink: true, shrinkMs: Infinity }
     const [failure] = (await simulate(asked, registerWorld(0.1))).failures
     expect(failure?.name).toBe('linearizable(register)')
     expect(failure?.kind).toBe('no order')
@@ -233,6 +233,7 @@ it('shrinking keeps to the kind of verdict, not only to the name', async () => {
       ],
       durationMs: 5_000,
       shrink: true,
+      shrinkMs: Infinity,
     },
     scenario,
   )

@@ -39,7 +39,13 @@ function heartbeat(world: World): void {
   world.client('onlooker', (own: Runtime) => sleep(own.timers, 5_000), { optional: true })
 }
 
-const options = { seeds: 100, faults: 'all', durationMs: 10_000, shrink: true } as const
+const options = {
+  seeds: 100,
+  faults: 'all',
+  durationMs: 10_000,
+  shrink: true,
+  shrinkMs: Infinity,
+} as const
 
 async function failing(): Promise<SimulationFailure & { readonly fixture: Fixture }> {
   const [failure] = (await simulate(options, heartbeat)).failures
