@@ -91,16 +91,27 @@ function writePage(text) {
 run(process.execPath, ['scripts/build.mjs', '--if-stale', '--complete'])
 const versions = installPeers()
 const node = nodeOfPeers()
-const measured = groups
-  .filter(({ title }) => new RegExp(only ?? '', 'i').test(title))
-  .map((group) => ({ title: group.title, rows: measure(node, group) }))
+const measured = []
+const failed = []
+for (const group of groups.filter(({ title }) => new RegExp(only ?? '', 'i').test(title))) {
+  try {
+    measured.push({ title: group.title, rows: measure(node, group) })
+    console.error(tableOf(measured.slice(-1)))
+  } catch (error) {
+    console.error(error)
+    failed.push(group.title)
+  }
+}
 const nodeVersion = String(run(node, ['--version'], { stdio: 'pipe' }))
   .trim()
   .slice(1)
 const caption = `Node ${nodeVersion}, ${availableParallelism()} cores, load ${load.toFixed(1)} before the run`
 const text = `${tableOf(measured)}\n\n${caption}. Peers: ${versions}.`
 console.log(`\n${text}`)
-if (only === undefined && load > loadMax) {
+if (failed.length > 0) {
+  console.error(`These groups failed: ${failed.join(', ')}.`)
+  process.exitCode = 1
+} else if (only === undefined && load > loadMax) {
   console.error(`The page was not written: the load was above ${loadMax} before the run.`)
   process.exitCode = 1
 } else if (only === undefined) {
