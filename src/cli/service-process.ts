@@ -8,7 +8,7 @@ import { offerOperatorCommands } from '../console/publishing/operator-commands.t
 import { publishActivity } from '../console/publishing/publish-activity.ts'
 import { offerWorkCommand } from '../console/publishing/work-command.ts'
 import { processUsage } from '../console/server/process-usage.ts'
-import { errorText } from '../errors/describe-error.ts'
+import { errorMessage, errorText } from '../errors/describe-error.ts'
 import { ConfigurationError } from '../errors.ts'
 import { type Observer, tellAll } from '../observability/observer.ts'
 import { type Publications, publications } from '../observability/publications.ts'
@@ -45,7 +45,7 @@ const closeMaxMs = 15_000
 
 /**
  * Runs one instance of a service under `holdfast up`. `start` resolves when the instance is ready. If it rejects, the
- * process exits with code 1 and is restarted.
+ * process exits with code 1 and is restarted. A shutdown during `start` is graceful, like any other.
  */
 export async function serviceProcess(
   start: (context: ServiceContext) => Promise<ServiceReady | undefined>,
@@ -58,14 +58,14 @@ export async function serviceProcess(
   published.snapshot('process', processUsage())
   publishActivity(published, time.clock)
   const leave = leaving(closers)
-  process.once('SIGTERM', () => leave('SIGTERM'))
-  process.once('disconnect', () => leave('the supervisor is gone'))
+  process.once('SIGTERM', () => leave.begin('SIGTERM'))
+  process.once('disconnect', () => leave.begin('the supervisor is gone'))
   // The terminal sends SIGINT to the whole group; the supervisor decides who leaves when.
   process.on('SIGINT', () => {})
   // When the supervisor is gone nobody reads: that must not cut the drain short.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   process.on('message', (message: ToChild) => void answer(message, published))
-  const ready = await start({
+  const context: ServiceContext = {
     instance: variable('HOLDFAST_INSTANCE'),
     service: variable('HOLDFAST_SERVICE'),
     dataFolder: variable('HOLDFAST_DATA'),
@@ -83,13 +83,26 @@ export async function serviceProcess(
       offerWorkCommand(node)
     },
     onStop: (close) => closers.push(close),
-  })
-  send({ type: 'ready', ...ready })
+  }
+  try {
+    send({ type: 'ready', ...(await start(context)) })
+  } catch (error) {
+    if (!leave.hasBegun()) throw error
+    // The shutdown has interrupted the start. Rejecting would end the process before its cleanup.
+    process.stderr.write(`stopped while it was starting: ${errorMessage(error)}\n`)
+    await new Promise(() => {})
+  }
 }
 
-function leaving(closers: readonly (() => Promise<void> | void)[]): (why: string) => void {
+interface Leaving {
+  /** Closes everything, and exits. */
+  begin(why: string): void
+  hasBegun(): boolean
+}
+
+function leaving(closers: readonly (() => Promise<void> | void)[]): Leaving {
   let begun = false
-  return (why) => {
+  function begin(why: string): void {
     if (begun) return
     begun = true
     setTimeout(() => process.exit(1), closeMaxMs).unref()
@@ -104,6 +117,7 @@ function leaving(closers: readonly (() => Promise<void> | void)[]): (why: string
       },
     )
   }
+  return { begin, hasBegun: () => begun }
 }
 
 async function answer(question: ToChild, published: Publications): Promise<void> {
