@@ -25,7 +25,8 @@ export function releases(node: HoldfastNode, dataFolder: string): Releases {
     percents: [25, 50, 100],
     everyMs: 2_000,
     callsMin: 40,
-    healthy: (next, present) => next.errorShare <= present.errorShare + 0.05,
+    // Capped, so that an outage of the present release does not excuse a broken one.
+    healthy: (next, present) => next.errorShare <= Math.min(present.errorShare, 0.05) + 0.05,
   })
   periodic(node, 'deploy', 500, async (signal) => {
     const { canary: release, number, present } = readDeployment(dataFolder)

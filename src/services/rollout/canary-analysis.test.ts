@@ -111,3 +111,21 @@ it('BG-3: one slow call fails nothing, and a slow tenth does', () => {
     'failed',
   ])
 })
+
+it('BG-3: an outage of the present release excuses a broken one, unless the rule has a cap', () => {
+  const samples = emptySamples()
+  for (let call = 0; call < 400; call++) {
+    countCall(samples.present, call % 10 < 6, 10)
+    countCall(samples.next, call % 10 < 3, 10)
+  }
+  const verdict = (cap: number) =>
+    analyse(
+      {
+        ...rules,
+        healthy: (next, present) => next.errorShare <= Math.min(present.errorShare, cap) + 0.01,
+      },
+      samples,
+      rules.everyMs,
+    )
+  expect([verdict(1), verdict(0.02)]).toEqual(['passed', 'failed'])
+})

@@ -66,7 +66,7 @@ export type Rollout = Durable<{ readonly release: string }, End>
  *   service: 'web',
  *   percents: [1, 10, 50, 100],
  *   everyMs: 600_000,
- *   healthy: (next, present) => next.errorShare <= present.errorShare + 0.01,
+ *   healthy: (next, present) => next.errorShare <= Math.min(present.errorShare, 0.02) + 0.01,
  * })
  * await node.start()
  * const { status } = await canary.run({ release: '2.4.0' }, { id: 'web-2.4.0' })
