@@ -5,11 +5,12 @@
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
 import type { ListedRow } from '../shared/queue-admin/rows.ts'
-import type {
-  DeadLetterRow,
-  QueueRow,
-  SqlQueue,
-  SqlQueueEngine,
+import {
+  type DeadLetterRow,
+  forgottenByPublish,
+  type QueueRow,
+  type SqlQueue,
+  type SqlQueueEngine,
 } from '../shared/sql-queue/engine.ts'
 import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
 import type { MariadbConnection, MariadbValue } from './client.ts'
@@ -20,6 +21,7 @@ import { cancelledStatement } from './queue/cancel.ts'
 import { mariadbConsumer } from './queue/consumer.ts'
 import {
   deadLettersStatement,
+  expiredIdsStatement,
   isFullStatement,
   lastPositionStatement,
   lengthStatement,
@@ -70,6 +72,15 @@ export function mariadbQueues(
       const procedure = 'holdfast_queue_publish_checked_verified'
       const row = await callForRow<{ stored: string }>(procedure, [id, name, json])
       return row.stored.match(/\d+/g)?.map(Number) ?? []
+    },
+    // By empty publishes, which take the queue's lock first. A `delete` beside them could deadlock.
+    async forgetIds(queue, count) {
+      const [row] = await connection.query<{ expired: number }>(expiredIdsStatement, [
+        queue.id,
+        count,
+      ])
+      const calls = Math.floor(Number(row?.expired ?? 0) / forgottenByPublish)
+      for (let call = 0; call < calls; call++) await engine.publishChecked(queue, '[]')
     },
     wake: ({ name }) => notify(name),
     consumer: (ttlMs, find) => mariadbConsumer({ connection, runtime, ttlMs, find, listen }),

@@ -30,6 +30,7 @@ import {
   cancelStatement,
   deadLettersStatement,
   declareStatement,
+  forgetIdsStatement,
   isFullStatement,
   lastPositionStatement,
   statsStatement,
@@ -102,6 +103,7 @@ export function postgresQueues(
       const [row] = await ask<{ stored: string }>(statements.publishChecked, queue, json)
       return JSON.parse(row?.stored ?? '[]') as number[]
     },
+    forgetIds: (_, count) => connection.query(forgetIdsStatement, [count]),
     wake: (queue) => sleepers.wake(queue.id),
     consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, sleepers }),
     async stats(queue) {

@@ -38,3 +38,6 @@ export const pollStatement: string = `select
     and not exists (select 1 from holdfast_queue_key where queue = ? and name = '')
   or exists (select 1 from holdfast_queue_message where queue = ? and state = 'l' and since <= ${nowUs})
   or exists (select 1 from holdfast_queue_consumer where queue = ? and alive_until < ${nowUs}) as found`
+
+export const expiredIdsStatement: string = `select count(*) as expired from (
+  select 1 from holdfast_queue_seen where queue = ? and ends <= ${nowUs} limit ?) as ids`

@@ -100,3 +100,9 @@ export const cancelledStatement = `
 select greatest(0, extract(epoch from clock_timestamp() - s.until) * 1000 + q.retain_ms)::float8 as "agoMs"
 from holdfast_queue_seen s, holdfast_queue q
 where q.id = $1::int and s.queue = -$1::int and s.id = $2::text and s.until > clock_timestamp()`
+
+/** Of all queues, like the deletion in `holdfast_queue_publish_checked`. `now()` is stable, so the index on `until` is used. */
+export const forgetIdsStatement = `
+delete from holdfast_queue_seen s where s.ctid = any (array(
+  select o.ctid from holdfast_queue_seen o where o.until <= now()
+  order by o.until limit $1::int for update skip locked))`

@@ -40,6 +40,9 @@ export interface DeadLetterRow extends MessageColumns {
   readonly died_ms: number
 }
 
+/** The most expired ids that one call of `publishChecked` deletes. Released routines contain this number. */
+export const forgottenByPublish = 100
+
 export interface SqlQueueEngine {
   /** For `QueueCapabilities`. */
   readonly durability: string
@@ -54,6 +57,8 @@ export interface SqlQueueEngine {
   publish(queue: SqlQueue, json: string): Promise<unknown>
   /** @returns the indexes of the messages that were stored. The others are duplicates. */
   publishChecked(queue: SqlQueue, json: string): Promise<readonly number[]>
+  /** Deletes up to about `count` ids whose deduplication window has ended. */
+  forgetIds(queue: SqlQueue, count: number): Promise<unknown>
   /** Called after a commit that made messages ready. A lost wake-up only delays them. */
   wake(queue: SqlQueue): void
   consumer(ttlMs: number, queue: () => Promise<SqlQueue>): SqlConsumerEngine

@@ -5,7 +5,7 @@
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { turnBatch } from '../turn-batch.ts'
-import type { SqlQueue, SqlQueueEngine, WithQueue } from './engine.ts'
+import { forgottenByPublish, type SqlQueue, type SqlQueueEngine, type WithQueue } from './engine.ts'
 
 const batchMax = 1_000
 /** The cost of a length check grows with the queue, so it gets at most this share of the time. */
@@ -52,6 +52,9 @@ export function sqlPublisher(
       engine.wake(queue)
       return messages.map(() => 'stored')
     }
+    const ids = messages.filter(({ once }) => once === 'remembered').length
+    // No message is stored yet, so a failure here is not the outcome of the send. The publish reports an engine that fails.
+    if (ids >= forgottenByPublish) await engine.forgetIds(queue, ids).catch(() => {})
     const stored = new Set(await engine.publishChecked(queue, json))
     if (stored.size > 0) engine.wake(queue)
     return messages.map((_, index) => (stored.has(index) ? 'stored' : 'duplicate'))
