@@ -128,6 +128,13 @@ export interface Inflow {
   settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
 
   /**
+   * Takes messages only while fewer than `count` are in flight, from the next request on. 1 to `inFlightMax`.
+   * Where it is present, a message that is settled for a retry without a delay keeps its place at the front of the queue.
+   * Absent on brokers.
+   */
+  limit?(count: number): void
+
+  /**
    * Takes no more. What is in flight can still be settled, and must be.
    * Resolves when nothing is in flight. Safe to repeat.
    */

@@ -137,7 +137,12 @@ export function checkConsumer(
 /** @returns how many messages the consumer may hold. @throws {InvalidArgumentError} */
 export function checkPrefetch(queue: string, options: ConsumeOptions): number {
   const { concurrency, prefetch = 0, attemptsMax } = options
-  requireInteger(`prefetch of queue "${queue}"`, prefetch, 0, 10_000 - concurrency)
+  requireInteger(
+    `prefetch of queue "${queue}" with a concurrency of ${concurrency}`,
+    prefetch,
+    0,
+    10_000 - concurrency,
+  )
   if (prefetch === 0 || attemptsMax !== 1) return concurrency + prefetch
   throw new InvalidArgumentError(
     `consumer of queue "${queue}" has prefetch and attemptsMax 1; expected at least 2, or a crash makes dead letters of messages that no handler has seen`,

@@ -13,6 +13,7 @@ import { afterFailure, endedWithoutAnswer, overdue } from './failure.ts'
 import type { CallResult, Failure, Work } from './handler.ts'
 import { HandlerCall } from './handler-call.ts'
 import { type Intake, intake } from './intake.ts'
+import { guardLastAttempts } from './last-attempts.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import { type Payloads, unknownEventOf } from './payloads.ts'
 
@@ -45,7 +46,6 @@ const done: Settlement = { outcome: 'done' }
 const comeAgain: Settlement = { outcome: 'retry', delayMs: 0 }
 const giveBack: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
 const notStarted: Settlement = { ...giveBack }
-const lastAttemptMs = 1_000
 /** A message of an unknown version waits for a process that knows it: half as long as it is old. */
 const unknownMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
@@ -64,8 +64,12 @@ export function inFlight(
   const calls = new Map<string, HandlerCall>()
   const limits = deadlines(clock, runtime.timers)
   const inTurn = handlerTurnsOf(runtime)
-  const waiting = intakeOf(plan, begin)
+  const waiting = intakeOf(plan, begin, (delivery) => settle(delivery, notStarted))
   const isPrefetching = !plan.isBatch && plan.inFlightMax > plan.callsMax
+  const take =
+    waiting && isPrefetching
+      ? guardLastAttempts({ ...plan, runtime, delayMaxMs, waiting, inflow, settle })
+      : waiting?.take
 
   /** Resolves when the store has answered. Never rejects. */
   function settle(delivery: Delivery, how: Settlement): Promise<void> | undefined {
@@ -103,17 +107,6 @@ export function inFlight(
     observer.event(unknownEventOf(payloads, delivery.message), { queue: name, id, retryMs })
     const delayMs = Math.min(delayMaxMs, retryMs)
     settle(delivery, { outcome: 'retry', delayMs, counts: false })
-  }
-
-  /**
-   * A crash counts as an attempt of every prefetched message. So a last attempt does not wait behind others: it goes first,
-   * or back to the queue before another handler can kill the process.
-   */
-  function takeLast(waiting: Intake, delivery: Delivery): void {
-    if (waiting.takeFirst(delivery)) return
-    const delayMs = Math.round(spreadMs(lastAttemptMs, 0.5, runtime.random, 'queue-prefetch'))
-    const how = { outcome: 'retry', delayMs: Math.min(delayMaxMs, delayMs), counts: false } as const
-    waiting.pauseUntil(settle(delivery, how))
   }
 
   function begin(deliveries: readonly Delivery[]): void {
@@ -173,9 +166,8 @@ export function inFlight(
         if (attempt === 1) {
           observer.measure('queueWaitedMs', Math.max(0, clock.wallMs() - publishedAtMs), labels)
         }
-        if (waiting === undefined) begin([delivery])
-        else if (isPrefetching && attempt === attemptsMax) takeLast(waiting, delivery)
-        else waiting.take(delivery)
+        if (take === undefined) begin([delivery])
+        else take(delivery)
       }
     },
     /** It stays in hand until the handler has ended; then the store says whether that still counts. */
@@ -211,10 +203,14 @@ export function inFlight(
 function intakeOf(
   { queue, pace, isBatch, inFlightMax, callsMax }: ConsumerPlan,
   begin: (deliveries: readonly Delivery[]) => void,
+  giveBack: (delivery: Delivery) => void,
 ): Intake | undefined {
   if (!isBatch && pace === undefined && inFlightMax === callsMax) return undefined
   const sizeMax = isBatch ? inFlightMax : 1
-  return intake({ runtime: queue.node.runtime, sizeMax, callsMax, pace, begin })
+  const { runtime } = queue.node
+  const admin = queue.current()?.store.admin
+  const isQueuePaused = admin && (() => admin.isPaused(queue.name))
+  return intake({ runtime, sizeMax, callsMax, pace, begin, isQueuePaused, giveBack })
 }
 
 const isList = (result: CallResult): result is readonly (Failure | undefined)[] =>

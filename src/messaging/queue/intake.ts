@@ -14,12 +14,21 @@ export interface IntakeOptions {
   readonly callsMax: number
   readonly pace: { readonly count: number; readonly everyMs: number } | undefined
   begin(deliveries: readonly Delivery[]): void
+  /** Whether an operator has paused the queue. Absent where the engine stores no pause. */
+  readonly isQueuePaused: (() => Promise<boolean>) | undefined
+  /** Gets each message that waits while the queue is paused. */
+  giveBack(delivery: Delivery): void
 }
+
+/** How often the intake asks whether the queue is paused, while messages wait. */
+const pauseCheckMs = 1_000
 
 export interface Intake {
   take(delivery: Delivery): void
-  /** Puts it before those of `take`. @returns `false`, and leaves it, if `callsMax` such messages wait already. */
-  takeFirst(delivery: Delivery): boolean
+  /** Puts it before those of `take`. @returns `false`, and leaves it, if `countMax` such messages wait already. */
+  takeFirst(delivery: Delivery, countMax: number): boolean
+  /** How many calls could begin without waiting for another to end. */
+  freeCalls(): number
   /** Begins no call until this has resolved. */
   pauseUntil(resumed: Promise<void> | undefined): void
   /** A call is over, even if its handler never returns: the next may begin. */
@@ -31,7 +40,7 @@ export interface Intake {
 }
 
 export function intake(options: IntakeOptions): Intake {
-  const { runtime, sizeMax, callsMax, pace, begin } = options
+  const { runtime, sizeMax, callsMax, pace, begin, isQueuePaused, giveBack } = options
   const { clock, timers } = runtime
   /** When the last `count` messages began; the oldest is at `oldest`. */
   const begun: number[] = []
@@ -43,6 +52,7 @@ export function intake(options: IntakeOptions): Intake {
   let pauses = 0
   let isDeferred = false
   let timer: Timer | undefined
+  let pauseCheck: Timer | undefined
 
   /** How many may begin now; if none, a timer looks again. */
   function allowed(): number {
@@ -93,7 +103,28 @@ export function intake(options: IntakeOptions): Intake {
     timers.defer(() => {
       isDeferred = false
       next()
+      watchPause()
     })
+  }
+
+  /** A pause stops only the engine's deliveries, so what waits here must go back. */
+  function watchPause(): void {
+    if (isQueuePaused === undefined || pauseCheck !== undefined || waiting.length === 0) return
+    const check = async (): Promise<void> => {
+      // The consumer's own requests report an engine that fails.
+      const isPaused = waiting.length > 0 && (await isQueuePaused().catch(() => false))
+      pauseCheck = undefined
+      if (isPaused) for (const delivery of removeAll()) giveBack(delivery)
+      watchPause()
+    }
+    pauseCheck = timers.schedule(pauseCheckMs, () => void check(), { background: true })
+  }
+
+  function removeAll(): readonly Delivery[] {
+    const left = waiting
+    waiting = []
+    first = 0
+    return left
   }
 
   return {
@@ -101,8 +132,9 @@ export function intake(options: IntakeOptions): Intake {
       waiting.push(delivery)
       nextSoon()
     },
-    takeFirst(delivery) {
-      if (first >= callsMax) return false
+    freeCalls: () => callsMax - calls,
+    takeFirst(delivery, countMax) {
+      if (first >= countMax) return false
       waiting.splice(first++, 0, delivery)
       nextSoon()
       return true
@@ -125,10 +157,8 @@ export function intake(options: IntakeOptions): Intake {
     },
     close() {
       timer?.cancel()
-      const left = waiting
-      waiting = []
-      first = 0
-      return left
+      pauseCheck?.cancel()
+      return removeAll()
     },
   }
 }

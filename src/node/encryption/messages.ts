@@ -125,6 +125,7 @@ export function encryptedQueues(
           const reason = encryption.encrypt(how.reason.slice(0, reasonLengthMax), ['reason', home])
           return inflow.settle(receipt, { ...how, reason })
         },
+        ...(inflow.limit && { limit: (count: number) => inflow.limit?.(count) }),
         stop: () => inflow.stop(),
       }
     },

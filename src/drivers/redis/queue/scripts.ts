@@ -189,6 +189,7 @@ if doneCount > 0 then
     call('HDEL', MARKS, unpack(tokens))
   end
 end
+local retries = {}
 for i = 7 + doneCount, #ARGV, 6 do
   local number, outcome, delayMs, counts, reason, parks = unpack(ARGV, i, i + 5)
   local token = call('HGET', MINE, number)
@@ -197,7 +198,7 @@ for i = 7 + doneCount, #ARGV, 6 do
     local id, key = parts(call('HGET', MESSAGES, token))
     local attempts = attemptsOf(call('HGET', MARKS, token))
     if outcome == 'retry' then
-      putBack(token, attempts + tonumber(counts), tonumber(delayMs))
+      retries[#retries + 1] = { token, attempts + tonumber(counts), tonumber(delayMs) }
     else
       if outcome == 'dead' then
         call('HSET', MARKS, token, attempts + 1 .. ':' .. now)
@@ -210,6 +211,8 @@ for i = 7 + doneCount, #ARGV, 6 do
     end
   end
 end
+-- Each goes to the front, so the last goes first.
+for i = #retries, 1, -1 do putBack(unpack(retries[i])) end
 
 local due = call('ZRANGEBYSCORE', DELAYED, '-inf', now, 'LIMIT', 0, 1000)
 for _, token in ipairs(due) do call('RPUSH', listOf(token), token) end

@@ -7,6 +7,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
+import { requireInteger } from '../../../ports/arguments.ts'
 import type {
   Delivery,
   Inflow,
@@ -85,12 +86,13 @@ const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   requireReceive(options, options.capabilities)
-  const { runtime, inFlightMax, ttlMs, receiver, closed, outage } = options
+  const { runtime, ttlMs, receiver, closed, outage } = options
   const { clock, timers, random } = runtime
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
   const changed = notifier(timers)
   const resting = new AbortController()
+  let { inFlightMax } = options
   let pending: Pending[] = []
   let isStopping = false
   let isResting = false
@@ -137,7 +139,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
     const room = inFlightMax - inFlight.size + settlements.length
-    const take = isStopping ? 0 : Math.min(exchangeMax, room)
+    const take = isStopping ? 0 : Math.max(0, Math.min(exchangeMax, room))
     const askedMs = clock.monotonicMs()
     if (lookAtMs <= askedMs) lookAtMs = Number.POSITIVE_INFINITY
     const known = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
@@ -240,6 +242,11 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
         pending.push({ delivery: entry.delivery, how, resolve })
         changed.notify()
       })
+    },
+    limit(count) {
+      requireInteger('count', count, 1, options.inFlightMax)
+      if (count > inFlightMax) changed.notify()
+      inFlightMax = count
     },
     stop() {
       isStopping = true

@@ -45,6 +45,29 @@ const order: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'a consumer that lowers its limit gets what it gave back first, in order, and within that limit',
+    shows: ['QU-4'],
+    skip: needs('orderByKey'),
+    run: onQueue(async ({ publish, consume }, { passMs }) => {
+      await publish(...['a', 'b', 'c', 'd', 'e', 'f'].map((id) => message(id)))
+      const consumer = consume({ inFlightMax: 4 })
+      const { inflow, got } = consumer
+      await consumer.wait(4)
+      if (inflow.limit === undefined) return
+      inflow.limit(1)
+      await Promise.all(got.slice(1).map((one) => consumer.settle(one, retry(0, false))))
+      await passMs(quietMs)
+      checkEqual(got.length, 4, 'deliveries while one is in flight')
+      await Promise.all(got.slice(0, 1).map((one) => consumer.settle(one)))
+      await consumer.wait(5)
+      await passMs(quietMs)
+      checkEqual(idsOf(got.slice(4)), ['b'], 'deliveries within the limit')
+      inflow.limit(4)
+      await consumer.wait(8)
+      checkEqual(idsOf(got.slice(4)), ['b', 'c', 'd', 'e'], 'deliveries after it was raised')
+    }),
+  },
+  {
     name: 'the next of a key waits for the settlement, not for the delivery',
     shows: ['KO-1'],
     skip: needs('orderByKey'),
