@@ -64,22 +64,27 @@ describe('prefetch', () => {
     }),
   )
 
-  it(
-    'does not hold last attempts behind a handler, where a crash would make them dead letters',
-    withNode(async ({ node }) => {
-      const rows = queue(node, 'rows')
-      await failOnce(node, rows, 30)
-      const held = []
-      async function handle() {
-        held.push((await rows.stats()).inFlight)
-        await pass(node, 100)
-      }
-      rows.consume(handle, { concurrency: 1, prefetch: 100, attemptsMax: 2 })
-      await pass(node, 60_000)
-      expect(held[0]).toBe(1)
-      expect(held).toHaveLength(30)
-      expect(await rows.stats()).toMatchObject({ waiting: 0, inFlight: 0, dead: 0 })
-    }),
+  it.each(['with', 'without'])(
+    'does not hold last attempts behind a handler, on an engine %s a variable limit',
+    (kind) =>
+      withNode(async ({ node }) => {
+        const store = await node.port('queues')
+        const { receive } = store
+        if (kind === 'without')
+          store.receive = (...given) => ({ ...receive(...given), limit: undefined })
+        const rows = queue(node, 'rows')
+        await failOnce(node, rows, 30)
+        const held = []
+        async function handle() {
+          held.push((await rows.stats()).inFlight)
+          await pass(node, 100)
+        }
+        rows.consume(handle, { concurrency: 1, prefetch: 100, attemptsMax: 2 })
+        await pass(node, 60_000)
+        expect(held[0]).toBe(1)
+        expect(held).toHaveLength(30)
+        expect(await rows.stats()).toMatchObject({ waiting: 0, inFlight: 0, dead: 0 })
+      })(),
   )
 
   describe.each([{}, { secrets: ['a secret of more than thirty-two characters'] }])(
