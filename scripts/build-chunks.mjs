@@ -36,6 +36,7 @@ const commonEntries = {
   postgres: 'drivers/postgres/index.js',
   redis: 'drivers/redis/index.js',
   sqlite: 'drivers/sqlite/index.js',
+  stores: 'drivers/sqlite/file-stores.js',
   thread: 'runtime/nodejs/sqlite/sql-engine.js',
 }
 /** A module that so many of them import joins the chunk of the main entry point. */

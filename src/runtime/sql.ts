@@ -34,6 +34,11 @@ export interface SqlOpenOptions {
   readonly busyMs?: number
   /** Another program checkpoints the write-ahead log. It holds for the whole process, from the first such opening on. */
   readonly hasExternalCheckpoints?: boolean | undefined
+  /**
+   * Called once the file's own thread is starting, for work that can run in parallel. An engine without such a thread
+   * does not call it. It must not throw.
+   */
+  readonly whileOpening?: (() => void) | undefined
 }
 
 export interface SqlFile {

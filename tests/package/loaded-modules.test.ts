@@ -31,6 +31,13 @@ it("import 'holdfast' loads fewer than 70 modules", () => {
   expect(loaded.filter((url) => /sqlite|network/.test(url))).toEqual([])
 })
 
+it('importing the SQLite driver loads its tables, but not its stores', () => {
+  const loaded = loadedBy("import 'holdfast/drivers/sqlite'")
+  expect(loaded).toContainEqual(expect.stringMatching(/sqlite\/queues\/tables/))
+  const stores = /sqlite\/(cache|jobs|leases|logs|queues|rates|records|registry|search)\/\1\.js$/
+  expect(loaded.filter((url) => stores.test(url))).toEqual([])
+})
+
 it.each([
   ['holdfast', 3],
   ['holdfast/coordination', 2],

@@ -1,7 +1,6 @@
 /**
  * `holdfast/simulation` of 0.1: the current simulator, whose worlds also have `node`.
  */
-import { loadLazyModules } from '../../runtime/lazy-module.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Platform } from '../../testing/simulator/core.ts'
 import { inVirtualTimeOn as currentInVirtualTimeOn } from '../../testing/simulator/in-virtual-time.ts'
@@ -29,7 +28,6 @@ export async function simulateOn(
   options: SimulateOptions,
   scenario: Scenario,
 ): Promise<SimulationReport> {
-  await loadLazyModules()
   return currentSimulateOn(platform, options, (world) => scenario(formerWorld(world)))
 }
 

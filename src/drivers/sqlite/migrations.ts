@@ -8,12 +8,12 @@ import { errorText } from '../../errors/describe-error.ts'
 import { isHoldfastError } from '../../errors.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { SqlFile } from '../../runtime/sql.ts'
+import type { SqlFile, SqlOpenOptions } from '../../runtime/sql.ts'
 import { counterTable } from './counter.ts'
 import { leaseTables } from './leases/lease-tables.ts'
 import { logTables } from './logs/tables.ts'
 import { queueTables } from './queues/tables.ts'
-import { rateTables } from './rates/rates.ts'
+import { rateTables } from './rates/tables.ts'
 import { recordTables } from './records/record-tables.ts'
 import { registryTables } from './registry/registry-statements.ts'
 
@@ -47,10 +47,9 @@ const upgradeCode = lazyModule(() => import('../../compat/data/sqlite/upgrade.ts
 export async function openFile(
   runtime: Runtime,
   path: string,
-  hasExternalCheckpoints?: boolean,
+  options: Pick<SqlOpenOptions, 'hasExternalCheckpoints' | 'whileOpening'> = {},
 ): Promise<SqlFile> {
-  const open = (): Promise<SqlFile> =>
-    runtime.sql.open({ path, migrations, hasExternalCheckpoints })
+  const open = (): Promise<SqlFile> => runtime.sql.open({ path, migrations, ...options })
   const isOld = (error: unknown): boolean =>
     errorText(error).includes('no such table: holdfast_format')
   try {

@@ -3,6 +3,7 @@
  * twice: a seed whose two traces differ has a leak of nondeterminism, which is a bug of its own kind.
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { loadLazyModules } from '../../runtime/lazy-module.ts'
 import type { Platform } from './core.ts'
 import type { FaultKind } from './faults/fault-kind.ts'
 import { faultKinds, planFaults } from './faults/fault-plan.ts'
@@ -28,6 +29,7 @@ export async function simulateOn(
   scenario: Scenario,
 ): Promise<SimulationReport> {
   const settings = settled(options)
+  await loadLazyModules()
   const { seeds, firstSeed, failuresMax, twiceEvery } = settings
   const failures: SimulationFailure[] = []
   const tally = emptyTally()

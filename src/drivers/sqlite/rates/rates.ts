@@ -10,22 +10,6 @@ import { type RateEngine, rateStore, type TakenRates } from '../../shared/rates/
 import { advanced, now } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 
-/** A migration behind `counterTable`. */
-export const rateTables: string = `
-  CREATE TABLE holdfast_rate (
-    namespace TEXT NOT NULL,
-    key TEXT NOT NULL,
-    at_ms INTEGER NOT NULL,
-    used INTEGER NOT NULL,
-    previous INTEGER NOT NULL,
-    every_ms INTEGER NOT NULL,
-    allowed INTEGER NOT NULL, -- the answer to the last question
-    ends_ms INTEGER NOT NULL, -- then the limit is full again
-    PRIMARY KEY (namespace, key)
-  ) STRICT, WITHOUT ROWID;
-  CREATE INDEX holdfast_rate_ends ON holdfast_rate (ends_ms);
-`
-
 const TAKE = `
   WITH ask AS MATERIALIZED (
     SELECT value ->> 0 AS key, value ->> 1 AS kind, value ->> 2 AS count, value ->> 3 AS every,

@@ -46,6 +46,14 @@ const values = async (file: SqlFile): Promise<unknown[]> => {
   return (await file.run(read)).results[0]?.rows.map((row) => row.v) ?? []
 }
 
+it('calls whileOpening after the thread was started and before the file is open', async () => {
+  const steps: string[] = []
+  const whileOpening = (): void => void steps.push(`${threads.length} thread`)
+  await engine.open({ path: join(folder, 'a.db'), migrations, whileOpening })
+  steps.push('open')
+  expect(steps).toEqual(['1 thread', 'open'])
+})
+
 describe('batches through the thread', () => {
   it('run in the order sent, and a read between two writes sees the first only', async () => {
     const file = await open()

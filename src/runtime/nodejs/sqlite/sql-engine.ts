@@ -53,7 +53,10 @@ export function sqlEngine(options: SqlEngineOptions = {}): NodeSqlEngine {
       const path = canonical(request.path)
       const shared = await lease(path, options)
       try {
-        await shared.owner.open(migrations, busyMs, request.hasExternalCheckpoints)
+        const opening = shared.owner.open(migrations, busyMs, request.hasExternalCheckpoints)
+        // Behind the microtask that starts the thread and sends the request.
+        if (request.whileOpening) queueMicrotask(request.whileOpening)
+        await opening
       } catch (error) {
         await giveBack(path, shared)
         throw error

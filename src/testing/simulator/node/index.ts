@@ -3,7 +3,6 @@
  */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { loadLazyModules } from '../../../runtime/lazy-module.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { inVirtualTimeOn } from '../in-virtual-time.ts'
 import { type Scenario, simulateOn } from '../simulate.ts'
@@ -21,7 +20,6 @@ export async function simulate(
   options: SimulateOptions,
   scenario: Scenario,
 ): Promise<SimulationReport> {
-  await loadLazyModules()
   const report = await simulateOn(nodePlatform(), options, scenario)
   const { timelineFolder } = options
   if (timelineFolder === undefined) return report

@@ -1,0 +1,52 @@
+/**
+ * Builds the store of each port on an open SQLite file. `stores.ts` loads this module while the file opens.
+ */
+
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import type { SqlFile } from '../../runtime/sql.ts'
+import { offerStoredValues } from '../shared/stored-values/store-columns.ts'
+import { sqliteCache } from './cache/cache.ts'
+import { databaseOfFile } from './database.ts'
+import { sqliteJobs } from './jobs/jobs.ts'
+import { sqliteLeases } from './leases/leases.ts'
+import { sqliteLogs } from './logs/logs.ts'
+import { sqliteQueues } from './queues/queues.ts'
+import { sqliteRates } from './rates/rates.ts'
+import { sqliteRecords } from './records/records.ts'
+import { sqliteRegistry } from './registry/registry.ts'
+import { sqliteStoreSchema } from './schema.ts'
+import { sqliteSearch } from './search/search.ts'
+import { type SqliteStores, type SqliteStoresOptions, storeFiles } from './store-files.ts'
+
+/** Closing the stores closes the file. If this throws, the file stays open. */
+export async function storesOfFile(
+  file: SqlFile,
+  options: SqliteStoresOptions,
+): Promise<SqliteStores> {
+  // `migrate()` opens the file with no ports, to see what is pending.
+  if (options.ports?.length !== 0)
+    await ensureSchema(options, databaseOfFile(file), sqliteStoreSchema)
+  const database = databaseOfFile(file)
+  const queues = sqliteQueues(file, options)
+  const logs = sqliteLogs(file, options)
+  const records = sqliteRecords(file, options)
+  const jobs = sqliteJobs(file, database, options)
+  offerStoredValues({ queues, logs, jobs }, database, options.namespace)
+  for (const store of [queues, records]) storeFiles.set(store, { ...options, file })
+  return {
+    leases: await sqliteLeases(file, options),
+    registry: sqliteRegistry(file, options),
+    records,
+    queues,
+    database,
+    logs,
+    cache: sqliteCache(file, options),
+    rates: sqliteRates(file, options),
+    search: sqliteSearch(file, options),
+    jobs,
+    async close() {
+      await Promise.all([queues.close(), logs.close()])
+      await file.close()
+    },
+  }
+}
