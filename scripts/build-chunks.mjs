@@ -42,6 +42,9 @@ const commonEntries = {
 /** A module that so many of them import joins the chunk of the main entry point. */
 const coreUsersMin = 4
 
+/** For each import of a `.js` file, Node 24 parses the `exports` of the nearest `package.json`, and the root's are long. */
+const scopeManifest = '{ "type": "module", "sideEffects": false }\n'
+
 const entryFiles = entryPoints.map((folder) => posix.join(folder, 'index.js'))
 
 /** The name below `dist/esm`, without its ending, for an entry point or program below `dist`. */
@@ -164,7 +167,7 @@ export async function buildChunks(dist) {
     output: { format: 'cjs', strict: true, entryFileNames: '[name].cjs', comments: false },
   })
   const files = [...library.output, ...worker.output].map(({ fileName, code }) => [fileName, code])
-  replaceFolder(join(dist, 'esm'), new Map(files))
+  replaceFolder(join(dist, 'esm'), new Map([...files, ['package.json', scopeManifest]]))
   for (const path of redirected) {
     const target = posix.relative(posix.dirname(`/${path}`), `/esm/${chunkName(path)}.js`)
     const shebang = path === 'cli/main.js' ? '#!/usr/bin/env node\n' : ''

@@ -106,6 +106,14 @@ describe('the chunks that Node loads', () => {
     expect(installed.run('names.mjs')).toEqual(single)
   })
 
+  it('have a package.json without exports, which Node 24 would parse for each import', () => {
+    const manifest = readFileSync(
+      join(folder, 'node_modules/holdfast/dist/esm/package.json'),
+      'utf8',
+    )
+    expect(JSON.parse(manifest)).toEqual({ type: 'module', sideEffects: false })
+  })
+
   it('are fewer than 30 files for a queue on SQLite', () => {
     installed.write({
       'hook.mjs': `import { writeSync } from 'node:fs'
