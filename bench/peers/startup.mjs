@@ -26,6 +26,7 @@ await bench({
   rounds: 11,
   contestants: [
     { ...program('node alone', 'empty.mjs'), floor: true },
+    program('node and an empty thread', 'thread.mjs'),
     program('import holdfast', 'import.mjs'),
     program('raw SQLite', 'sqlite.mjs', newFile),
     program('holdfast on a new file', 'holdfast.mjs', newFile),

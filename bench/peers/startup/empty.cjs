@@ -1,0 +1,1 @@
+// The program of the thread that `thread.mjs` starts.
