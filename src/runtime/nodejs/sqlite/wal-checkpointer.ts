@@ -1,8 +1,9 @@
 /**
  * Checkpoints SQLite's write-ahead log, which keeps it short. SQLite copies it into the file every
- * 1,000 pages but never makes it smaller; here it is cut back to nothing when the file is quiet,
- * and when it has grown large. A failure loses nothing: the log stays, and the next look tries
- * again. A quiet file also gives its free pages back to the file system (incremental vacuum).
+ * 1,000 pages but never makes it smaller; here a log that has outgrown that size is cut back to
+ * nothing. One of the usual size stays, because a commit that overwrites it syncs faster than one
+ * that makes it grow. A failure loses nothing: the log stays, and the next look tries again.
+ * A quiet file also gives its free pages back to the file system (incremental vacuum).
  */
 import { statSync } from 'node:fs'
 import type { SyncDatabase } from '../../sqlite/sqlite.ts'
@@ -18,9 +19,9 @@ export interface WalCheckpointer {
   stop(): void
 }
 
-/** Cut back when the file has been quiet this long and the log is larger than this … */
+/** Cut back when the file has been quiet this long and the log is larger than this (twice its usual size) … */
 const quietMs = 500
-const quietBytes = 1_048_576
+const quietBytes = 8_388_608
 /** … tried again after twice the time, this often, while a reader elsewhere is in the way; */
 const triesMax = 8
 /** … and between two commits when it is larger than this, looked at every so many commits. */
