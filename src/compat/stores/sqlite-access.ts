@@ -7,7 +7,7 @@ import {
   requireRecordName,
   requireWrite,
 } from '../../drivers/shared/record-arguments.ts'
-import { advanced, nowToReaders } from '../../drivers/sqlite/counter.ts'
+import { advancedReturning, nowToReaders } from '../../drivers/sqlite/counter.ts'
 import { clockParameters, dueClock } from '../../drivers/sqlite/due-clock.ts'
 import { putStatements } from '../../drivers/sqlite/records/record-statements.ts'
 import { storeFiles } from '../../drivers/sqlite/store-files.ts'
@@ -63,7 +63,7 @@ export function sqliteRecordAccess(store: current.RecordStore): RecordAccess | u
         return [{ ...change, expect: 1 }, ...rest]
       })
       const { results, refusedAt } = await file.run({
-        statements: [advanced(reading(), writes.length), ...changes],
+        statements: [advancedReturning(reading(), writes.length), ...changes],
         durability,
         hints: [...new Set(writes.map(({ space }) => topicOf('document', namespace, space)))],
       })

@@ -34,10 +34,15 @@ export const nowToReaders: string = `
 const ADVANCE = `
   UPDATE holdfast_counter SET
     next_number = max(next_number, 1024 * ${clockNow('?1', '?2', '?3')}) + ?4,
-    ${clockAdvance('?1', '?2', '?3')}
-  RETURNING next_number`
+    ${clockAdvance('?1', '?2', '?3')}`
+const ADVANCE_RETURNING = `${ADVANCE} RETURNING next_number`
 
-/** Takes `count` numbers: those below the `next_number` that it returns. */
+/** Takes `count` numbers: those below `next_number` after it. */
 export function advanced(reading: ClockReading, count = 0): SqlStatement {
   return { sql: ADVANCE, parameters: [...clockParameters(reading), count] }
+}
+
+/** As `advanced`, and returns `next_number`. For that SQLite builds a temporary table, which costs as much as the update. */
+export function advancedReturning(reading: ClockReading, count: number): SqlStatement {
+  return { ...advanced(reading, count), sql: ADVANCE_RETURNING }
 }

@@ -23,7 +23,7 @@ import {
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
 import { turnBatch } from '../../shared/turn-batch.ts'
-import { advanced } from '../counter.ts'
+import { advancedReturning } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 import { topicOf } from '../topic.ts'
 import {
@@ -81,7 +81,7 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
     const own = all.map((one, index) => one.statements(all.length - index))
     const hints = all.flatMap((one) => one.topic ?? [])
     const { results } = await file.run({
-      statements: [advanced(reading(), all.length), ...own.flat(), ...sweep(all.length)],
+      statements: [advancedReturning(reading(), all.length), ...own.flat(), ...sweep(all.length)],
       durability,
       hints: [...new Set(hints)],
     })
@@ -128,7 +128,10 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
     async take(space, takeOptions) {
       requireTake(space, takeOptions, capabilities)
       const { limit, holdMs } = takeOptions
-      const statements = [advanced(reading(), 1), ...takeStatements(scope(space), limit, holdMs)]
+      const statements = [
+        advancedReturning(reading(), 1),
+        ...takeStatements(scope(space), limit, holdMs),
+      ]
       const { results } = await file.run({ statements, durability })
       const [counter, taken, , next] = results
       const version = BigInt(Number(counter?.rows[0]?.next_number)) - 1n

@@ -75,7 +75,7 @@ type StatementKind = 'read' | 'write' | 'returning' | 'other'
 /** Counting changes costs two more statements, so it is left to those whose verb says little. */
 function kindOf(sql: string): StatementKind {
   const verb = verbOf(sql)
-  if (verb === 'select' || verb === 'values') return 'read'
+  if (verb === 'select' || verb === 'values' || verb === 'pragma') return 'read'
   if (!['insert', 'update', 'delete', 'replace'].includes(verb)) return 'other'
   return /\breturning\b/i.test(sql) ? 'returning' : 'write'
 }
