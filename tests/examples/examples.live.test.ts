@@ -42,7 +42,7 @@ beforeAll(() => {
   for (const name of [
     '@bufbuild',
     '@connectrpc',
-    '@nats-io',
+    '@nats-io/transport-node',
     '@opensearch-project',
     '@platformatic',
     'amqplib',
