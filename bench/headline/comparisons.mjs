@@ -4,7 +4,6 @@
  */
 const sent = 'Sent and handled at once, 16 senders'
 const drained = 'A full queue drained by 16 handlers'
-const prefetched = 'The same with a prefetch of 500'
 const batches = 'A full queue drained in batches'
 const latency = 'Latency at 50 messages a second'
 const jobs = 'Jobs with results, 16 senders'
@@ -35,9 +34,9 @@ export const groups = [
       ['the same', sent, 'Postgres', 'BullMQ on Postgres'],
       ['sent and handled, 16 senders, SQLite', sent, 'SQLite', 'a bare table', 0.3],
       ['drained by 16 handlers, Redis', drained, 'Redis', 'BullMQ', 4],
-      ['the same with `prefetch: 500`', prefetched, 'Redis', 'BullMQ', 4],
+      ['the same with `prefetch: 500`', drained, 'Redis with prefetch', 'BullMQ', 4],
       ['drained by 16 handlers, Postgres', drained, 'Postgres', 'graphile-worker'],
-      ['the same with `prefetch: 500`', prefetched, 'Postgres', 'graphile-worker', 1.5],
+      ['the same with `prefetch: 500`', drained, 'Postgres with prefetch', 'graphile-worker', 1.5],
       ['drained in batches, Redis', batches, 'Redis', 'BullMQ'],
       ['drained in batches, Postgres', batches, 'Postgres', 'graphile-worker'],
       ['the same', batches, 'Postgres', 'pg-boss'],

@@ -39,14 +39,21 @@ async function withoutSync(url) {
   return unsynced.href
 }
 
-async function ours(driver) {
+/** Gives every drain what autovacuum would reach: no dead rows of earlier rounds, and statistics of the backlog. */
+export async function vacuum({ url }) {
+  const client = new pg.Client(url)
+  await client.connect()
+  await client.query('VACUUM ANALYZE').finally(() => client.end())
+}
+
+async function ours(driver, prefetch = 0) {
   const node = holdfast({ namespace: 'bench', queues: driver })
   const jobs = queue(node, 'jobs')
   await node.start()
   return {
     send: (id) => jobs.send({ id, body }),
     sendAll: (ids) => jobs.sendAll(ids.map((id) => ({ payload: { id, body } }))),
-    consume(handled, { concurrency, isBatch, prefetch = 0 }) {
+    consume(handled, { concurrency, isBatch }) {
       if (!isBatch) return jobs.consume(({ id }) => handled(id), { concurrency, prefetch }).stop
       function handleAll(batch) {
         for (const { payload } of batch) handled(payload.id)
@@ -166,6 +173,8 @@ function bareTable(path) {
 export const contestantsOn = (servers, folder) => ({
   Redis: () => ours(redis(new Redis(servers.redis.url, { lazyConnect: true }))),
   Postgres: () => ours(postgres(poolOf(servers.postgres.url))),
+  'Redis with prefetch': () => ours(redis(servers.redis.url), 500),
+  'Postgres with prefetch': () => ours(postgres(poolOf(servers.postgres.url)), 500),
   SQLite: () => ours(sqlite(join(folder, 'queue.db'))),
   BullMQ: () =>
     bullmq({ host: servers.redis.host, port: servers.redis.port, maxRetriesPerRequest: null }),

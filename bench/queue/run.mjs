@@ -11,7 +11,7 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { record } from '../headline/results.mjs'
-import { contestantsOn } from './contestants.mjs'
+import { contestantsOn, vacuum } from './contestants.mjs'
 import { drained, latency, median, sentAndHandled } from './workloads.mjs'
 
 const { rounds, only } = parseArgs({
@@ -24,6 +24,7 @@ const servers = {
   postgres: await postgresServer({ settings: { max_connections: '200' } }),
 }
 const contestants = contestantsOn(servers, folder)
+const afterFill = () => vacuum(servers.postgres)
 
 /** A pair is an engine of ours and its peer. */
 const measures = [
@@ -45,7 +46,7 @@ const measures = [
   },
   {
     title: 'A full queue drained in batches',
-    run: ([one]) => drained(one, { jobs: 20_000, isBatch: true }),
+    run: ([one]) => drained(one, { jobs: 20_000, isBatch: true, afterFill }),
     pairs: [
       ['Redis', 'BullMQ'],
       ['Postgres', 'graphile-worker'],
@@ -54,18 +55,12 @@ const measures = [
   },
   {
     title: 'A full queue drained by 16 handlers',
-    run: ([one]) => drained(one, { jobs: 8_000, isBatch: false }),
+    run: ([one]) => drained(one, { jobs: 15_000, isBatch: false, afterFill }),
     pairs: [
       ['Redis', 'BullMQ'],
+      ['Redis with prefetch', 'BullMQ'],
       ['Postgres', 'graphile-worker'],
-    ],
-  },
-  {
-    title: 'The same with a prefetch of 500',
-    run: ([one]) => drained(one, { jobs: 20_000, isBatch: false, prefetch: 500 }),
-    pairs: [
-      ['Redis', 'BullMQ'],
-      ['Postgres', 'graphile-worker'],
+      ['Postgres with prefetch', 'graphile-worker'],
     ],
   },
   {

@@ -56,14 +56,15 @@ async function fill({ sendAll }, jobs) {
 }
 
 /** The time runs from the first job on: the start of a worker does not count. */
-export async function drained(contestant, { jobs, isBatch, prefetch }) {
+export async function drained(contestant, { jobs, isBatch, afterFill }) {
   await fill(contestant, jobs)
+  await afterFill?.()
   let read
   function handle(id) {
     read ??= stopwatch()
     handled(id)
   }
-  const stop = await contestant.consume(handle, { concurrency: 16, isBatch, prefetch })
+  const stop = await contestant.consume(handle, { concurrency: 16, isBatch })
   await allHandled()
   const result = read(jobs)
   await stop()
