@@ -153,9 +153,13 @@ export function moveCases({ engine, databases, open, defer }: Fixture): void {
       'ALTER TABLE orders DROP more',
     )
     if (engine === 'mariadb' || engine === 'mysql') {
-      const trigger =
-        'CREATE TRIGGER t BEFORE INSERT ON orders FOR EACH ROW SET NEW.id = NEW.id + 100'
-      await expectRolledBack(/changed rows/, c, trigger, 'DROP TRIGGER t')
+      const adding = (amount: number) =>
+        `CREATE TRIGGER t BEFORE INSERT ON orders FOR EACH ROW SET NEW.id = NEW.id + ${amount}`
+      await expectRolledBack(/TRIGGER BEFORE INSERT/, c, adding(100))
+      // The texts of triggers are not compared, so only the copy shows the difference.
+      await a.ask(adding(0))
+      await expectRolledBack(/changed rows/, b, adding(0))
+      for (const one of [a, b, c]) await one.ask('DROP TRIGGER t')
     }
     // All of `a` has moved when the ids collide.
     const [[ofA], [ofB]] = await Promise.all([idsIn(a), idsIn(b)])
@@ -173,7 +177,7 @@ export function moveCases({ engine, databases, open, defer }: Fixture): void {
       if (!isAltered && (await idsIn(b)).length > 0) {
         isAltered = true
         await a.ask('ALTER TABLE orders ADD more INT DEFAULT 7')
-        await b.ask('ALTER TABLE orders ADD more INT')
+        await b.ask('ALTER TABLE orders ADD more INT DEFAULT 0')
       }
       return a.session()
     }
