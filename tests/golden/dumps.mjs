@@ -61,7 +61,8 @@ const engines = {
     },
     async load(store, { sql, xid }, ageMs) {
       await runSql(store, sql)
-      // Positions in a topic are transaction ids. This makes the load stand for the same server, not for a restore.
+      // Positions in a topic are transaction ids. For 0.2, this makes the load stand for the same server. Later releases
+      // store the server's identity, so their dumps count as a restore.
       await runSql(
         store,
         `DO $$ BEGIN WHILE txid_current() <= ${xid} LOOP COMMIT; END LOOP; END $$`,

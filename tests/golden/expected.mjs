@@ -1,7 +1,6 @@
-import { joinedKinds } from './program/joined-kinds.mjs'
-import { storeKinds } from './program/store-kinds.mjs'
+import { kindsOf } from './program/kinds.mjs'
 
-const kinds = { ...storeKinds, ...joinedKinds }
+const kinds = await kindsOf()
 
 /** What the reader must find of the kinds that were written. */
 export function expectedOf(facts) {

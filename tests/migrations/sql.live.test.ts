@@ -6,6 +6,7 @@ import { inbox, outbox } from '../../src/messaging/index.ts'
 import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { expectedOf } from '../golden/expected.mjs'
+import { kindsOf } from '../golden/program/kinds.mjs'
 import { appTables, project, runProgram, runSql } from '../golden/stores.mjs'
 import { becomeLaterRelease, sampleNames } from './sample.ts'
 import { databasesOn, driverAt, holdfastCommand, sqlEngines } from './servers.ts'
@@ -157,10 +158,17 @@ for (const engine of sqlEngines) {
       const projected =
         engine === 'postgres' ? await runProgram(project, 'write', database, { options, only }) : {}
       if (engine === 'postgres') await database.sql(`GRANT ALL ON booking TO ${database.role}`)
+      // The other kinds of 0.3 use no further tables.
+      const kinds = [
+        ...Object.keys(await kindsOf('0.2')),
+        'running jobs that hold permits',
+        'transactional steps that only their database knows',
+        'paused queues and the action log',
+      ]
       const webhookPort = 9_660 + sqlEngines.indexOf(engine)
       const written = await runProgram(project, 'write', database.service, {
         webhookPort,
-        except: only,
+        only: kinds.filter((name) => !only.includes(name)),
       })
       const facts = { ...projected, ...written }
       expect(await runProgram(project, 'read', database.service, { facts })).toEqual(

@@ -23,7 +23,7 @@ async function first(source) {
 /** A result that is synchronous on SQLite. */
 const resultOn = (engine, value) => (engine === 'sqlite' ? value : Promise.resolve(value))
 
-export const joinedKinds = {
+export const kinds = {
   'outbox rows': {
     needs,
     expected: ['left behind'],

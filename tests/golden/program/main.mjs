@@ -1,24 +1,25 @@
 /**
  * `node main.mjs write|read REQUEST` stores one of each kind of thing and exits with work in flight, or reads all of it
- * back. It uses only the public API, so any release since 0.2 can run it. REQUEST and the output are JSON.
+ * back. It uses only the public API, so any release since 0.2 can run it, given its number as `release`.
+ * REQUEST and the output are JSON.
  */
 import { inspect } from 'node:util'
 import { holdfast } from 'holdfast'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
 import { openEngine } from './engines.mjs'
-import { joinedKinds } from './joined-kinds.mjs'
-import { storeKinds } from './store-kinds.mjs'
+import { kindsOf } from './kinds.mjs'
 
 const [mode, request] = process.argv.slice(2)
-const { engine, address, options, webhookPort, only, except = [] } = JSON.parse(request)
-const { facts: written, writtenAtMs } = JSON.parse(request)
+const { engine, address, options, webhookPort, only } = JSON.parse(request)
+const { release, facts: written, writtenAtMs } = JSON.parse(request)
 
 // The reader's clock starts a minute after the writer stopped, so old dumps do not age.
 const real = nodeRuntime()
 const offsetMs = writtenAtMs === undefined ? 0 : Math.min(0, writtenAtMs + 60_000 - Date.now())
 const runtime = { ...real, clock: { ...real.clock, wallMs: () => real.clock.wallMs() + offsetMs } }
 
-const { drivers, ports, own } = await openEngine(engine, address, { runtime, options })
+const reopen = () => openEngine(engine, address, { runtime, options })
+const { drivers, ports, own } = await reopen()
 const complain = (name, fields) => process.stderr.write(`${name} ${inspect(fields)}\n`)
 const nodes = []
 function newNode(more) {
@@ -27,14 +28,14 @@ function newNode(more) {
   return nodes.at(-1)
 }
 const node = newNode()
-const context = { mode, engine, node, newNode, own, webhookPort }
+const context = { mode, engine, node, newNode, drivers, reopen, own, webhookPort }
 
-const kinds = Object.entries({ ...storeKinds, ...joinedKinds }).filter(([name, { needs, not }]) =>
+const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not }]) =>
   mode === 'read'
     ? name in written
     : needs.every((port) => ports.includes(port)) &&
       !not?.includes(engine) &&
-      (only?.includes(name) ?? !except.includes(name)),
+      (only?.includes(name) ?? true),
 )
 const defined = []
 for (const [name, kind] of kinds) defined.push([name, await kind.define(context, written?.[name])])

@@ -358,4 +358,4 @@ const data = {
   },
 }
 
-export const storeKinds = { ...messages, ...transactions, ...coordination, ...data }
+export const kinds = { ...messages, ...transactions, ...coordination, ...data }

@@ -1,0 +1,29 @@
+/** The kinds of stored data, by the release that first wrote them. A release cannot load the modules of a later one. */
+const modules = {
+  0.2: ['store-kinds.mjs', 'joined-kinds.mjs'],
+  0.3: [
+    '0.3/job-kinds.mjs',
+    '0.3/workflow-kinds.mjs',
+    '0.3/value-kinds.mjs',
+    '0.3/console-kinds.mjs',
+  ],
+}
+
+/** @returns whether `release` is `first` or a later one. Without a release it is today's build. */
+export const isAtLeast = (release, first) =>
+  release === undefined || release.localeCompare(first, 'en', { numeric: true }) >= 0
+
+/** The kinds that a release has, by name. */
+export async function kindsOf(release) {
+  const all = {}
+  for (const [first, files] of Object.entries(modules)) {
+    if (!isAtLeast(release, first)) continue
+    for (const file of files) {
+      const { kinds } = await import(new URL(file, import.meta.url).href)
+      const repeated = Object.keys(kinds).find((name) => name in all)
+      if (repeated) throw new Error(`two kinds are named "${repeated}"`)
+      Object.assign(all, kinds)
+    }
+  }
+  return all
+}
