@@ -164,11 +164,11 @@ await bench({
     { name: 'retry+timeout by hand', version: process.version, open: handBoth },
     {
       name: 'holdfast timeout+retry+budget',
-      version: '0.2.0',
+      version: version('holdfast'),
       open: holdfast(hfTimeout, hfRetry),
     },
-    { name: 'holdfast retry only', version: '0.2.0', open: holdfast(hfRetry) },
-    { name: 'holdfast timeout only', version: '0.2.0', open: holdfast(hfTimeout) },
+    { name: 'holdfast retry only', version: version('holdfast'), open: holdfast(hfRetry) },
+    { name: 'holdfast timeout only', version: version('holdfast'), open: holdfast(hfTimeout) },
     {
       name: 'cockatiel timeout+retry noAbort',
       version: v,

@@ -273,9 +273,13 @@ const holdfast = (echoService) => ({
 })
 
 const kinds = {
-  holdfast: { version: '0.2.0', streams: true, kind: holdfast(service('echo', { procedures })) },
+  holdfast: {
+    version: version('holdfast'),
+    streams: true,
+    kind: holdfast(service('echo', { procedures })),
+  },
   'holdfast + msgpackr': {
-    version: '0.2.0',
+    version: version('holdfast'),
     streams: true,
     kind: holdfast(
       service('echo', { procedures, codec: msgpack(new Packr({ useRecords: false })) }),
