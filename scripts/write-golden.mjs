@@ -19,7 +19,7 @@ for (const [index, engine] of dumpedEngines.entries()) {
   }
   const store = await newStore(engine)
   try {
-    const written = await writeStore(build, store, 9_640 + index)
+    const written = await writeStore(build, store, version, 9_640 + index)
     await saveDump(version, store, { commit, ...written })
     console.log(`${engine}: ${Object.keys(written.facts).length} kinds`)
   } finally {
