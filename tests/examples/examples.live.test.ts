@@ -67,7 +67,9 @@ function lines(text: string): readonly string[] {
 function expectPrinted(name: string, otherwise: string, ...more: string[]): void {
   const args = ['--otherwise', otherwise, ...more]
   const { status, stdout, stderr } = installed.run(name, { args })
-  expect(lines(stdout), stderr).toEqual(lines(printed[name] ?? ''))
+  // The first start on a SQL server reports its migrations to the example's logger.
+  const own = lines(stdout).filter((line) => !line.startsWith('info migrationApplied'))
+  expect(own, stderr).toEqual(lines(printed[name] ?? ''))
   expect(status, stderr).toBe(0)
 }
 
