@@ -75,3 +75,20 @@ describe('due times', () => {
     }
   })
 })
+
+it('due times do not read the real clock, so they work in a bundled simulation', () => {
+  const RealDate = Date
+  const reads = []
+  globalThis.Date = new Proxy(RealDate, {
+    construct(target, parameters) {
+      if (parameters.length === 0) reads.push(new Error().stack)
+      return new target(...parameters)
+    },
+  })
+  try {
+    listed(berlin('30 2,14 * * *'), '2026-03-27T12:00:00Z', 3)
+  } finally {
+    globalThis.Date = RealDate
+  }
+  expect(reads).toEqual([])
+})

@@ -4,7 +4,7 @@
  * wildcard or step in the minutes) runs whenever the local clock matches.
  */
 
-import { Cron } from 'croner'
+import { CronDate, CronPattern } from 'croner'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { type TimeZone, timeZoneOf } from '../../runtime/text/time-zone.ts'
@@ -20,8 +20,16 @@ export interface DueTimes {
 /** Lines count in seconds. */
 const stepMs = 1_000
 const dayMs = 86_400_000
+
 /** `sloppyRanges` admits `0/15`, the usual step in AWS, Quartz and Spring. */
-const matching = { timezone: 'UTC', paused: true, sloppyRanges: true }
+const patternOf = (line: string, alternativeWeekdays = false): CronPattern =>
+  new CronPattern(line, undefined, { sloppyRanges: true, alternativeWeekdays })
+
+/** The first match at or after a time in UTC; infinite if there is none. The library's `Cron` would read the real clock. */
+function firstMatch(pattern: CronPattern, fromMs: number): number {
+  const found = new CronDate(new Date(fromMs - stepMs), 0).increment(pattern, {}, false)
+  return found?.getTime() ?? Number.POSITIVE_INFINITY
+}
 
 /** @throws {InvalidArgumentError} the line or the time zone is wrong, or there is no due time after `nowMs`. */
 export function dueTimes(
@@ -50,9 +58,8 @@ export function dueTimes(
 }
 
 /** The library matches local times as if they were UTC. Its own zones repeat lists of hours and drop skipped ones. */
-function nextIn(zone: TimeZone, local: Cron, isInterval: boolean): DueTimes['next'] {
-  const matchFrom = (localMs: number): number =>
-    local.nextRun(new Date(localMs - stepMs))?.getTime() ?? Number.POSITIVE_INFINITY
+function nextIn(zone: TimeZone, local: CronPattern, isInterval: boolean): DueTimes['next'] {
+  const matchFrom = (localMs: number): number => firstMatch(local, localMs)
 
   return (afterMs) => {
     for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ; ) {
@@ -80,8 +87,7 @@ function isIntervalLine(cron: string): boolean {
   if (fields.length === 1) return fields[0]?.toLowerCase() === '@hourly'
   const [minutes = '', hours = ''] = fields.slice(fields.length === 5 ? 0 : 1)
   if (/[*?/]/.test(minutes) || hours === '*') return true
-  const hourly = new Cron(`0 ${hours} * * *`, matching)
-  return hourly.nextRuns(24, new Date(dayMs - stepMs)).every((due) => due.getTime() < 2 * dayMs)
+  return patternOf(`0 ${hours} * * *`).hour.every(Boolean)
 }
 
 function parsed(cron: string, timeZone: string, nowMs: number, subject: string): DueTimes['next'] {
@@ -97,7 +103,7 @@ function parsed(cron: string, timeZone: string, nowMs: number, subject: string):
   let next: DueTimes['next']
   let first: number | undefined
   try {
-    const local = new Cron(pattern, { ...matching, alternativeWeekdays })
+    const local = patternOf(pattern, alternativeWeekdays)
     next = nextIn(timeZoneOf(timeZone), local, isIntervalLine(pattern))
     first = next(nowMs)
   } catch (error) {
@@ -119,7 +125,7 @@ function wrongField(cron: string): string {
   if (fields.length < 5 || fields.length > fieldNames.length) return ''
   for (const [index, field] of fields.entries()) {
     try {
-      new Cron(fields.map((_, at) => (at === index ? field : '*')).join(' '), matching)
+      patternOf(fields.map((_, at) => (at === index ? field : '*')).join(' '))
     } catch {
       return `field ${index + 1} (${fieldNames[fields.length === 5 ? index + 1 : index]}) is "${field}": `
     }

@@ -23,12 +23,9 @@ const watched: readonly (readonly [object, string, string, string])[] = [
   [globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues()', 'runtime.random.bytes()'],
 ]
 
-/**
- * Node itself, the test runner and the SQLite library may: they do not decide what a world does. Nor does the library of
- * cron lines: it reads the clock in case that it is given no date, and always is.
- */
+/** Node itself, the test runner and the SQLite library may: they do not decide what a world does. */
 const allowedCallers =
-  /node:internal|node_modules\/(?:@?vitest|chai|@photostructure|node-gyp-build|croner)\//
+  /node:internal|node_modules\/(?:@?vitest|chai|@photostructure|node-gyp-build)\//
 
 /**
  * Enters the world. Programs that asked for it (`patched`) get the world's own clock and chance from the
