@@ -60,26 +60,29 @@ function takeErrors(unhandled: (error: unknown) => void): () => void {
   }
 }
 
+/** @param called the replacement that the program has called. The error's stack begins at its caller. */
+type Trip = (name: string, instead: string, called: (...parameters: never[]) => unknown) => void
+
 function setWires(
   unhandled: (error: unknown) => void,
   current: () => Runtime | undefined,
 ): () => void {
-  const trip = (name: string, instead: string): void => {
+  const trip: Trip = (name, instead, called) => {
     const error = new RuntimeBypassedError(
       `${name} was called in a simulated world: use ${instead}`,
     )
-    // The first frame outside this file is the caller.
-    const frames = (error.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line))
-    const caller = frames.find((line) => !line.includes('nondeterminism-guard')) ?? ''
+    // By function, not by file name: in a bundle this file has another name.
+    Error.captureStackTrace(error, called)
+    const caller = /^\s+at .*/m.exec(error.stack ?? '')?.[0] ?? ''
     if (allowedCallers.test(caller)) return
     unhandled(error) // somebody may catch what is thrown, and a swallowed leak is still a leak
     throw error
   }
   const restore = watched.map(([owner, name, label, instead]) =>
-    replace(owner, name, (parameters) => {
+    replace(owner, name, (parameters, wire) => {
       const own = ownGlobal(label)
       if (own !== undefined) return { own: own(...parameters) }
-      trip(label, instead)
+      trip(label, instead, wire)
       return undefined
     }),
   )
@@ -92,13 +95,16 @@ function setWires(
 }
 
 /** What the own world answers, or `undefined` where the real one may. */
-type Guard = (parameters: readonly unknown[]) => { readonly own: unknown } | undefined
+type Guard = (
+  parameters: readonly unknown[],
+  wire: Callable,
+) => { readonly own: unknown } | undefined
 
 function replace(owner: object, name: string, guard: Guard): () => void {
   const before = Object.getOwnPropertyDescriptor(owner, name)
   const real = Reflect.get(owner, name) as Callable
   const wire: Callable = (...parameters) => {
-    const answer = guard(parameters)
+    const answer = guard(parameters, wire)
     return answer === undefined ? Reflect.apply(real, owner, parameters) : answer.own
   }
   Object.defineProperty(owner, name, { value: wire, configurable: true, writable: true })
@@ -111,25 +117,28 @@ function replace(owner: object, name: string, guard: Guard): () => void {
 /** Dates made from a number or text are fine; the present is not. */
 function watchedDate(
   real: DateConstructor,
-  trip: (name: string, instead: string) => void,
+  trip: Trip,
   current: () => Runtime | undefined,
 ): DateConstructor {
   const ownWallMs = (): number | undefined => {
     const runtime = current()
     return runtime !== undefined && isPatched(runtime) ? runtime.clock.wallMs() : undefined
   }
-  return new Proxy(real, {
-    construct(target, parameters, newTarget) {
-      const wallMs = parameters.length === 0 ? ownWallMs() : undefined
-      if (wallMs !== undefined) return Reflect.construct(target, [wallMs], newTarget)
-      if (parameters.length === 0) trip('new Date()', 'runtime.clock.wallMs()')
-      return Reflect.construct(target, parameters, newTarget)
-    },
-    apply(target, self, parameters) {
-      const wallMs = ownWallMs()
-      if (wallMs !== undefined) return new real(wallMs).toString()
-      trip('Date()', 'runtime.clock.wallMs()')
-      return Reflect.apply(target, self, parameters)
-    },
-  })
+  function construct(
+    target: DateConstructor,
+    parameters: unknown[],
+    newTarget: DateConstructor,
+  ): object {
+    const wallMs = parameters.length === 0 ? ownWallMs() : undefined
+    if (wallMs !== undefined) return Reflect.construct(target, [wallMs], newTarget)
+    if (parameters.length === 0) trip('new Date()', 'runtime.clock.wallMs()', construct)
+    return Reflect.construct(target, parameters, newTarget)
+  }
+  function apply(target: DateConstructor, self: unknown, parameters: unknown[]): unknown {
+    const wallMs = ownWallMs()
+    if (wallMs !== undefined) return new real(wallMs).toString()
+    trip('Date()', 'runtime.clock.wallMs()', apply)
+    return Reflect.apply(target, self, parameters)
+  }
+  return new Proxy(real, { construct, apply })
 }
