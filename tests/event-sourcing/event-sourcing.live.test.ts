@@ -47,7 +47,8 @@ function open<Tx>(
 
 /** @returns how many deposits it has made. */
 async function killProjectors(url: string, { deposit }: ReturnType<typeof open>): Promise<number> {
-  const kills = isFull ? 20 : 2
+  // Every second kill hits a follower, and after five crashes in a row a projection pauses for growing times.
+  const kills = isFull ? 8 : 2
   for (let round = 0; round < kills; round++) {
     await times(20, (index) => deposit(`key-${index % 5}`))
     await childProcess(program, url, 'SIGKILL', round % 2 ? 'rebuild' : 'follow').said(/struck/)
