@@ -47,6 +47,8 @@ it('RF-2, RG-6: the leader is killed twice while orders flow: all of them end, t
   await reallyThere(shop)
 }, 120_000)
 
+const served = 'account gift-cards incidents inventory office order payment refunds'.split(' ')
+
 /** The shop's names are in the cluster, not in its file. */
 async function reallyThere({ dataFolder }: RunningShop): Promise<void> {
   const plan = JSON.parse(readFileSync(join(dataFolder, 'cluster/plan.json'), 'utf8'))
@@ -58,7 +60,7 @@ async function reallyThere({ dataFolder }: RunningShop): Promise<void> {
     await until('every service to be in the registry', async () => {
       const entries = await stores.registry.list('service/')
       const names = new Set(entries.map(({ key }) => key.split('/')[1]))
-      return names.size === 6 ? true : undefined
+      return served.every((name) => names.has(name)) ? true : undefined
     })
     const held = await stores.leases.inspection?.list('')
     expect(held?.names).toContainEqual(expect.stringMatching(/redrive\/letters$/))

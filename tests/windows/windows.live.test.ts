@@ -74,7 +74,7 @@ async function strike(
     await children[round]?.said(/struck/)
     await send(more.filter((_, index) => index % 20 === 0 && length - index < 9_000))
   }
-  await send([{ id: 'closing', key: 'k0', at: 1e9, cents: 0 }])
+  await send([{ id: 'closing', key: 'k0', at: 1e8, cents: 0 }])
   await node.start()
   const expected = batchAnswer(window, sales)
   await eventually(results).toEqual(expected)
