@@ -44,6 +44,8 @@ export function waitersOf(
   const { timers, clock } = runtime
   const byId = new Map<string, Set<Observation>>()
   const held = new Map<string, number>()
+  /** The ids that a worker has told of during the read in flight, which may be older. */
+  let overtaken: Set<string> | undefined
   const wake = notifier(timers)
   const reading = outage(node, { task: `waiting for ${subject}`, signal })
   let isLooping = false
@@ -59,12 +61,15 @@ export function waitersOf(
       .filter(([id, stored]) => stored.size > 0 && !held.has(id))
     for (let from = 0; from < wanted.length; from += readMax) {
       const page = wanted.slice(from, from + readMax)
-      const jobs = await store.get(
-        name,
-        page.map(([id]) => id),
-      )
+      const told = new Set<string>()
+      overtaken = told
+      const ids = page.map(([id]) => id)
+      const jobs = await store.get(name, ids).finally(() => {
+        overtaken = undefined
+      })
       const found = new Map(jobs.map((job) => [job.id, job]))
-      for (const [id, stored] of page) if (!held.has(id)) tell(id, found.get(id), stored)
+      for (const [id, stored] of page)
+        if (!held.has(id) && !told.has(id)) tell(id, found.get(id), stored)
     }
   }
 
@@ -118,7 +123,9 @@ export function waitersOf(
       }
     },
     tell(job) {
-      if (byId.has(job.id)) tell(job.id, job)
+      if (!byId.has(job.id)) return
+      overtaken?.add(job.id)
+      tell(job.id, job)
     },
   }
 }

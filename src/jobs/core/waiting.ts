@@ -27,6 +27,7 @@ interface Watched {
   readonly observation: Observation
   /** The next state that was seen; those in between are skipped. */
   next(): Promise<Seen>
+  wasSeen(): boolean
   stop(): void
 }
 
@@ -49,6 +50,7 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
   closed.addEventListener('abort', change.notify, { once: true })
   return {
     observation,
+    wasSeen: () => wasSeen,
     async next() {
       for (;;) {
         const job = latest
@@ -95,7 +97,9 @@ async function found(
   if (options?.signal?.aborted) throw cancelled(options.signal)
   const job = watched(plan, await plan.open(), id, options?.signal)
   try {
-    job.observation.seen(await plan.get(id))
+    const stored = await plan.get(id)
+    // What a worker of this process has told meanwhile may be newer, and it would not be told again.
+    if (!job.wasSeen()) job.observation.seen(stored)
     job.observation.isStored = true
     return job
   } catch (error) {
