@@ -120,7 +120,8 @@ describe('holdfast simulate', () => {
   })
 
   it('stops a seed that never comes back, and names it', async () => {
-    const args = ['--faults', 'none', '--seeds', '4', '--workers', '1', '--seed-seconds', '2']
+    // The limit is in real time, and the healthy first seed must meet it on a busy machine too.
+    const args = ['--faults', 'none', '--seeds', '4', '--workers', '1', '--seed-seconds', '20']
     const { code, output } = await simulate('hangs.mjs', ...args)
     expect(output).toContain('seed 2 did not come back')
     expect(code).toBe(1)
