@@ -31,6 +31,8 @@ export const sharingCases: readonly LeaseCase[] = [
           const lease = await waited(bench, one, requestFor(bench, name, { capacity: 3 }))
           inside += 1
           most = Math.max(most, inside)
+          // The first holders wait for a third: on a slow engine, short turns may never overlap.
+          await eventually(bench, 10_000, 'three holders at once', () => most >= 3)
           await passMs(2)
           inside -= 1
           checkEqual(await one.release(lease), { held: true }, 'the release')
