@@ -22,11 +22,12 @@ const chaos = [
 ]
 
 const slow = [
-  'src/cli/{check/check,cluster/cluster,simulate/simulate,simulate/ledger}',
-  'tests/package/runtimes',
+  'src/cli/{check/check,cluster/cluster,simulate/{simulate,ledger,simulation-guide}}',
+  'tests/package/{bundlers,pnpm,runtimes}',
+  'tests/{drivers/postgres-hosted,event-sourcing/rebuild}',
   'tests/{determinism,examples}/*',
   'tests/{delivery/logical-decoding,lab/lab,shop/page}',
-  'tests/console/{backups,cluster,console,jobs,logs,releases,workloads}',
+  'tests/console/{backups,cluster,console,dashboard,jobs,logs,releases,workloads}',
 ]
 
 export const longTests = ['**/*.long.test.ts', ...[...rarerEngines, ...chaos, ...slow].map(live)]
