@@ -7,6 +7,7 @@ import { postgres } from '../../src/drivers/postgres/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import { engineSuiteWith, mariadbServer, postgresServer } from '../../src/testing/engines/index.ts'
+import { listening } from '../../src/testing/listening.ts'
 
 const engineSuite = engineSuiteWith(describe)
 const counting = 'select count(*) as ids from holdfast_queue_seen'
@@ -56,3 +57,36 @@ for (const { engine, start, driver, count } of engines) {
     }, 120_000)
   })
 }
+
+engineSuite('postgres', 'a deletion of ids that fails', () => {
+  it('is reported, and the messages are stored', async () => {
+    await using server = await postgresServer()
+    const { events, observer } = listening()
+    const otherwise = postgres(server.url)
+    const node = holdfast({ namespace: 'test', otherwise, observe: [observer] })
+    const client = new Client(server.url)
+    await client.connect()
+    try {
+      const rows = queue(node, 'rows')
+      await rows.sendAll(batch('first'))
+      await client.query(`
+        create function refuse() returns trigger language plpgsql as $$ begin
+          if current_query() like '%ctid%' then raise 'no deletions today'; end if;
+          return null;
+        end $$;
+        create trigger refuse before delete on holdfast_queue_seen execute function refuse()`)
+      await rows.sendAll(batch('second'))
+      await client.query('drop trigger refuse on holdfast_queue_seen')
+      await rows.sendAll(batch('third'))
+      const task = 'the deletion of expired message ids'
+      expect(events.filter((event) => event.task === task)).toMatchObject([
+        { name: 'backgroundFailed' },
+        { name: 'backgroundRecovered' },
+      ])
+      expect(await rows.stats()).toMatchObject({ waiting: 1_500 })
+    } finally {
+      await client.end()
+      await node.stop()
+    }
+  }, 120_000)
+})

@@ -58,6 +58,7 @@ export function mariadbQueues(
   const engine: SqlQueueEngine = {
     durability: 'as the server is set: innodb_flush_log_at_trx_commit, on one machine',
     flag: Number,
+    outages: connection.outages,
     declare: (...values) => callForRow<QueueRow>('holdfast_queue_declare', values),
     async isFull({ id, name }) {
       const [row] = await connection.query<{ most: number }>(lengthStatement, [id, name])

@@ -87,6 +87,7 @@ export function postgresQueues(
   const engine: SqlQueueEngine = {
     durability: 'on disk at the commit; on a standby as synchronous_commit is set',
     flag: (value) => value,
+    outages: connection.outages,
     isGone: isStaleId,
     reportGone: () => options.emptied?.(),
     async declare(name, lengthMax, retainMs) {

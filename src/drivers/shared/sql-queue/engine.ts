@@ -2,7 +2,9 @@
  * What a SQL server contributes to a queue: its statements, and how its idle consumers are woken. The control flow is
  * in the other files of this folder. Each method is one round trip unless it says otherwise.
  */
+
 import type { QueueMessage, QueueStats } from '../../../ports/queue-store.ts'
+import type { Outages } from '../connection/outages.ts'
 import type { ListedRow, RowQuery } from '../queue-admin/rows.ts'
 
 export interface SqlQueue {
@@ -48,6 +50,8 @@ export interface SqlQueueEngine {
   readonly durability: string
   /** A boolean in the JSON that the server's routines read. */
   flag(value: boolean): boolean | number
+  /** Reports failures that no caller sees. */
+  readonly outages: Outages
   /** Creates the queue or updates it. `null` keeps a setting. */
   declare(name: string, lengthMax: number | null, retainMs: number | null): Promise<QueueRow>
   isFull(queue: SqlQueue): Promise<boolean>

@@ -4,10 +4,12 @@
  */
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { swept } from '../connection/outages.ts'
 import { turnBatch } from '../turn-batch.ts'
 import { forgottenByPublish, type SqlQueue, type SqlQueueEngine, type WithQueue } from './engine.ts'
 
 const batchMax = 1_000
+const forgetting = 'the deletion of expired message ids'
 /** The cost of a length check grows with the queue, so it gets at most this share of the time. */
 const lengthCheck = { everyMs: 100, share: 0.02 } as const
 
@@ -53,8 +55,10 @@ export function sqlPublisher(
       return messages.map(() => 'stored')
     }
     const ids = messages.filter(({ once }) => once === 'remembered').length
-    // No message is stored yet, so a failure here is not the outcome of the send. The publish reports an engine that fails.
-    if (ids >= forgottenByPublish) await engine.forgetIds(queue, ids).catch(() => {})
+    // A failure here is not the outcome of the send, so it is reported as one of background work.
+    if (ids >= forgottenByPublish) {
+      await swept(engine.outages(forgetting), engine.forgetIds(queue, ids))
+    }
     const stored = new Set(await engine.publishChecked(queue, json))
     if (stored.size > 0) engine.wake(queue)
     return messages.map((_, index) => (stored.has(index) ? 'stored' : 'duplicate'))
