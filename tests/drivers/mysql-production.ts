@@ -70,6 +70,18 @@ export function productionCases(engine: MysqlEngine, { isShort = false } = {}): 
       expect(await lock(other.node, 'invoice', { ttlMs: 10_000 }).tryAcquire('42')).toBeFalsy()
     })
 
+    test('the tables are created at first use, while the pool of one is busy', async () => {
+      const { node, pool } = serviceOn(engine, (await newDatabase()).url, { connectionLimit: 1 })
+      await pool.getConnection()
+      const resize = job(node, 'resize')
+      const [held] = await Promise.all([
+        lock(node, 'invoice', { ttlMs: 30_000 }).acquire('42'),
+        resize.begin({ width: 100 }, { id: 'first' }),
+      ])
+      expect(held.signal.aborted).toBe(false)
+      expect(await resize.stats()).toMatchObject({ waiting: 1 })
+    })
+
     test('options of the pool and of its sessions change nothing, and stay as they are', async () => {
       const service = serviceOn(engine, (await newDatabase()).url, {
         ...{ rowsAsArray: true, nestTables: true, namedPlaceholders: true, decimalNumbers: true },

@@ -14,7 +14,7 @@ import { type Mysql2Pool, rowOptions, rowsOf } from './server/mysql2.ts'
 /** Longer than the default `innodb_lock_wait_timeout`: these statements can wait for the user's transactions. */
 const withinMs = 60_000
 
-export function mariadbDatabase(pool: Mysql2Pool, connections: CheckedConnections): DatabaseStore {
+export function mariadbDatabase(connections: CheckedConnections): DatabaseStore {
   const topics = topicSubscribers()
   return {
     dialect: 'mysql',
@@ -26,7 +26,10 @@ export function mariadbDatabase(pool: Mysql2Pool, connections: CheckedConnection
       if (Array.isArray(found)) return { rows: found, changed: 0 }
       return { rows: [], changed: Number(Reflect.get(found as object, 'affectedRows')) }
     },
-    session: () => mariadbSession(pool),
+    async session() {
+      const { connection, release } = await connections.take()
+      return { tx: connection, ask: (sql, ...values) => rowsOf(connection, sql, values), release }
+    },
     listen: topics.add,
     notify: topics.notify,
   }

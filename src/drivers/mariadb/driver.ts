@@ -110,7 +110,7 @@ export function mysql2Driver(
         prepare: (kind) =>
           ensureSchema(context, database, kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema),
       })
-      const database: DatabaseStore = { ...mariadbDatabase(pool, connection.connections), migrate }
+      const database: DatabaseStore = { ...mariadbDatabase(connection.connections), migrate }
       // A server that is down does not stop the node from starting. The first call reads the settings again, and fails.
       if (context.ports?.length) await connection.settings().catch(() => {})
       const records = mariadbRecords(connection, { timers, namespace })

@@ -35,6 +35,8 @@ export interface CheckedConnections {
     options: StatementOptions,
     work: (connection: Mysql2PoolConnection) => Promise<Value>,
   ): Promise<Value>
+  /** A connection for a series of statements, without a probe or a timeout. It is a spare one if the pool is busy. */
+  take(): Promise<Checkout>
   /** The user's pool stays open. */
   close(): void
 }
@@ -156,6 +158,10 @@ export function checkedConnections(
       } finally {
         release(isReusable)
       }
+    },
+    async take() {
+      if (isClosed) throw new ClosedError(`the connection to ${product} was closed`)
+      return source.take(false)
     },
     close() {
       isClosed = true

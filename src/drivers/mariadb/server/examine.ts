@@ -22,7 +22,7 @@ export async function examineServer(
   try {
     const settings = await connections.use({ withinMs: 10_000 }, readSettings)
     const server = serverKindOf(settings.version)
-    const database = mariadbDatabase(pool, connections)
+    const database = mariadbDatabase(connections)
     const pending: string[] = []
     for (const schema of [
       server === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
