@@ -149,7 +149,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
       const isComplete = readdirSync(join(archive, 'index')).some((name) =>
         name.startsWith('1.complete'),
       )
-      expect(readdirSync(archive).includes('1-base')).toBe(isComplete)
+      // A kill between the folder and its first file leaves the empty folder.
+      const pieces = readdirSync(archive).includes('1-base')
+        ? readdirSync(join(archive, '1-base'))
+        : []
+      expect(pieces.length > 0, `pieces: ${pieces}`).toBe(isComplete)
     })
 
     it('PI-3: after a failover the new timeline gets a generation of its own, as does a lost slot', async () => {

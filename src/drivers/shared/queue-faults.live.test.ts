@@ -23,6 +23,7 @@ import {
   redisServer,
 } from '../../testing/engines/index.ts'
 import { mariadbConnection } from '../mariadb/client.ts'
+import { adminProcedures } from '../mariadb/queue/admin.ts'
 import { queueTables as mariadbQueueTables } from '../mariadb/queue/procedures.ts'
 import { verifiedQueueProcedures } from '../mariadb/queue/verified.ts'
 import { mariadbQueues } from '../mariadb/queues.ts'
@@ -57,7 +58,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     start: () => mariadbServer(),
     async open(url) {
       const pool = mysql.createPool(url)
-      const tables = [...mariadbQueueTables, ...verifiedQueueProcedures]
+      const tables = [...mariadbQueueTables, ...verifiedQueueProcedures, ...adminProcedures]
       const connection = mariadbConnection(pool, { runtime, tables })
       const store = mariadbQueues(connection, { runtime, namespace: 'test' })
       await store.declare(queue, {})

@@ -177,7 +177,9 @@ for (const [engine, start] of [
           for (const at of isFull ? labels : [sample]) {
             // A file has no server to kill.
             for (const fault of ['pause', ...(at.includes('file') ? [] : ['database']), 'kill']) {
-              await cell(fixture, isRefused, at, fault)
+              await cell(fixture, isRefused, at, fault).catch((cause) => {
+                throw new Error(`the cell "${fault} ${at}" failed`, { cause })
+              })
             }
           }
         },

@@ -59,8 +59,9 @@ const records = {
   async open(context) {
     const opened = await keeper.driver.open(context)
     function put(write) {
-      if (write.value === undefined) return opened.records.put(write)
-      const { status, state } = JSON.parse(write.value)
+      const { status, state } = JSON.parse(write.value ?? '{}')
+      // A deletion, or an entry of the status index.
+      if (state === undefined) return opened.records.put(write)
       if (state.saga) {
         const progress = state.steps.map((step) => step.status)
         return around(`${keeper.name} log ${progress}`, opened.records.put)(write)
@@ -132,7 +133,11 @@ const transfer = define(node, 'transfer', { version: 1, ttlMs: 400, network: 'ne
   .step('source', step(source))
   .step('target', step(target))
 if (kind === 'saga')
-  transfer.step('approve', { run: (input) => refusal('target', input), pivot: true })
+  transfer.step('approve', {
+    run: (input) => refusal('target', input),
+    pivot: true,
+    refusalIsFinal: true,
+  })
 if (way === 'last-resource') {
   const driver = sqlite(new DatabaseSync(file, { timeout: 5_000 }))
   transfer.step('file', branch({ name: 'file', driver, cents: 1 }))
