@@ -99,11 +99,6 @@ export interface ReceiveOptions {
   /** Deliveries in flight at most: delivered and not yet settled, the lost ones included. 1 to 10_000. */
   readonly inFlightMax: number
   /**
-   * A hint for an engine that is asked for messages: ask for at most this many at a time, so that it fetches the next ones
-   * while the handlers work. 1 to 10_000.
-   */
-  readonly takeMax?: number | undefined
-  /**
    * How long a consumer may be silent before others get what it has in flight. Shorter: faster recovery,
    * more heartbeats, and less tolerance for a blocked event loop. An engine with one lease for the
    * whole queue takes the longest that was asked for. `ttlMinMs` to 86_400_000.

@@ -64,7 +64,6 @@ export function requireMessage(message: QueueMessage, capabilities: QueueCapabil
 
 export function requireReceive(options: ReceiveOptions, capabilities: QueueCapabilities): void {
   requireInteger('inFlightMax', options.inFlightMax, 1, 10_000)
-  if (options.takeMax !== undefined) requireInteger('takeMax', options.takeMax, 1, 10_000)
   requireInteger('ttlMs', options.ttlMs, capabilities.ttlMinMs, ttlMsMax)
 }
 

@@ -17,8 +17,6 @@ import { requireSupport } from './support.ts'
 const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 /** How long the last settlements may take when the consumer stops. What they miss comes again elsewhere. */
 const lastAnswersMs = 2_000
-/** With a smaller prefetch, a second request costs more than the overlap saves. */
-const halvedFrom = 200
 /** An idle consumer polls about every five seconds, so an engine that hangs is reported within ten. */
 export const answerWithinMs = 3_500
 
@@ -84,16 +82,9 @@ export function consumer(plan: ConsumerPlan): Pausable {
   }
 }
 
-/** A large prefetch is taken in halves, so that the engine fetches one while the handlers work on the other. */
-function takeMaxOf({ isBatch, inFlightMax, callsMax }: ConsumerPlan): number | undefined {
-  const isLarge = !isBatch && inFlightMax - callsMax >= Math.max(callsMax, halvedFrom)
-  return isLarge ? Math.ceil(inFlightMax / 2) : undefined
-}
-
 /** The inflow of one consumer. After a pause the next begins only when the last has ended, so `concurrency` holds. */
 function intakeOf(plan: ConsumerPlan, stopping: AbortSignal, outage: Outage) {
   const { queue, inFlightMax, ttlMs } = plan
-  const takeMax = takeMaxOf(plan)
   let store: QueueStore | undefined
   let inflow: Inflow | undefined
   let ending: Promise<void> | undefined
@@ -105,7 +96,7 @@ function intakeOf(plan: ConsumerPlan, stopping: AbortSignal, outage: Outage) {
       if (store === undefined || inflow !== undefined || intake.isPaused || stopping.aborted) return
       let own: Inflow | undefined
       intake.held = inFlight(plan, store.capabilities.delayMaxMs, () => own)
-      own = store.receive(queue.name, { inFlightMax, takeMax, ttlMs, outage }, intake.held)
+      own = store.receive(queue.name, { inFlightMax, ttlMs, outage }, intake.held)
       inflow = own
     },
     end(): Promise<void> {

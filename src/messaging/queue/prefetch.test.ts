@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { sleep } from '../../runtime/index.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { queue } from './queue.ts'
@@ -44,28 +44,6 @@ describe('prefetch', () => {
       await pass(node, 30_000)
       expect([...attempts.values()]).toEqual(Array(30).fill([1]))
       expect(most).toBe(2)
-    }),
-  )
-
-  it(
-    'takes a large window in halves, fills it, and begins the messages in order',
-    withNode(async ({ node }) => {
-      const rows = queue(node, 'rows')
-      const order = []
-      const handle = async (payload) => {
-        order.push(payload)
-        await pass(node, 100)
-      }
-      await node.start()
-      await rows.sendAll(list(1_000))
-      const store = await node.port('queues')
-      const receive = vi.spyOn(store, 'receive')
-      rows.consume(handle, { concurrency: 2, prefetch: 298 })
-      await pass(node, 5_050)
-      expect(receive.mock.calls[0][1]).toMatchObject({ inFlightMax: 300, takeMax: 150 })
-      expect((await rows.stats()).inFlight).toBeGreaterThanOrEqual(298)
-      await pass(node, 60_000)
-      expect(order).toEqual(list(1_000).map(({ payload }) => payload))
     }),
   )
 

@@ -29,7 +29,6 @@ const bring = (...receipts: readonly string[]): ExchangeAnswer => ({
 function consuming(
   runtime: Runtime,
   answer: (request: ExchangeRequest) => ExchangeAnswer | Promise<ExchangeAnswer>,
-  options = {},
 ) {
   const told: string[] = []
   const asked: { atMs: number; take: number; settled: readonly string[] }[] = []
@@ -49,7 +48,7 @@ function consuming(
     leave: async () => void told.push('left'),
   }
   const consumer: Inflow = inflow(source, {
-    ...{ inFlightMax: 2, ttlMs, runtime, capabilities, ...options },
+    ...{ inFlightMax: 2, ttlMs, runtime, capabilities },
     closed: new AbortController().signal,
     receiver: {
       delivered: ({ receipt }) => void told.push(`got ${receipt}`),
@@ -67,15 +66,6 @@ it('settlements of one turn travel together and make room for as many', () =>
     await Promise.all(['a', 'b'].map((receipt) => consumer.settle(receipt, done)))
     expect(asked.map(({ take }) => take)).toEqual([2, 2])
     expect(asked[1]?.settled).toEqual(['a done', 'b done'])
-  }))
-
-it('fills its room in parts of takeMax, without waiting for a settlement', () =>
-  inVirtualTime(async (_, runtime) => {
-    const answers = [bring('a', 'b'), bring('c', 'd'), bring('e')]
-    const options = { inFlightMax: 5, takeMax: 2 }
-    const { asked } = consuming(runtime, () => answers.shift() ?? bring(), options)
-    await sleep(runtime.timers, 100)
-    expect(asked.map(({ take }) => take)).toEqual([2, 2, 1])
   }))
 
 it('an invalid settlement is refused alone, and its delivery can still be settled', () =>

@@ -86,7 +86,7 @@ const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   requireReceive(options, options.capabilities)
-  const { runtime, ttlMs, receiver, closed, outage, takeMax = exchangeMax } = options
+  const { runtime, ttlMs, receiver, closed, outage } = options
   const { clock, timers, random } = runtime
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
@@ -139,7 +139,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
     const room = inFlightMax - inFlight.size + settlements.length
-    const take = isStopping ? 0 : Math.max(0, Math.min(exchangeMax, takeMax, room))
+    const take = isStopping ? 0 : Math.max(0, Math.min(exchangeMax, room))
     const askedMs = clock.monotonicMs()
     if (lookAtMs <= askedMs) lookAtMs = Number.POSITIVE_INFINITY
     const known = [...inFlight.values()].filter(({ state }) => state !== 'gone').length

@@ -33,7 +33,7 @@ export function openInflows(options: {
   const closed = sharedAbortController()
   const ends = new Set<Promise<void>>()
   return {
-    open(source, { inFlightMax, takeMax, ttlMs, outage }, receiver) {
+    open(source, { inFlightMax, ttlMs, outage }, receiver) {
       if (closed.signal.aborted) throw new ClosedError('the queues were closed')
       let hasLeft = (): void => {}
       const left = new Promise<void>((resolve) => {
@@ -47,7 +47,7 @@ export function openInflows(options: {
       const own = { ...source, leave }
       const made = inflow(own, {
         ...options,
-        ...{ inFlightMax, takeMax, ttlMs, outage, receiver },
+        ...{ inFlightMax, ttlMs, outage, receiver },
         closed: closed.signal,
       })
       ends.add(left)
