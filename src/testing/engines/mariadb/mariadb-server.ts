@@ -34,6 +34,7 @@ export async function mariadbServer(options: MariadbServerOptions = {}): Promise
   const [port, folder] = [await freePort(), await mariadbData()]
   const settings = {
     datadir: folder,
+    tmpdir: folder, // a server that starts deletes the temporary tables in its folder, also those of others
     port: String(port),
     'bind-address': '127.0.0.1',
     socket: join(folder, 's.sock'),
