@@ -73,6 +73,8 @@ export interface LiveStores<Store, Client> {
   ): OpenedStore<Store> | Promise<OpenedStore<Store>>
   /** Once for each server: tables. */
   prepare?(client: Client, runtime: Runtime): Promise<void>
+  /** Why a case, by its name, cannot run in this set-up. */
+  skip?(name: string): string | undefined
   /** What all clients have asked the server so far. */
   requests?(server: EngineServer): Promise<number>
 }
@@ -157,7 +159,7 @@ export function conformsLive<Store, Client>(
       for (const one of cases) {
         it(titleOf(one), async ({ skip }) => {
           const store = await open(network.url)
-          const reason = one.skip?.(store)
+          const reason = one.skip?.(store) ?? stores.skip?.(one.name)
           if (reason !== undefined) skip(reason)
           const bench: LiveBench<Store> = {
             ...{ store, network, runtime },

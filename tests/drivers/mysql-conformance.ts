@@ -34,10 +34,11 @@ export interface MysqlSetUp {
   pool?(url: string): Pool
   /** The application holds a connection of the pool throughout. */
   readonly isBusy?: boolean
+  skip?(name: string): string | undefined
 }
 
 export function conformsOn(engine: MysqlEngine, setUp: MysqlSetUp = {}): void {
-  const { title = '', start, isBusy } = setUp
+  const { title = '', start, isBusy, skip } = setUp
   const { pool = (uri) => createPool({ uri, connectionLimit: 5 }) } = setUp
   function mysql2(url: string) {
     const client = pool(url)
@@ -55,7 +56,14 @@ export function conformsOn(engine: MysqlEngine, setUp: MysqlSetUp = {}): void {
       return { store: opened[port], close: opened.close }
     }
     conformsLive(
-      { engine, title: `${port} in ${engine} ${title}`.trim(), start, clients: { mysql2 }, open },
+      {
+        engine,
+        title: `${port} in ${engine} ${title}`.trim(),
+        start,
+        skip,
+        clients: { mysql2 },
+        open,
+      },
       cases,
     )
   }

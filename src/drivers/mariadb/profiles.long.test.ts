@@ -8,6 +8,10 @@ function conformsIn(name: MysqlProfileName, engine: MysqlEngine): void {
   conformsOn(engine, {
     title: `(${name})`,
     isBusy: name === 'busy-pool',
+    skip: (title) =>
+      name === 'unusual-defaults' && title.includes('reply was lost')
+        ? 'the driver first turns autocommit on, so without replies it never sends the write'
+        : undefined,
     pool: (url) => createPool(url),
     async start() {
       const { server, url, ownerUrl, failOver, stop } = await mysqlProfile(name, { engine })
