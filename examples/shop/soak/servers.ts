@@ -14,6 +14,15 @@ export interface Servers {
 const TABLES = `
   SELECT relname AS name, pg_total_relation_size(relid) / 1e6::float AS megabytes, n_live_tup::int AS live
   FROM pg_stat_user_tables`
+/**
+ * An expired record keeps its row for an hour, so the table would rise throughout a shorter run. This skips that hour. The
+ * driver must still delete the rows, and vacuum must reclaim them.
+ */
+const AGE_EXPIRED = `
+  UPDATE holdfast_record SET expires = expires - interval '1 hour'
+  WHERE (space, key) IN (
+    SELECT space, key FROM holdfast_record
+    WHERE expires BETWEEN now() - interval '1 hour' AND now() - interval '1 second' FOR UPDATE SKIP LOCKED)`
 const CONNECTIONS =
   "SELECT count(*)::int FROM pg_stat_activity WHERE backend_type = 'client backend'"
 
@@ -35,6 +44,7 @@ export async function startServers(): Promise<Servers> {
     ],
     measures: [tables, rows, memory, connections],
     async sample(minute) {
+      await pool.query(AGE_EXPIRED)
       const found = await pool.query<{ name: string; megabytes: number; live: number }>(TABLES)
       for (const { name, megabytes, live } of found.rows) {
         addPoint(tables, name, minute, megabytes)
