@@ -35,6 +35,8 @@ interface Fixture {
 }
 
 const table = 'CREATE TABLE booking (id VARCHAR(50), cents INT, held INT)'
+/** The test server of MySQL requires a primary key, as managed ones do. */
+const keyedTable = table.replace(/\)$/, ', row_id INT AUTO_INCREMENT PRIMARY KEY INVISIBLE)')
 let transfers = 0
 
 async function coordinator(way: string, servers: readonly EngineServer[], file: string) {
@@ -141,7 +143,8 @@ for (const [engine, start] of [
         folder = mkdtempSync(join(tmpdir(), 'holdfast-commit-'))
         new DatabaseSync(join(folder, 'last.db')).exec(table)
         servers.push(await postgresServer(), await start())
-        for (const server of servers) await rowsOf(server, table)
+        await rowsOf(servers[0], table)
+        await rowsOf(servers[1], engine === 'mysql' ? keyedTable : table)
       })
       afterAll(async () => {
         await Promise.all(servers.map((server) => server.stop()))
@@ -164,7 +167,9 @@ for (const [engine, start] of [
           const file = join(folder, 'last.db')
           const first = await coordinator(way, servers, file)
           const labels = await until('a transfer without a takeover', 60_000, async () => {
-            const { labels = [] } = await first.run({ id: `t${++transfers}`, isRefused })
+            const { status, labels = [] } = await first.run({ id: `t${++transfers}`, isRefused })
+            // On a slow machine a transfer can time out, and its rollback has other fail points.
+            if (status !== (isRefused ? 'rolled-back' : 'committed')) return false
             return new Set(labels).size === points && new Set(labels)
           })
           const fixture = {
