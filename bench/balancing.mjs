@@ -17,7 +17,6 @@ import {
   weightedRandom,
 } from 'holdfast/services'
 
-const picks = 200_000
 const rounds = 7
 const runtime = nodeRuntime()
 
@@ -70,7 +69,7 @@ const contestants = {
 const nowNs = () => Number(process.hrtime.bigint())
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-function pickNs(balancer) {
+function pickNs(balancer, picks) {
   const running = Array.from({ length: 16 }, () => balancer.pick())
   const startedNs = nowNs()
   for (let index = 0; index < picks; index++) {
@@ -88,7 +87,9 @@ for (const hosts of [10, 1_000, 100_000]) {
     const balancer = make()
     const list = hostsOf(hosts, weightOf)
     balancer.update(list)
-    const figures = Array.from({ length: rounds }, () => pickNs(balancer))
+    const figures = Array.from({ length: rounds }, () =>
+      pickNs(balancer, hostsMax ? 5_000 : 200_000),
+    )
     const updates = Array.from({ length: rounds }, (_, round) => {
       const startedNs = nowNs()
       balancer.update(list.slice(round % 2))

@@ -9,7 +9,7 @@
 // never across machines.
 import { parseArgs } from 'node:util'
 import { lock } from 'holdfast/coordination'
-import { embeddedEngine, etcdEngine, simulate } from 'holdfast/testing'
+import { simulate } from 'holdfast/testing'
 
 const { values: args } = parseArgs({
   options: {
@@ -96,9 +96,9 @@ async function sleepers(count) {
 }
 
 /** Five machines share one lock: each wants it about every two seconds, and holds it for a tenth of one. */
-async function fiveMachines(engineOf) {
+async function fiveMachines() {
   const scenario = (world) => {
-    const engine = engineOf(world)
+    const engine = world.embedded()
     for (let index = 0; index < 5; index++) {
       world.machine(`m${index}`).process('worker', async (runtime) => {
         const node = world.node(runtime, { leases: engine })
@@ -120,9 +120,7 @@ const contestants = {
   'floor: heap and drain, 50 sleepers': () => heapAndDrain(500_000, 50),
   'timer events/s, 1 sleeper': () => sleepers(1),
   'timer events/s, 50 sleepers': () => sleepers(50),
-  'simulated s/s, five machines and a lock, etcd-like': () => fiveMachines(etcdEngine),
-  'simulated s/s, five machines and a lock, embedded behind a server': () =>
-    fiveMachines(embeddedEngine),
+  'simulated s/s, five machines and a lock': fiveMachines,
   async 'stream events/s, one connection'() {
     const scenario = (world) => {
       world.machine('s').process('echo', async (runtime) => {

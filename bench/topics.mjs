@@ -22,12 +22,15 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
 const body = 'x'.repeat(100)
 const passMs = (durationMs) => new Promise((resolve) => setTimeout(resolve, durationMs))
 
+const nodes = []
+
 /** Each gives `send(id)`, and calls `handled(id)` for each event. */
 async function ours(driver, handled) {
   const node = holdfast({ namespace: 'bench', otherwise: driver })
   const events = topic(node, 'events')
   events.group('g').consume(({ id }) => handled(id), { concurrency: 16 })
   await node.start()
+  nodes.push(node)
   return (id) => events.send({ id, body }, { key: String(id % 100) })
 }
 
@@ -89,6 +92,7 @@ const floor = median(rates['Redis stream by hand'])
 for (const [name, all] of Object.entries(rates)) {
   console.log(`${name}: ${Math.round(median(all))} events/s (${(median(all) / floor).toFixed(2)})`)
 }
+await Promise.all(nodes.map((node) => node.stop()))
 await Promise.all(Object.values(servers).map((server) => server.stop()))
 rmSync(folder, { recursive: true, force: true })
 process.exit()
