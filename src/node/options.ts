@@ -63,7 +63,7 @@ export interface HoldfastOptions extends PortDrivers {
    */
   readonly strict?: boolean
   /**
-   * Clocks, network and disk, for the simulator and for tests.
+   * Clocks, network and disk, for the simulator and for tests. It has its own process name, so `process` is then ignored.
    * @defaultValue the Node.js runtime
    */
   readonly runtime?: Runtime

@@ -7,14 +7,21 @@ import { builtRelease, newStore, project, releases, runProgram, writeStore } fro
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const engines = ['etcd', 'zookeeper', 'rabbitmq', 'nats', 'kafka', 's3', 'opensearch']
+const since02 = engines.map((engine) => ({ engine }))
+const since03 = [
+  { engine: 'mysql' },
+  { engine: 'kafka', options: { groups: 'kafka' } },
+  { engine: 'nats', options: { format: 'plain' } },
+]
 
 for (const [version, commit] of Object.entries(releases)) {
-  for (const engine of isAtLeast(version, '0.3') ? [...engines, 'mysql'] : engines) {
-    engineSuite(engine, `what ${version} wrote`, () => {
+  for (const { engine, options } of [...since02, ...(isAtLeast(version, '0.3') ? since03 : [])]) {
+    const how = options ? ` with ${JSON.stringify(options)}` : ''
+    engineSuite(engine, `what ${version} wrote${how}`, () => {
       test(`is read back from ${engine}`, { timeout: 900_000 }, async () => {
         const build = builtRelease(commit)
         await using store = await newStore(engine)
-        const written = await writeStore(build, store, version, 9_650)
+        const written = await writeStore(build, store, version, 9_650, options)
         expect(await runProgram(project, 'read', store, written)).toEqual(expectedOf(written.facts))
       })
     })

@@ -95,12 +95,13 @@ export async function runProgram(build, mode, store, request = {}) {
  * Lets a build fill the store.
  * @param release the number of the build, such as `'0.2'`. It writes the kinds that it has.
  * @param webhookPort the receiver's port is stored, so it is fixed: below 32768, and unique among tests that run at once.
+ * @param options of the driver, for the writer and the reader.
  */
-export async function writeStore(build, store, release, webhookPort) {
+export async function writeStore(build, store, release, webhookPort, options) {
   if (['sqlite', 'postgres', 'mariadb', 'mysql'].includes(store.engine)) {
     const command = [join(build, 'dist/cli/main.js'), 'tables', store.engine]
     await runSql(store, appTables + execFileSync(process.execPath, command, { encoding: 'utf8' }))
   }
-  const facts = await runProgram(build, 'write', store, { release, webhookPort })
-  return { facts, writtenAtMs: Date.now() }
+  const facts = await runProgram(build, 'write', store, { release, webhookPort, options })
+  return { facts, options, writtenAtMs: Date.now() }
 }

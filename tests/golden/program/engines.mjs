@@ -55,10 +55,10 @@ const engines = {
   etcd: async (url) => [(await driverOf('etcd'))([url])],
   zookeeper: async (url) => [(await driverOf('zookeeper'))([new URL(url).host])],
   rabbitmq: async (url) => [(await driverOf('rabbitmq'))(url)],
-  kafka: async (url) => [(await driverOf('kafka'))([new URL(url).host])],
-  async nats(servers) {
+  kafka: async (url, { options }) => [(await driverOf('kafka'))([new URL(url).host], options)],
+  async nats(servers, { options }) {
     const { connect } = await import('@nats-io/transport-node')
-    return [(await driverOf('nats'))(await connect({ servers }))]
+    return [(await driverOf('nats'))(await connect({ servers }), options)]
   },
   async s3(url) {
     const { S3 } = await import('@aws-sdk/client-s3')

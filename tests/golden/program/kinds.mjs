@@ -6,6 +6,7 @@ const modules = {
     '0.3/workflow-kinds.mjs',
     '0.3/value-kinds.mjs',
     '0.3/console-kinds.mjs',
+    '0.3/file-kinds.mjs',
   ],
 }
 

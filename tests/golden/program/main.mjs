@@ -28,7 +28,8 @@ function newNode(more) {
   return nodes.at(-1)
 }
 const node = newNode()
-const context = { mode, engine, node, newNode, drivers, reopen, own, webhookPort }
+const { folder } = address
+const context = { mode, engine, folder, node, newNode, drivers, reopen, own, webhookPort }
 
 const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not }]) =>
   mode === 'read'

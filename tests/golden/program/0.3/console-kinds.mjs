@@ -1,9 +1,10 @@
 /** What is stored for operators: pauses, histories, the action log and alerts. See `../store-kinds.mjs` for the form. */
+import { createServer } from 'node:http'
 import { lossless } from 'holdfast/codecs'
 import { schedule } from 'holdfast/compute'
 import { dashboard } from 'holdfast/console'
 import { job, schedules } from 'holdfast/jobs'
-import { queue } from 'holdfast/messaging'
+import { queue, webhook } from 'holdfast/messaging'
 import { alert } from 'holdfast/observability'
 import { saga } from 'holdfast/transactions'
 import { until } from '../waiting.mjs'
@@ -142,6 +143,35 @@ export const kinds = {
             end: (await refund.wait(id)).status,
             compensated,
           }
+        },
+      }
+    },
+  },
+  'given-up webhooks with their attempts': {
+    needs: ['records', 'queues'],
+    expected: {
+      status: 'given-up',
+      attempts: [{ attempt: 1, error: 'the receiver answered 410' }],
+    },
+    async define({ newNode }) {
+      const server = createServer((_, response) => response.writeHead(410).end())
+      await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+      const [node, host] = [
+        newNode({ namespace: 'partners' }),
+        `127.0.0.1:${server.address().port}`,
+      ]
+      const secrets = [`whsec_${btoa('only for the golden stores')}`]
+      const refunded = webhook(node, 'refunded', { secrets, allow: [host] })
+      const operator = consoleOf(node)
+      return {
+        async write() {
+          await refunded.send({ cents: 5 }, { to: `http://${host}/hooks`, id: 'gone' })
+          await until(async () => (await refunded.find('gone')).status === 'given-up')
+        },
+        async read() {
+          const target = { kind: 'webhook', name: 'refunded', id: 'gone' }
+          const { status, attemptList } = await operator.get('show', target)
+          return { status, attempts: attemptList.map((one) => pick(one, 'attempt', 'error')) }
         },
       }
     },

@@ -2,7 +2,7 @@
 import { refuse } from 'holdfast'
 import { lossless, plainText, rawBytes } from 'holdfast/codecs'
 import { configuration } from 'holdfast/coordination'
-import { aggregate, central, searchIndex, sessions } from 'holdfast/data'
+import { aggregate, cache, central, searchIndex, sessions } from 'holdfast/data'
 import { outbox, queue, topic } from 'holdfast/messaging'
 import { idempotency } from 'holdfast/transactions'
 import { all, until, yearMs } from '../waiting.mjs'
@@ -108,6 +108,27 @@ const messages = {
       }
     },
   },
+  // Both are `a.b.c`. The reader asks in the other order, so only the stored labels can tell them apart.
+  'dead letters of groups with the same label': {
+    needs: ['logs'],
+    expected: { first: ['of a.b'], second: ['of a'] },
+    define({ node }) {
+      const [first, second] = [topic(node, 'a.b', retained), topic(node, 'a', retained)]
+      const group = (events) => events.group(events === first ? 'c' : 'b.c', { start: 'oldest' })
+      const dead = async (events) => (await all(group(events).deadLetters())).map(({ id }) => id)
+      return {
+        async write() {
+          for (const events of [first, second]) {
+            const consumer = group(events).consume(() => refuse('unreadable'), { concurrency: 1 })
+            await events.send(text, { id: `of ${events.name}` })
+            await until(async () => (await dead(events)).length === 1)
+            await consumer.stop()
+          }
+        },
+        read: async () => ({ second: await dead(second), first: await dead(first) }),
+      }
+    },
+  },
   'outbox rows with a codec and a version': {
     needs: ['database'],
     expected: { upgraded: 'ffd80080', tenant: 'eu' },
@@ -129,6 +150,16 @@ const messages = {
 }
 
 const data = {
+  // An entry lasts at most 30 days of the server's clock, so an older dump only shows that it can be replaced.
+  'cache entries with a codec': {
+    needs: ['cache'],
+    expected: true,
+    define({ node }) {
+      const prices = cache(node, 'prices', { freshMs: 30 * 86_400_000, load: rich, codec })
+      const get = async () => isRich(await prices.get('soap'))
+      return { write: get, read: get }
+    },
+  },
   'configuration and sessions with a codec': {
     needs: ['records'],
     expected: { configuration: true, session: true },
