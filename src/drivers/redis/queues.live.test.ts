@@ -3,7 +3,7 @@
  */
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { afterAll, beforeAll, describe, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { titleOf } from '../../testing/conformance/conformance.ts'
@@ -43,6 +43,28 @@ engineSuite('redis', 'queues in Redis', () => {
     await Promise.all(opened.map((one) => one.close()))
     await server.stop()
     await runtime.close()
+  })
+
+  test('a short backlog and a large batch in flight are kept in hash tables, not in lists', async () => {
+    const store = open(server.url, 'ioredis')
+    const ids = Array.from({ length: 40 }, (_, index) => `id-${index}`)
+    await Promise.all(ids.map((id) => store.publish('short', { id, body: '' })))
+    const client = new Redis(server.url)
+    opened.push({ close: async () => client.disconnect() })
+    async function shapeOf(part: string) {
+      const [key = ''] = await client.keys(`*:short}:${part}`)
+      return [await client.object('ENCODING', key), await client.hlen(key)]
+    }
+    expect(await shapeOf('ids')).toEqual(['hashtable', 40])
+
+    const delivered: string[] = []
+    store.receive(
+      'short',
+      { inFlightMax: 40, ttlMs: 30_000 },
+      { delivered: ({ message }) => void delivered.push(message.id), lost() {} },
+    )
+    await expect.poll(() => delivered).toEqual(ids)
+    expect(await shapeOf('consumer:*')).toEqual(['hashtable', 41])
   })
 
   describe.each(Object.keys(clients))('%s', (client) => {

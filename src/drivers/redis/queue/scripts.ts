@@ -50,6 +50,14 @@ local function sinceOf(token, mark)
 end
 local function listOf(token) return string.sub(token, 13, 13) == 'u' and URGENT or READY end
 
+-- Redis keeps a hash of up to 512 short fields as a list, which every access scans. One long value turns it into a table
+-- until it is empty. No id or number is NUL.
+local function setAll(hash, lengthBefore, fields)
+  local becomesLong = lengthBefore <= 32 and lengthBefore + #fields / 2 > 32
+  if becomesLong then call('HSET', hash, '\\0', string.rep(' ', 65)) end
+  call('HSET', hash, unpack(fields))
+  if becomesLong then call('HDEL', hash, '\\0') end
+end
 local function index(id, token) call('HSET', IDS, id, (call('HGET', IDS, id) or '') .. token) end
 local function unindex(id, token)
   local all = call('HGET', IDS, id)
@@ -159,7 +167,7 @@ for id in pairs(changed) do
   indexed[#indexed + 1] = id
   indexed[#indexed + 1] = waiting[id]
 end
-if #indexed > 0 then call('HSET', IDS, unpack(indexed)) end
+if #indexed > 0 then setAll(IDS, length, indexed) end
 if mustWake or #ready + #urgent > 0 then wake() end
 return table.concat(answers)`
 
@@ -239,7 +247,7 @@ if last == known then
     mine[#mine + 1] = token
     ids[i] = parts(entries[i])
   end
-  call('HSET', MINE, unpack(mine))
+  setAll(MINE, inFlight - doneCount, mine)
   if #ids > 0 then
     for i, waiting in ipairs(call('HMGET', IDS, unpack(ids))) do
       if waiting == tokens[i] then alone[#alone + 1] = ids[i] else unindex(ids[i], tokens[i]) end
