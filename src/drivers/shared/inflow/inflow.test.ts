@@ -1,6 +1,7 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { UnavailableError } from '../../../errors.ts'
 import type { Delivery, Inflow, QueueCapabilities } from '../../../ports/queue-store.ts'
+import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { inVirtualTime } from '../../../testing/index.ts'
@@ -67,6 +68,26 @@ it('settlements of one turn travel together and make room for as many', () =>
     expect(asked.map(({ take }) => take)).toEqual([2, 2])
     expect(asked[1]?.settled).toEqual(['a done', 'b done'])
   }))
+
+// On Node's event loop, because the simulator does not keep the order of deferred callbacks.
+it('settles a handler that finishes at once in the turn in which it started', async () => {
+  const runtime = nodeRuntime()
+  onTestFinished(() => runtime.close())
+  const { defer } = runtime.timers
+  const order: string[] = []
+  const answers = [bring('a', 'b')]
+  function handler(): void {
+    defer(() => void order.push('next turn'))
+    for (const receipt of ['a', 'b']) void consumer.settle(receipt, done)
+  }
+  const { consumer } = consuming(runtime, ({ settlements }) => {
+    if (answers.length > 0) defer(handler)
+    if (settlements.length > 0) order.push('settled')
+    return answers.shift() ?? bring()
+  })
+  await expect.poll(() => order).toHaveLength(2)
+  expect(order).toEqual(['settled', 'next turn'])
+})
 
 it('an invalid settlement is refused alone, and its delivery can still be settled', () =>
   inVirtualTime(async (_, runtime) => {

@@ -100,6 +100,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   let lookAtMs = Number.POSITIVE_INFINITY
   let sureUntilMs = 0
   let deadline: Timer | undefined
+  let turn: Promise<void> | undefined
 
   function lose(state: 'lost' | 'gone'): void {
     for (const [receipt, entry] of inFlight) {
@@ -193,6 +194,16 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     })
   }
 
+  function endOfTurn(): Promise<void> {
+    turn ??= new Promise((resolve) =>
+      defer(() => {
+        turn = undefined
+        resolve()
+      }),
+    )
+    return turn
+  }
+
   async function run(): Promise<void> {
     while (!closed.aborted) {
       changed.clear()
@@ -213,8 +224,10 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       const pulseAtMs = inFlight.size > 0 ? clock.monotonicMs() + ttlMs / 4 : lookAtMs
       const dueInMs = Math.max(0, Math.min(pulseAtMs, lookAtMs) - clock.monotonicMs())
       const timeoutMs = Math.min(dueInMs, silentMsMax)
+      // Handlers start at the end of this turn. Those that finish at once are settled right behind them, not a turn later.
+      if (inFlight.size > 0) void endOfTurn()
       await changed.wait({ timeoutMs, signal: closed, background: dueInMs === Infinity })
-      await new Promise<void>((resolve) => defer(resolve))
+      await endOfTurn()
     }
     await end()
   }
