@@ -13,7 +13,10 @@ import pg from 'pg'
 export const project = fileURLToPath(new URL('../..', import.meta.url))
 
 /** Releases whose API can run `program/`. */
-export const releases = { 0.2: 'cea6a7cf198d3c03145d3a122a5cbb890f6105f8' }
+export const releases = {
+  0.2: 'cea6a7cf198d3c03145d3a122a5cbb890f6105f8',
+  0.3: '008857356b26166ad5092edecde237c333239320',
+}
 
 /** The folder of a commit, built from the repository's history on first use. */
 export function builtRelease(commit) {
@@ -81,7 +84,9 @@ export function programOn(build) {
 export async function runProgram(build, mode, store, request = {}) {
   const folder = programOn(build)
   const { engine, address } = store
-  const args = [join(folder, 'main.mjs'), mode, JSON.stringify({ engine, address, ...request })]
+  const file = join(folder, 'request.json')
+  fs.writeFileSync(file, JSON.stringify({ engine, address, ...request }))
+  const args = [join(folder, 'main.mjs'), mode, file]
   try {
     return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
   } catch (error) {

@@ -1,15 +1,17 @@
 /**
  * `node main.mjs write|read REQUEST` stores one of each kind of thing and exits with work in flight, or reads all of it
  * back. It uses only the public API, so any release since 0.2 can run it, given its number as `release`.
- * REQUEST and the output are JSON.
+ * The file REQUEST and the output are JSON.
  */
+import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import { holdfast } from 'holdfast'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
 import { openEngine } from './engines.mjs'
 import { kindsOf } from './kinds.mjs'
 
-const [mode, request] = process.argv.slice(2)
+const [mode, file] = process.argv.slice(2)
+const request = readFileSync(file, 'utf8')
 const { engine, address, options, webhookPort, only } = JSON.parse(request)
 const { release, facts: written, writtenAtMs } = JSON.parse(request)
 
