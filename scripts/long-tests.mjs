@@ -22,12 +22,17 @@ const chaos = [
 ]
 
 const slow = [
-  'src/cli/{check/check,cluster/cluster,simulate/{simulate,ledger,simulation-guide}}',
+  'src/cli/{main,up/supervisor,check/check,cluster/cluster}',
+  'src/cli/simulate/{simulate,ledger,simulation-guide}',
+  'src/drivers/{postgres,redis}/registry',
   'tests/package/{bundlers,pnpm,runtimes}',
-  'tests/{drivers/postgres-hosted,event-sourcing/rebuild}',
+  'tests/drivers/{postgres-hosted,redis-cluster,urls}',
+  'tests/{docs/tutorial,event-sourcing/rebuild,limits/processes}',
+  'tests/{metrics/profiling,resharding/sqlite}',
   'tests/{determinism,examples}/*',
-  'tests/{delivery/logical-decoding,lab/lab,shop/page}',
-  'tests/console/{backups,cluster,console,dashboard,jobs,logs,releases,workloads}',
+  'tests/{delivery/logical-decoding,lab/lab}',
+  'tests/shop/{demo,http-contract,page}',
+  'tests/console/{backups,cluster,console,dashboard,jobs,logs,operator,releases,workloads}',
 ]
 
 export const longTests = ['**/*.long.test.ts', ...[...rarerEngines, ...chaos, ...slow].map(live)]
