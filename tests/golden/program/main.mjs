@@ -16,9 +16,12 @@ const { engine, address, options, webhookPort, only } = JSON.parse(request)
 const { release, facts: written, writtenAtMs } = JSON.parse(request)
 
 // The reader's clock starts a minute after the writer stopped, so old dumps do not age.
-const real = nodeRuntime()
 const offsetMs = writtenAtMs === undefined ? 0 : Math.min(0, writtenAtMs + 60_000 - Date.now())
-const runtime = { ...real, clock: { ...real.clock, wallMs: () => real.clock.wallMs() + offsetMs } }
+function newRuntime(settings) {
+  const real = nodeRuntime(settings)
+  return { ...real, clock: { ...real.clock, wallMs: () => real.clock.wallMs() + offsetMs } }
+}
+const runtime = newRuntime()
 
 const reopen = () => openEngine(engine, address, { runtime, options })
 const { drivers, ports, own } = await reopen()
@@ -31,7 +34,18 @@ function newNode(more) {
 }
 const node = newNode()
 const { folder } = address
-const context = { mode, engine, folder, node, newNode, drivers, reopen, own, webhookPort }
+const context = {
+  mode,
+  engine,
+  folder,
+  node,
+  newNode,
+  newRuntime,
+  drivers,
+  reopen,
+  own,
+  webhookPort,
+}
 
 const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not }]) =>
   mode === 'read'

@@ -6,7 +6,6 @@ import { raft, stateMachine } from 'holdfast/coordination'
 import { backup, byRange, shards } from 'holdfast/data'
 import { files } from 'holdfast/drivers/files'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { nodeRuntime } from 'holdfast/runtime/nodejs'
 import { all, until, yearMs } from '../waiting.mjs'
 import { secrets, text } from './shared.mjs'
 
@@ -101,10 +100,10 @@ export const kinds = {
   'Raft groups': {
     ...onSqlite,
     expected: { repeated: 498, next: 495 },
-    define({ newNode, folder }, facts) {
+    define({ newNode, newRuntime, folder }, facts) {
       const [members, at] = [['one', 'two', 'three'], unpacked(folder, facts?.logs)]
       const nodes = members.map((process) =>
-        newNode({ namespace: 'venue', runtime: nodeRuntime({ process }) }),
+        newNode({ namespace: 'venue', runtime: newRuntime({ process }) }),
       )
       const [tickets] = nodes.map((node, index) =>
         stateMachine(node, 'tickets', {
