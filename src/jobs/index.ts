@@ -1,4 +1,3 @@
-export type { Beginning } from './core/beginning.ts'
 export type {
   BeginOptions,
   ByStatus,
@@ -14,6 +13,7 @@ export type {
   Listed,
   ListOptions,
 } from './core/contract.ts'
+export type { Beginning } from './core/producer.ts'
 export type {
   FoundJob,
   Job,

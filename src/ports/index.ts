@@ -60,15 +60,20 @@ export type { Driver, DriverContext, DriverStores, Port, PortDrivers, Stores } f
 export type {
   Exchange,
   Exchanged,
+  ExchangeResult,
   JobMove,
   JobWrite,
   Survey,
   Surveyed,
+  SurveyResult,
   Take,
+  WriteResult,
   Written,
 } from './jobs/job-exchange.ts'
 export type {
   Added,
+  AddResult,
+  JobBatchStore,
   JobCounts,
   JobHint,
   JobKind,

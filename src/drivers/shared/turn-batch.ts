@@ -1,57 +1,61 @@
 /**
- * Group commit for questions to an engine: what is asked in one turn of the event loop travels together, so that
- * 64 callers pay for one round trip and one commit.
+ * Group commit for requests to an engine: those of one turn of the event loop are sent together, so that 64 callers pay for
+ * one round trip and one commit.
  */
-export interface TurnBatchOptions<Question, Answer> {
-  /** How many travel together. Smaller batches let client and server work at the same time. */
+import { isHoldfastError } from '../../errors.ts'
+
+export interface TurnBatchOptions<Request, Response> {
+  /** The most requests in a batch. Smaller batches let client and server work at the same time. */
   readonly sizeMax: number
-  /** How many batches may be without an answer. Meanwhile the next one grows. */
+  /** The most batches without a response. Meanwhile the next one grows. */
   readonly inFlightMax: number
-  /** Two questions with the same key never travel together. Absent: they may. */
-  keyOf?(question: Question): string
-  /** With `keyOf`: a batch that weighs `max` takes no more. */
-  readonly weight?: { of(question: Question): number; readonly max: number }
+  /** Two requests with the same key are never in one batch. Absent: they may be. */
+  keyOf?(request: Request): string
+  /** A batch that weighs `max` takes no more. */
+  readonly weight?: { of(request: Request): number; readonly max: number }
   /** Calls back at the end of this turn of the event loop. */
   defer(flush: () => void): void
-  /** Answers in the order of the questions. An answer that is a promise settles by itself, and does not hold up the next batch. */
-  ask(questions: readonly Question[]): Promise<readonly (Answer | Promise<Answer>)[]>
+  /** Responds in the order of the requests. A response that is a promise settles by itself, and does not hold up the next batch. */
+  ask: SendBatch<Request, Response>
   /**
-   * For one caller who asks one question after another: while the last question travelled alone and has its answer, the
-   * next one leaves at once by this function. It must reject, never throw.
+   * For one caller who sends one request after another: while the last request was alone and has its response, the next one
+   * is sent at once by this function. It must reject, never throw.
    */
-  askAlone?(question: Question): Promise<Answer>
+  askAlone?(request: Request): Promise<Response>
 }
 
-interface Pending<Question, Answer> {
-  readonly question: Question
-  resolve(answer: Answer): void
+export type SendBatch<Request, Response> = (
+  requests: readonly Request[],
+) => Promise<readonly (Response | Promise<Response>)[]>
+
+interface Pending<Request, Response> {
+  readonly request: Request
+  resolve(response: Response): void
   reject(error: unknown): void
 }
 
-export function turnBatch<Question, Answer>(
-  options: TurnBatchOptions<Question, Answer>,
-): (question: Question) => Promise<Answer> {
+export function turnBatch<Request, Response>(
+  options: TurnBatchOptions<Request, Response>,
+): (request: Request) => Promise<Response> {
   const { sizeMax, inFlightMax, keyOf, weight, defer, ask, askAlone } = options
-  let pending: Pending<Question, Answer>[] = []
+  let pending: Pending<Request, Response>[] = []
   let inFlight = 0
   let isDeferred = false
-  /** The questions since nothing was pending or in flight. */
+  /** The requests since nothing was pending or in flight. */
   let burst = 0
 
-  function nextBatch(): Pending<Question, Answer>[] {
-    if (!keyOf) return pending.splice(0, sizeMax)
-    const batch: Pending<Question, Answer>[] = []
-    const later: Pending<Question, Answer>[] = []
+  function nextBatch(): Pending<Request, Response>[] {
+    if (!keyOf && !weight) return pending.splice(0, sizeMax)
+    const batch: Pending<Request, Response>[] = []
+    const later: Pending<Request, Response>[] = []
     const keys = new Set<string>()
     let room = weight?.max ?? 1
     for (const one of pending) {
       if (batch.length === sizeMax || room <= 0) break
-      const key = keyOf(one.question)
-      if (keys.has(key)) later.push(one)
+      if (keyOf && keys.size === keys.add(keyOf(one.request)).size) later.push(one)
       else {
-        keys.add(key)
         batch.push(one)
-        room -= weight?.of(one.question) ?? 0
+        room -= weight?.of(one.request) ?? 0
       }
     }
     pending = later.concat(pending.slice(batch.length + later.length))
@@ -66,42 +70,72 @@ export function turnBatch<Question, Answer>(
     }
   }
 
-  async function send(batch: readonly Pending<Question, Answer>[]): Promise<void> {
+  async function send(batch: readonly Pending<Request, Response>[]): Promise<void> {
     try {
-      const answers = await ask(batch.map(({ question }) => question))
-      for (const [index, one] of batch.entries()) one.resolve(answers[index] as Answer)
+      const responses = await ask(batch.map(({ request }) => request))
+      for (const [index, one] of batch.entries()) one.resolve(responses[index] as Response)
     } catch (error) {
       for (const one of batch) one.reject(error)
     } finally {
-      answered()
+      onSettled()
     }
   }
 
-  function answered(): void {
+  function onSettled(): void {
     inFlight -= 1
-    if (pending.length > 0) later()
+    if (pending.length > 0) flushSoon()
   }
 
-  /** Who has just been answered asks again in this turn: its question is to travel, too. */
-  function later(): void {
+  /** A caller that has just got its response sends its next request in this turn, and that should be in the batch. */
+  function flushSoon(): void {
     if (isDeferred) return
     isDeferred = true
     defer(flush)
   }
 
-  return (question) => {
+  return (request) => {
     const isIdle = inFlight === 0 && pending.length === 0
     if (askAlone && isIdle && burst === 1) {
       inFlight = 1
-      const answer = askAlone(question)
-      answer.then(answered, answered)
-      return answer
+      const response = askAlone(request)
+      response.then(onSettled, onSettled)
+      return response
     }
     burst = isIdle ? 1 : burst + 1
     return new Promise((resolve, reject) => {
-      pending.push({ question, resolve, reject })
+      pending.push({ request, resolve, reject })
       if (!keyOf && pending.length >= sizeMax) flush()
-      else later()
+      else flushSoon()
     })
   }
+}
+
+/** The server has refused a value, so sending it again would fail too. */
+export const isRefusedValue = (error: unknown): boolean =>
+  isHoldfastError(error) && error.code === 'invalid-argument'
+
+/**
+ * Splits a batch that the server refuses until the cause is alone, so that only its caller gets the error. The halves are sent
+ * one after the other, which keeps their order.
+ * @param send must have applied nothing when it throws `invalid-argument`.
+ */
+export function splitOnRefusal<Request, Response>(
+  send: SendBatch<Request, Response>,
+): SendBatch<Request, Response> {
+  async function sendPart(
+    part: readonly Request[],
+  ): Promise<readonly (Response | Promise<Response>)[]> {
+    try {
+      return await send(part)
+    } catch (error) {
+      if (part.length > 1 && isRefusedValue(error)) {
+        const middle = Math.ceil(part.length / 2)
+        return [...(await sendPart(part.slice(0, middle))), ...(await sendPart(part.slice(middle)))]
+      }
+      const failure = Promise.reject(error)
+      failure.catch(() => {}) // the callers get it when the other half has been sent
+      return part.map(() => failure)
+    }
+  }
+  return sendPart
 }

@@ -4,10 +4,10 @@
 
 import { turnBatch } from '../../drivers/shared/turn-batch.ts'
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import type { JobWrite, Written } from '../../ports/jobs/job-exchange.ts'
-import type { Added, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
+import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
+import type { AddResult, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 
 /** The characters of one request, beyond which it takes no more. */
 export const requestLengthMax = 2_000_000
@@ -19,14 +19,18 @@ export const lengthOfWrite = ({ entries, move, progress }: Omit<JobWrite, 'id'>)
   (progress?.length ?? 0)
 
 export interface Batches {
-  add(job: NewJob): Promise<Added>
-  write(write: JobWrite): Promise<Written>
+  add(job: NewJob): Promise<AddResult>
+  write(write: JobWrite): Promise<WriteResult>
   get(id: string): Promise<StoredJob | undefined>
 }
 
 /** One batch of each kind is in flight at a time, so jobs are added, and signals stored, in the order of the calls. */
-export function batchesOf(timers: Timers, open: () => Promise<JobStore>, name: string): Batches {
-  const common = { defer: timers.defer, inFlightMax: 1 }
+export function batchesOf(
+  node: HoldfastNode,
+  open: () => Promise<JobStore>,
+  name: string,
+): Batches {
+  const common = { defer: node.runtime.timers.defer, inFlightMax: 1 }
   let serial = 0
   const distinct = (): string => `${serial++}`
   return {
@@ -37,7 +41,7 @@ export function batchesOf(timers: Timers, open: () => Promise<JobStore>, name: s
       weight: { of: ({ input }) => input.length, max: requestLengthMax },
       ask: async (jobs) => addDistinct(await open(), name, jobs),
     }),
-    write: turnBatch<JobWrite, Written>({
+    write: turnBatch<JobWrite, WriteResult>({
       ...common,
       sizeMax: writesMax,
       keyOf: distinct,
@@ -62,7 +66,7 @@ async function addDistinct(
   store: JobStore,
   name: string,
   jobs: readonly NewJob[],
-): Promise<readonly Added[]> {
+): Promise<readonly AddResult[]> {
   if (jobs.every(({ debounce }) => debounce === undefined)) return store.add(name, jobs)
   const ids = new Set<string>()
   const repeatAt = jobs.findIndex(({ id }) => ids.size === ids.add(id).size)

@@ -1,8 +1,8 @@
 /**
  * What jobs and workflows are built on: `JobCore` for the stored jobs of one name, and `Claim` for one that a worker holds.
  */
-import type { JobWrite, Written } from '../../ports/jobs/job-exchange.ts'
-import type { Added, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
+import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
+import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredJob, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import type { Subscribers } from '../../runtime/notifier.ts'
@@ -51,7 +51,7 @@ export interface JobCore {
   readonly internals: {
     readonly waiters: Waiters
     /** Hints from this process, which reach its workers sooner than those of the store. */
-    readonly stirred: Subscribers<'ready' | 'interrupted'>
+    readonly localHints: Subscribers<'ready' | 'interrupted'>
     readonly report: Report
     current(): JobStore | undefined
   }
@@ -64,13 +64,13 @@ export interface JobCore {
   /** Calls of one turn travel together. @throws {KeyReusedError} the id exists with another input. */
   add(job: NewJob): Promise<Begun>
   /** What the store's answer means for a job that was added in another way. @throws as `add` does. */
-  begun(job: NewJob, added: Added): Begun
+  begun(job: NewJob, added: AddResult): Begun
   /** The job was begun in a transaction: for a while, `wait` and `watch` do not take it for unknown. */
   expect(id: string): void
   /** A write without a lease. Calls of one turn travel together. It is not retried. */
-  write(write: JobWrite): Promise<Written>
+  write(write: JobWrite): Promise<WriteResult>
   /** Ends a job that has one of these statuses as `cancelled`, and tells its parent. */
-  cancel(id: string, from: readonly StoredStatus[]): Promise<Written>
+  cancel(id: string, from: readonly StoredStatus[]): Promise<WriteResult>
   /** Deletes one that has ended. @returns `false` if it is unknown or has not ended. */
   discard(id: string): Promise<boolean>
 
@@ -100,7 +100,7 @@ export type ClaimWrite = Pick<
   'seen' | 'clears' | 'entries' | 'progress' | 'attempt' | 'status'
 >
 
-export interface ClaimWritten {
+export interface ClaimWriteResult {
   /** `behind`: `seen` did not hold. Nothing has changed, and the lease is still held. */
   readonly outcome: 'applied' | 'behind'
   /** The length of the journal. Entries of other processes can lie before and after those of this write. */
@@ -127,13 +127,13 @@ export interface Claim {
   /** `stopped === undefined`, by the clock: after a pause of the process, the timer that ends the lease may not have fired yet. */
   isHeld(): boolean
   /** Sets the one listener that is called when `stopped`, `isDraining` or `entries` changes. */
-  heed(listener: (() => void) | undefined): void
+  onChange(listener: (() => void) | undefined): void
 
-  write(write: ClaimWrite): Promise<ClaimWritten>
+  write(write: ClaimWrite): Promise<ClaimWriteResult>
   /** Gives the job back for `inMs`; `neverMs` means until a write wakes it. */
-  release(inMs: number, write?: ClaimWrite): Promise<ClaimWritten>
+  release(inMs: number, write?: ClaimWrite): Promise<ClaimWriteResult>
   /** Ends the job, and tells its parent. @param end from `values.end`. */
-  end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWritten>
+  end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult>
 }
 
 export interface WorkerOptions {

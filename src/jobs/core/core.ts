@@ -11,8 +11,8 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
-import type { JobWrite, Written } from '../../ports/jobs/job-exchange.ts'
-import type { Added, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
+import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
+import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
@@ -52,9 +52,9 @@ export function jobCore(options: CoreOptions): JobCore {
   const opened = openOnce(() => published(options, closed.signal))
   const open = (): Promise<JobStore> =>
     closed.signal.aborted ? Promise.reject(closed.signal.reason) : opened()
-  const batches = batchesOf(runtime.timers, opened, name)
+  const batches = batchesOf(node, opened, name)
   const waiters = waitersOf(node, name, subject, closed.signal)
-  const stirred = subscribers<'ready' | 'interrupted'>()
+  const localHints = subscribers<'ready' | 'interrupted'>()
   const report = reporter(node, name, opened, { values, write: batches.write })
   const expectedSince = new Map<string, number>()
   const labels = { name }
@@ -63,7 +63,7 @@ export function jobCore(options: CoreOptions): JobCore {
     if (closed.signal.aborted) throw closed.signal.reason
   }
 
-  function begun(job: NewJob, added: Added): Begun {
+  function begun(job: NewJob, added: AddResult): Begun {
     if (added.outcome === 'exists') requireSameInput(subject, values, job, added)
     if (added.outcome === 'added') observer.count(`${kind}sBegun`, labels)
     return {
@@ -72,12 +72,12 @@ export function jobCore(options: CoreOptions): JobCore {
     }
   }
 
-  async function write(one: JobWrite): Promise<Written> {
+  async function write(one: JobWrite): Promise<WriteResult> {
     requireOpen(one.id)
     const written = await batches.write(one)
     if (written.outcome !== 'applied') return written
-    stirred.notify(written.state === 'waiting' ? 'ready' : 'interrupted')
-    waiters.look()
+    localHints.notify(written.state === 'waiting' ? 'ready' : 'interrupted')
+    waiters.pollSoon()
     return written
   }
 
@@ -86,7 +86,7 @@ export function jobCore(options: CoreOptions): JobCore {
     subject,
     values,
     open,
-    internals: { waiters, stirred, report, current: () => opened.current },
+    internals: { waiters, localHints, report, current: () => opened.current },
     prepare: (input, begin, extras) => prepared(core, input, begin, extras),
     begun,
     async add(job) {
@@ -94,7 +94,7 @@ export function jobCore(options: CoreOptions): JobCore {
       const added = await batches.add(job).catch((error: unknown) => {
         throw withId(error, job.id)
       })
-      if (added.outcome === 'added') stirred.notify('ready')
+      if (added.outcome === 'added') localHints.notify('ready')
       return begun(job, added)
     },
     expect(id) {
@@ -134,7 +134,7 @@ export function jobCore(options: CoreOptions): JobCore {
     async pause(isPaused) {
       await (await open()).pause(name, isPaused)
       observer.event(isPaused ? 'jobsPaused' : 'jobsResumed', { kind, name })
-      stirred.notify('ready')
+      localHints.notify('ready')
     },
     wait: (id, waiting) => wait(plan, id, waiting),
     run: (job, waiting) => run(plan, job, waiting),

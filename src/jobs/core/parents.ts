@@ -24,7 +24,7 @@ export function reporter(
   function parentNamed(parent: string): typeof own {
     const found = parents.get(parent) ?? {
       values: jobValues(node.encryption, parent, `workflow "${parent}"`),
-      write: batchesOf(node.runtime.timers, open, parent).write,
+      write: batchesOf(node, open, parent).write,
     }
     parents.set(parent, found)
     return found

@@ -24,10 +24,10 @@ export interface Waiters {
   /** @returns stops. */
   observe(store: JobStore, id: string, observation: Observation): () => void
   /** Reads the observed jobs soon. */
-  look(): void
+  pollSoon(): void
   /** A worker of this process holds the job, and will tell what becomes of it. @returns ends that. */
   hold(id: string): () => void
-  tell(job: Seen): void
+  publish(job: Seen): void
 }
 
 const pollMaxMs = 500
@@ -109,7 +109,7 @@ export function waitersOf(
         if (byId.size === 0) wake.notify() // so that the poll does not keep the process alive
       }
     },
-    look: wake.notify,
+    pollSoon: wake.notify,
     hold(id) {
       held.set(id, (held.get(id) ?? 0) + 1)
       let isHeld = true
@@ -122,7 +122,7 @@ export function waitersOf(
         if (byId.has(id)) wake.notify()
       }
     },
-    tell(job) {
+    publish(job) {
       if (!byId.has(job.id)) return
       overtaken?.add(job.id)
       tell(job.id, job)

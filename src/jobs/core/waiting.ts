@@ -136,7 +136,7 @@ export async function run(
         result: undefined,
       })
       own.observation.isStored = true
-      plan.waiters.look()
+      plan.waiters.pollSoon()
     }
     return await (isNew ? endOf(plan, own) : wait(plan, id, options)).catch((error: unknown) => {
       throw withUnknownOutcome(error)

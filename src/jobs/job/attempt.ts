@@ -54,7 +54,7 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
     observer.measure('jobWaitedMs', Math.max(0, startedAtMs - job.createdAtMs), { name })
 
   const context = new AttemptContext(core, claim)
-  claim.heed(() => claim.stopped && AttemptContext.end(context, claim.stopped))
+  claim.onChange(() => claim.stopped && AttemptContext.end(context, claim.stopped))
   runtime.probe.note('jobAttempt', {
     job: name,
     id: job.id,

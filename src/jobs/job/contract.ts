@@ -5,7 +5,6 @@ import type { Refusal } from '../../errors.ts'
 import type { Running, Waiting } from '../../ports/node.ts'
 import type { Schema, Versioned } from '../../ports/schema.ts'
 import type { Backoff } from '../../resilience/backoff.ts'
-import type { Beginning } from '../core/beginning.ts'
 import type {
   ByStatus,
   JobEnd,
@@ -18,6 +17,7 @@ import type {
   ListOptions,
   SharedOptions,
 } from '../core/contract.ts'
+import type { Beginning } from '../core/producer.ts'
 
 export interface JobOptions<Payload, Result = unknown, Input = Payload>
   extends SharedOptions,

@@ -8,7 +8,6 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { requireSchema } from '../../ports/schema.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { beginner } from '../core/beginning.ts'
 import { jobCore } from '../core/core.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import {
@@ -18,6 +17,7 @@ import {
   sharedAliases,
   sharedOptionNames,
 } from '../core/options.ts'
+import { producer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
 import { retryJob } from './commands.ts'
 import { jobConsumer } from './consumer.ts'
@@ -72,7 +72,7 @@ function jobPart(
 ): Job<unknown> & Part {
   const core = jobCore({ ...options, node, name, kind: 'job' })
   const life = lifecycle(core.subject, { close: core.close })
-  const { methods, prepare, start } = beginner(core, options)
+  const { methods, prepare, start } = producer(core, options)
   let consumers = 0
 
   async function cancel(id: string): Promise<boolean> {

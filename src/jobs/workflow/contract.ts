@@ -3,7 +3,6 @@
  */
 import type { Waiting } from '../../ports/node.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
-import type { Beginning } from '../core/beginning.ts'
 import type {
   BeginOptions,
   ByStatus,
@@ -17,6 +16,7 @@ import type {
   ListOptions,
   SharedOptions,
 } from '../core/contract.ts'
+import type { Beginning } from '../core/producer.ts'
 import type { AnySignals } from './flow-contract.ts'
 
 /** A run that has started is `running` also while it sleeps or waits. `delayed` and `waiting` mean that it has not started. */

@@ -9,9 +9,9 @@ import {
   optionNames,
 } from '../../ports/options/option-names.ts'
 import { parseSoon } from '../../ports/schema.ts'
-import type { Beginner } from '../core/beginning.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import { requireKey } from '../core/options.ts'
+import type { Producer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
 import {
   cancelRun,
@@ -43,7 +43,7 @@ const after = <Value, Next>(
 export function methodsOf(
   core: JobCore,
   { version, requireSignal }: Definition,
-  { methods, prepare }: Beginner,
+  { methods, prepare }: Producer,
   signals: SignalSchemas | undefined,
 ): Workflow<unknown, unknown> {
   const { node, name } = core.options

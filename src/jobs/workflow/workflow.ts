@@ -20,7 +20,6 @@ import {
   type SchemaOutput,
 } from '../../ports/schema.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { beginner } from '../core/beginning.ts'
 import { jobCore } from '../core/core.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import {
@@ -29,6 +28,7 @@ import {
   sharedAliases,
   sharedOptionNames,
 } from '../core/options.ts'
+import { producer } from '../core/producer.ts'
 import { jobWorker } from '../core/worker/worker.ts'
 import type {
   ReceivedSignals,
@@ -123,7 +123,7 @@ export function workflow(
   const own = { schema, signals, function: run }
   return node.part('workflow version', `${name} ${version}`, own, () => {
     definitions.set(version, definition)
-    const beginning = beginner(core, definition)
+    const beginning = producer(core, definition)
     const made = methodsOf(core, definition, beginning, signals)
     return { ...lifecycle(subject).running, start: beginning.start, made }
   }).made

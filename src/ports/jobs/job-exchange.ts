@@ -20,23 +20,29 @@ export interface Exchange {
 }
 
 export const tendedMax = 1_000
+/** A call leases no further job once the inputs of those that it has leased are this long, in characters or bytes. */
+export const takeLengthMax = 4_000_000
 /** How long the process that ended a child has to tell the parent, before a worker is asked to. */
 export const reportWithinMs = 10_000
 
-export interface Exchanged {
+export interface ExchangeResult {
   /** In the order of `writes`. */
-  readonly written: readonly Written[]
+  readonly written: readonly WriteResult[]
   /** Each group's jobs in their order: the first of every group, then the second of every group, and so on. */
   readonly taken: readonly StoredJob[]
   /** With `tends`. */
   readonly unreported: readonly StoredJob[]
   /** With `tends`, and before `take`: when the next job that is not `waiting` is due, 0 if one is due already. Absent if none ever is. */
   readonly nextInMs?: number | undefined
+  /** With `tends`: a limit on one call has left `delayed` jobs that are due, so not all groups with work are visible yet. */
+  readonly hasMoreDue?: boolean | undefined
+  /** With `take`: it stopped at `takeLengthMax`, so more jobs may be waiting. */
+  readonly isTruncated?: boolean | undefined
   /** With `survey`, unless the name is paused. */
-  readonly surveyed?: Surveyed | undefined
+  readonly surveyed?: SurveyResult | undefined
 }
 
-/** Changes one job, wholly or not at all; without a move, only one that has not ended. `Written` lists the conditions in the order in which they are checked. */
+/** Changes one job, wholly or not at all; without a move, only one that has not ended. `WriteResult` lists the conditions in the order in which they are checked. */
 export interface JobWrite {
   readonly id: string
 
@@ -61,10 +67,13 @@ export interface JobWrite {
 }
 
 export type JobMove =
-  /** Under a lease: it now expires `inMs` from now. */
-  | { readonly to: 'renew'; readonly inMs: number }
-  /** Under a lease, which ends: the job is `waiting` if `inMs` is 0, else `delayed`. `neverMs` means until it is woken. */
-  | { readonly to: 'release'; readonly inMs: number }
+  /** Under a lease: it now expires `inMs` from now. With `isProbe` only the answer is wanted, and the store may write nothing. */
+  | { readonly to: 'renew'; readonly inMs: number; readonly isProbe?: boolean | undefined }
+  /**
+   * Under a lease, which ends: the job is `waiting` if `inMs` is 0, else `delayed`. `neverMs` means until it is woken. With
+   * `requeue` it goes behind the other jobs of its group and priority, as if it were added now.
+   */
+  | { readonly to: 'release'; readonly inMs: number; readonly requeue?: boolean | undefined }
   /** Makes a `delayed` job `waiting` if its status is pinned. Leaves any other where it is. */
   | { readonly to: 'wake' }
   /** Only from `delayed`, and with `from: ['delayed']`: the job is `waiting` now. */
@@ -83,7 +92,7 @@ export type JobMove =
   /** Only from `ended`. */
   | { readonly to: 'delete' }
 
-export type Written =
+export type WriteResult =
   | { readonly outcome: 'absent' }
   | {
       /**
@@ -106,6 +115,11 @@ interface Lease {
   readonly ttlMs: number
   /** Pins the status, which becomes `running` if it was not pinned. */
   readonly pins: boolean
+  /**
+   * A job whose stored `attempt` has reached this number keeps it, although the job in `taken` has the next one. The worker
+   * stores that itself before it calls the handler, so a take whose answer is lost cannot use up a job's last attempt.
+   */
+  readonly countedAttemptsMax?: number | undefined
 }
 
 /**
@@ -132,6 +146,7 @@ export interface TakeShares extends Lease {
 
 export interface Share {
   readonly group: string
+  /** 0 only stores the rate. */
   readonly count: number
   /** The state of the group's rate limit. */
   readonly rate?: string | undefined
@@ -147,18 +162,25 @@ export interface Survey {
 }
 
 /** The gate is read first, or all in one snapshot, so that the counts include every take up to that gate. */
-export interface Surveyed {
+export interface SurveyResult {
   readonly gate: number
   readonly nowMs: number
   /** Jobs in the state `running`. */
   readonly running: number
   readonly rate: string | undefined
-  readonly groups: readonly SurveyedGroup[]
+  readonly groups: readonly GroupCounts[]
 }
 
-export interface SurveyedGroup {
+export interface GroupCounts {
   readonly group: string
   readonly waiting: number
   readonly running: number
   readonly rate: string | undefined
 }
+
+/** @deprecated Use `ExchangeResult`. */
+export type Exchanged = ExchangeResult
+/** @deprecated Use `WriteResult`. */
+export type Written = WriteResult
+/** @deprecated Use `SurveyResult`. */
+export type Surveyed = SurveyResult

@@ -13,7 +13,7 @@
 import type { HoldsValues } from '../data/stored-values.ts'
 import type { DatabaseStore } from '../database-store.ts'
 import type { TransactionPart } from '../transaction.ts'
-import type { Exchange, Exchanged } from './job-exchange.ts'
+import type { Exchange, ExchangeResult, WriteResult } from './job-exchange.ts'
 import type { JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
 
 export interface JobStore extends HoldsValues {
@@ -28,16 +28,18 @@ export interface JobStore extends HoldsValues {
   pause(name: string, isPaused: boolean): Promise<void>
 
   /** Stores 1 to 1_000 jobs, in order. No two have the same id or the same debounce key. */
-  add(name: string, jobs: readonly NewJob[]): Promise<readonly Added[]>
+  add(name: string, jobs: readonly NewJob[]): Promise<readonly AddResult[]>
   /** The same object as the driver's port `database`, if the jobs are in that database. */
   readonly database?: DatabaseStore
   /** `add` within a transaction on `database`, of a job without `entry` or parent. */
-  readonly addIn?: (name: string, job: NewJob) => TransactionPart<Added>
+  readonly addIn?: (name: string, job: NewJob) => TransactionPart<AddResult>
   /** Gives the hint `ready`, where `addIn` cannot give it at the commit. */
   notify?(name: string): void
 
   /** Changes jobs, and leases others, in one round trip. */
-  exchange(name: string, exchange: Exchange): Promise<Exchanged>
+  exchange(name: string, exchange: Exchange): Promise<ExchangeResult>
+  /** `add` and `exchange` for many names in one round trip. Absent if names do not share a server. */
+  readonly batch?: JobBatchStore | undefined
 
   /** @param ids 1 to 1_000. @returns those that exist, in any order. */
   get(name: string, ids: readonly string[]): Promise<readonly StoredJob[]>
@@ -48,6 +50,50 @@ export interface JobStore extends HoldsValues {
 
   /** Calls `wake` after a change by any process. Hints can be lost, late or spurious. It does not keep the process alive. @returns stops. */
   watch(name: string, hint: JobHint, wake: () => void): () => void
+}
+
+/**
+ * Calls that names share. They share no failure: unless `waitsForLocks` is set, a call does not wait for a row that another
+ * transaction holds, and reports the item as `locked`. A call that throws has applied nothing, unless the outcome is `unknown`.
+ * After `invalid-argument` the feature splits the call until the cause is alone. A driver retries deadlocks itself.
+ */
+export interface JobBatchStore {
+  /** 1 to 1_000 jobs, in order. No two of one name have the same id or the same debounce key. */
+  add(
+    jobs: readonly NamedJob[],
+    options?: BatchOptions,
+  ): Promise<readonly (AddResult | Locked | Error)[]>
+  /** No name appears twice. An `Error` stands for one name whose part failed while the others were applied. */
+  exchange(
+    requests: readonly NamedExchange[],
+    options?: BatchOptions,
+  ): Promise<readonly (BatchExchangeResult | Error)[]>
+}
+
+export interface BatchOptions {
+  /** Waits for about a second for a lock, in line with other transactions, before an item is `locked`. */
+  readonly waitsForLocks?: boolean | undefined
+  /** The call has only renewals, and must not wait behind other calls. */
+  readonly isHeartbeat?: boolean | undefined
+}
+
+export interface NamedJob {
+  readonly name: string
+  readonly job: NewJob
+}
+
+export interface NamedExchange {
+  readonly name: string
+  readonly exchange: Exchange
+}
+
+/** Nothing of this item was applied. If a write is locked, so are the later writes of that job in the call. */
+export interface Locked {
+  readonly outcome: 'locked'
+}
+
+export interface BatchExchangeResult extends Omit<ExchangeResult, 'written'> {
+  readonly written: readonly (WriteResult | Locked)[]
 }
 
 export type JobKind = 'job' | 'workflow'
@@ -87,7 +133,7 @@ export interface NewJob {
   readonly entry?: JournalEntry | undefined
 }
 
-export type Added =
+export type AddResult =
   | { readonly outcome: 'added' }
   | { readonly outcome: 'debounced'; readonly id: string }
   /** The id is taken, and nothing has changed. */
@@ -129,3 +175,6 @@ export interface JobCounts {
   readonly leased: number
   readonly isPaused: boolean
 }
+
+/** @deprecated Use `AddResult`. */
+export type Added = AddResult

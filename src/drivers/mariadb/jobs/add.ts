@@ -4,7 +4,7 @@
  * Both insert first, and look at the conflict only if there is one. At REPEATABLE READ, a locking read of a missing row
  * locks a gap, and two transactions that then insert into it deadlock.
  */
-import type { Added, NewJob } from '../../../ports/jobs/job-store.ts'
+import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
 import { type Definition, longText, procedure } from '../procedure.ts'
 import { deleteJob, entryKeyText, idText, jsonRows, nowMs, scopeText } from './tables.ts'
@@ -29,7 +29,7 @@ export const jobsJson = (list: readonly NewJob[]): string =>
   )
 
 /** A row of `holdfast_job_add`, for a job that was not added. `n` counts from 1. */
-export type NotAdded = Exclude<Added, { outcome: 'added' }> & { readonly n: number }
+export type NotAdded = Exclude<AddResult, { outcome: 'added' }> & { readonly n: number }
 
 export const addProcedure: Definition = procedure({
   name: 'holdfast_job_add',
@@ -94,7 +94,7 @@ const existingStatement = `select cast(seq as char) as seq, cast(mark as char) a
 const ofJob = 'where scope = ? and id = ?'
 
 /** @param mark unique to this call. Clients differ in how they count an upsert, so the row tells who inserted it. */
-export function* addingIn(scope: string, job: NewJob, mark: number): TransactionPart<Added> {
+export function* addingIn(scope: string, job: NewJob, mark: number): TransactionPart<AddResult> {
   const { id, input, meta, group, priority, debounce } = job
   const delayMs = Math.ceil(job.delayMs)
   const state = delayMs === 0 ? 'waiting' : 'delayed'

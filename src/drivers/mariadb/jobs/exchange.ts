@@ -3,9 +3,9 @@
  */
 import {
   type Exchange,
-  type Exchanged,
+  type ExchangeResult,
   reportWithinMs,
-  type Surveyed,
+  type SurveyResult,
 } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { jobColumns, storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
@@ -86,7 +86,7 @@ export function exchangeValues({ writes, tends, take, survey }: Exchange): Maria
   ].map((value) => value ?? null)
 }
 
-export function exchangedOf({ tends, take, survey }: Exchange, selects: Rows[]): Exchanged {
+export function exchangedOf({ tends, take, survey }: Exchange, selects: Rows[]): ExchangeResult {
   const [call = {}] = selects.shift() ?? []
   const unreported = tends ? (selects.shift() ?? []).map(storedJobOf) : []
   const taken = take ? (selects.shift() ?? []).map(storedJobOf) : []
@@ -116,7 +116,7 @@ function inTurns(jobs: readonly StoredJob[], groups: readonly string[]): readonl
   return placed.sort((a, b) => a.place - b.place).map(({ job }) => job)
 }
 
-function surveyedOf([[name = {}] = [], busy = [], ...groups]: Rows[], nowMs: number): Surveyed {
+function surveyedOf([[name = {}] = [], busy = [], ...groups]: Rows[], nowMs: number): SurveyResult {
   const running = new Map(busy.map((row) => [row.grp, Number(row.running)]))
   return {
     gate: Number(name.gate),

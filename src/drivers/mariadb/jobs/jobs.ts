@@ -4,7 +4,13 @@
  */
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
-import type { Added, JobHint, JobKind, JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
+import type {
+  AddResult,
+  JobHint,
+  JobKind,
+  JobPage,
+  JobStore,
+} from '../../../ports/jobs/job-store.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import {
@@ -90,7 +96,7 @@ export function mariadbJobs(
     },
     async add(name, jobs) {
       const selects = await connection.call('holdfast_job_add', [scope(name), jobsJson(jobs)])
-      const added = jobs.map((): Added => ({ outcome: 'added' }))
+      const added = jobs.map((): AddResult => ({ outcome: 'added' }))
       for (const { n, ...other } of selects.flat() as NotAdded[]) added[n - 1] = other
       hint(name, 'ready')
       return added

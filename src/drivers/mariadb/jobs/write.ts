@@ -1,7 +1,11 @@
 /**
  * The procedure that applies the writes of an exchange. `shared/jobs/write-rules.ts` has the same conditions in TypeScript.
  */
-import { type JobWrite, reportWithinMs, type Written } from '../../../ports/jobs/job-exchange.ts'
+import {
+  type JobWrite,
+  reportWithinMs,
+  type WriteResult,
+} from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { repeatKeyOf, statesFor } from '../../shared/jobs/write-rules.ts'
 import { type Definition, innerProcedure, longText } from '../procedure.ts'
@@ -31,14 +35,14 @@ export const writesJson = (list: readonly JobWrite[]): string =>
   )
 
 /** Reads `out_written`: `outcome state status entries;` or `absent;` for each write. */
-export const writtenOf = (text: string): readonly Written[] =>
+export const writtenOf = (text: string): readonly WriteResult[] =>
   text
     .split(';')
     .slice(0, -1)
     .map((one) => {
       const [outcome, state, status, entries] = one.split(' ')
       if (outcome === 'absent') return { outcome }
-      return { outcome, state, status, entries: Number(entries) } as Written
+      return { outcome, state, status, entries: Number(entries) } as WriteResult
     })
 
 const apply = `

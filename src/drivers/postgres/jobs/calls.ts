@@ -3,12 +3,12 @@
  */
 import type {
   Exchange,
-  Exchanged,
+  ExchangeResult,
   JobWrite,
-  Surveyed,
-  Written,
+  SurveyResult,
+  WriteResult,
 } from '../../../ports/jobs/job-exchange.ts'
-import type { Added, NewJob } from '../../../ports/jobs/job-store.ts'
+import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
@@ -32,8 +32,8 @@ export function jobsArgument(jobs: readonly NewJob[]): string {
   )
 }
 
-export function addedOf(count: number, answer: unknown): Added[] {
-  const added: Added[] = Array(count).fill({ outcome: 'added' })
+export function addedOf(count: number, answer: unknown): AddResult[] {
+  const added: AddResult[] = Array(count).fill({ outcome: 'added' })
   const others: [place: number, id: string | null, input: string, meta: string][] = JSON.parse(
     String(answer),
   )
@@ -91,7 +91,7 @@ type Answer = [
   taken: Row[] | null,
   surveyed: StoredSurvey | 'undeclared' | null,
 ]
-type StoredSurvey = Pick<Surveyed, 'gate' | 'nowMs' | 'running'> & {
+type StoredSurvey = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
   readonly rate: string | null
   readonly groups: [group: string, waiting: number, running: number, rate: string | null][]
 }
@@ -99,7 +99,7 @@ type StoredSurvey = Pick<Surveyed, 'gate' | 'nowMs' | 'running'> & {
 export interface ExchangeCall {
   readonly values: readonly (string | number | boolean | null)[]
   /** `isUndeclared`: the name's row is gone, so there is no survey. */
-  answer(text: unknown): Exchanged & { readonly isUndeclared: boolean }
+  answer(text: unknown): ExchangeResult & { readonly isUndeclared: boolean }
 }
 
 export function exchangeCall({ writes, tends = false, take, survey }: Exchange): ExchangeCall {
@@ -117,7 +117,7 @@ export function exchangeCall({ writes, tends = false, take, survey }: Exchange):
     values: [json(rows), areOrdinary ? writes.length : 0, tends, json(take), json(survey)],
     answer(text) {
       const [nowMs, advanced, outcomes, tended, taken, surveyed]: Answer = JSON.parse(String(text))
-      const written: Written[] = []
+      const written: WriteResult[] = []
       let [nextAdvanced, nextOutcome] = [0, 0]
       for (const [at, [index]] of sorted.entries()) {
         const isAdvanced = advanced?.[nextAdvanced]?.[0] === at + 1
@@ -126,7 +126,7 @@ export function exchangeCall({ writes, tends = false, take, survey }: Exchange):
         const outcome = isAdvanced ? 'applied' : said
         written[index] = (
           outcome === 'absent' ? { outcome } : { outcome, state, status, entries }
-        ) as Written
+        ) as WriteResult
       }
       const nextMs = tended?.[1] ?? neverMs
       return {
@@ -141,7 +141,7 @@ export function exchangeCall({ writes, tends = false, take, survey }: Exchange):
   }
 }
 
-function surveyOf({ rate, groups, ...whole }: StoredSurvey): Surveyed {
+function surveyOf({ rate, groups, ...whole }: StoredSurvey): SurveyResult {
   return {
     ...whole,
     rate: rate ?? undefined,

@@ -3,8 +3,13 @@
  * on one primary, and different names spread over all.
  */
 
-import type { Exchange, Exchanged, Surveyed, Written } from '../../../ports/jobs/job-exchange.ts'
-import type { Added, JobKind, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
+import type {
+  Exchange,
+  ExchangeResult,
+  SurveyResult,
+  WriteResult,
+} from '../../../ports/jobs/job-exchange.ts'
+import type { AddResult, JobKind, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import {
   type JobState,
   neverMs,
@@ -86,7 +91,7 @@ export function redisJobs(
         JSON.stringify(jobs.map(tupleOf)),
         ...texts,
       ])
-      const added: Added[] = Array(jobs.length).fill({ outcome: 'added' })
+      const added: AddResult[] = Array(jobs.length).fill({ outcome: 'added' })
       for (const [place, id, input, meta = ''] of others) {
         added[place - 1] =
           input === undefined ? { outcome: 'debounced', id } : { outcome: 'exists', input, meta }
@@ -206,8 +211,8 @@ type Answer = readonly [
   surveyed: readonly [] | readonly [gate: string, running: number, rate: string, groups: Group[]],
 ]
 
-function exchangedOf([now, written, taken, unreported, nextDue, survey]: Answer): Exchanged {
-  const surveyed: Surveyed | undefined =
+function exchangedOf([now, written, taken, unreported, nextDue, survey]: Answer): ExchangeResult {
+  const surveyed: SurveyResult | undefined =
     survey.length === 0
       ? undefined
       : {
@@ -231,11 +236,11 @@ function exchangedOf([now, written, taken, unreported, nextDue, survey]: Answer)
   }
 }
 
-function writtenOf(text: string): Written {
+function writtenOf(text: string): WriteResult {
   const [outcome, state, status, entries] = text.split(' ')
   return (
     outcome === 'absent' ? { outcome } : { outcome, state, status, entries: Number(entries) }
-  ) as Written
+  ) as WriteResult
 }
 
 const liveJobs = (now: string, jobs: readonly Shown[]): readonly StoredJob[] =>

@@ -1,7 +1,7 @@
 /**
  * The rules of `JobWrite` that do not depend on an engine: whether a write applies, and which hints follow from it.
  */
-import type { JobMove, JobWrite, Written } from '../../../ports/jobs/job-exchange.ts'
+import type { JobMove, JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobHint } from '../../../ports/jobs/job-store.ts'
 import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 
@@ -46,7 +46,7 @@ export const repeatKeyOf = (write: JobWrite): string | undefined =>
 export function outcomeOf(
   write: JobWrite,
   job: WriteTarget,
-): Exclude<Written['outcome'], 'absent'> {
+): Exclude<WriteResult['outcome'], 'absent'> {
   if (job.hasKey || (write.receipt !== undefined && write.receipt === job.receipt))
     return 'repeated'
   if (write.lease !== undefined && write.lease !== job.lease) return 'refused'
@@ -58,7 +58,7 @@ export function outcomeOf(
 /** The hints that these writes can cause. With their answers, fewer of them are spurious. */
 export function possibleHints(
   writes: readonly JobWrite[],
-  written?: readonly Written[],
+  written?: readonly WriteResult[],
 ): Set<JobHint> {
   const hints = new Set<JobHint>()
   for (const [index, { lease, move, status, progress }] of writes.entries()) {

@@ -1,7 +1,7 @@
 /**
  * Adding a job within the user's transaction, on their own connection to the same file.
  */
-import type { Added, NewJob } from '../../../ports/jobs/job-store.ts'
+import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
 
 const DEBOUNCE = `
@@ -11,7 +11,7 @@ const INSERT = `
     (scope, id, input, meta, grp, priority, debounce, latest, state, status, created, changed, due, child, entries)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0) RETURNING id`
 
-export function* addingIn(scope: string, job: NewJob, wallMs: number): TransactionPart<Added> {
+export function* addingIn(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
   const { id, input, meta, debounce, delayMs } = job
   // A write, so that the transaction has the lock before it reads.
   const clock = yield {

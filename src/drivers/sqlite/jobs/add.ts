@@ -1,7 +1,7 @@
 /**
  * The statements that add jobs. All jobs of a call travel as one JSON array.
  */
-import type { Added, NewJob } from '../../../ports/jobs/job-store.ts'
+import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import { now } from '../counter.ts'
 import type { Plan } from './plan.ts'
@@ -38,7 +38,7 @@ const tupleOf = (job: NewJob): readonly unknown[] => [
   ...[job.debounce?.key, job.debounce?.delayMaxMs, job.entry?.value, job.entry?.key],
 ]
 
-export function adding(scope: string, jobs: readonly NewJob[], mark: string): Plan<Added[]> {
+export function adding(scope: string, jobs: readonly NewJob[], mark: string): Plan<AddResult[]> {
   const ids = [scope, JSON.stringify(jobs.map(({ id }) => id))]
   const all = [scope, JSON.stringify(jobs.map(tupleOf))]
   const when = (isNeeded: boolean, ...statements: SqlStatement[]): SqlStatement[] =>
@@ -64,7 +64,7 @@ export function adding(scope: string, jobs: readonly NewJob[], mark: string): Pl
       const debounced = new Map(
         debounces ? results[3]?.rows.map((row) => [row.debounce, row.id]) : [],
       )
-      return jobs.map(({ id, debounce }): Added => {
+      return jobs.map(({ id, debounce }): AddResult => {
         const replaced = debounce && debounced.get(debounce.key)
         if (replaced !== undefined) return { outcome: 'debounced', id: String(replaced) }
         const row = existing.get(id)

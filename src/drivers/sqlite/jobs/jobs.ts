@@ -3,7 +3,7 @@
  */
 
 import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Exchange, Exchanged } from '../../../ports/jobs/job-exchange.ts'
+import type { Exchange, ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobHint, JobKind, JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
@@ -147,7 +147,11 @@ function single(sql: string, parameters: readonly SqlValue[]): Plan<SqlRow | und
   return { statements: [{ sql, parameters }], answer: ([result]) => result?.rows[0] }
 }
 
-function exchanging(scope: string, exchange: Exchange, nextMark: () => string): Plan<Exchanged> {
+function exchanging(
+  scope: string,
+  exchange: Exchange,
+  nextMark: () => string,
+): Plan<ExchangeResult> {
   const { writes, tends, take, survey } = exchange
   const plan = inSequence([
     inSequence(writes.map((write) => writing(scope, write, nextMark()))),

@@ -3,10 +3,10 @@
  * there is no table of groups, and the cost does not grow with the backlog.
  */
 import {
-  type Exchanged,
+  type ExchangeResult,
   reportWithinMs,
   type Survey,
-  type Surveyed,
+  type SurveyResult,
   type Take,
   tendedMax,
 } from '../../../ports/jobs/job-exchange.ts'
@@ -36,7 +36,7 @@ const TEND = [
     .join(' UNION ALL ')})`,
 ]
 
-export function tending(scope: string): Plan<Pick<Exchanged, 'unreported' | 'nextInMs'>> {
+export function tending(scope: string): Plan<Pick<ExchangeResult, 'unreported' | 'nextInMs'>> {
   return {
     statements: TEND.map((sql) => ({ sql, parameters: [scope] })),
     answer(results) {
@@ -130,7 +130,7 @@ const SURVEY_GROUPS = `
     (SELECT rate FROM holdfast_job_rate WHERE scope = ?1 AND grp = found.grp) AS rate
   FROM found LEFT JOIN busy USING (grp) ORDER BY place`
 
-export function surveying(scope: string, survey: Survey): Plan<Surveyed | undefined> {
+export function surveying(scope: string, survey: Survey): Plan<SurveyResult | undefined> {
   return {
     statements: [
       { sql: SURVEY_NAME, parameters: [scope] },

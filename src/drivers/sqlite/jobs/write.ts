@@ -5,7 +5,7 @@ import {
   type JobMove,
   type JobWrite,
   reportWithinMs,
-  type Written,
+  type WriteResult,
 } from '../../../ports/jobs/job-exchange.ts'
 import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { SqlRow, SqlStatement } from '../../../runtime/sql.ts'
@@ -71,7 +71,7 @@ const APPEND = `
   SELECT seq, entries - ?5 + one.key + 1, one.value ->> 1, one.value ->> 0
   FROM holdfast_job CROSS JOIN json_each(?4) one WHERE ${MARKED}`
 
-export function writing(scope: string, write: JobWrite, mark: string): Plan<Written> {
+export function writing(scope: string, write: JobWrite, mark: string): Plan<WriteResult> {
   const { id, move, entries = [] } = write
   const job = [scope, id, repeatKeyOf(write) ?? null]
   const end = move?.to === 'end' ? move : undefined

@@ -2,16 +2,16 @@
  * A job under lease: its writes that wait for the store, and the reasons why its work must stop.
  */
 import { CancelledError, LeaseLostError } from '../../../errors.ts'
-import type { JobWrite, Written } from '../../../ports/jobs/job-exchange.ts'
+import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { lengthOfWrite, requestLengthMax } from '../batches.ts'
-import type { Claim, ClaimWrite, ClaimWritten, JobCore } from '../core-contract.ts'
+import type { Claim, ClaimWrite, ClaimWriteResult, JobCore } from '../core-contract.ts'
 import { retainMsOf } from '../options.ts'
 import { type JobMeta, metaOf, type StoredEnd } from '../values.ts'
 
 interface Pending {
   readonly write: ClaimWrite & Pick<JobWrite, 'move'>
-  resolve(written: ClaimWritten): void
+  resolve(written: ClaimWriteResult): void
   reject(error: unknown): void
 }
 
@@ -62,11 +62,11 @@ export class HeldJob implements Claim {
     return this.stopped === undefined
   }
 
-  heed(listener: (() => void) | undefined): void {
+  onChange(listener: (() => void) | undefined): void {
     this.#listener = listener
   }
 
-  write(write: Pending['write']): Promise<ClaimWritten> {
+  write(write: Pending['write']): Promise<ClaimWriteResult> {
     return new Promise((resolve, reject) => {
       if (this.isGone) return reject(this.stopped ?? this.#lostError('it has been given back'))
       this.#pending.push({ write, resolve, reject })
@@ -74,11 +74,11 @@ export class HeldJob implements Claim {
     })
   }
 
-  release(inMs: number, write?: ClaimWrite): Promise<ClaimWritten> {
+  release(inMs: number, write?: ClaimWrite): Promise<ClaimWriteResult> {
     return this.write({ ...write, move: { to: 'release', inMs: Math.max(0, Math.ceil(inMs)) } })
   }
 
-  async end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWritten> {
+  async end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult> {
     const { options, internals } = this.#holder.core
     const { status, result } = end
     const move = { to: 'end', inMs: retainMsOf(options, status), status, result } as const
@@ -133,7 +133,7 @@ export class HeldJob implements Claim {
   }
 
   /** @param write a renewal, or what `nextWrite` gave. */
-  answered(write: JobWrite, written: Written): void {
+  answered(write: JobWrite, written: WriteResult): void {
     if (this.isGone) return
     if (written.outcome === 'absent' || written.outcome === 'refused') {
       this.abandon(this.#refusal(written))
@@ -158,7 +158,7 @@ export class HeldJob implements Claim {
     const { id, attempt } = this.job
     this.#progress = progress ?? this.#progress
     const result = move?.to === 'end' ? move.result : undefined
-    internals.waiters.tell({ id, status, attempt, progress: this.#progress, result })
+    internals.waiters.publish({ id, status, attempt, progress: this.#progress, result })
     if (move === undefined) return
     if (move.to === 'end')
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
@@ -175,7 +175,7 @@ export class HeldJob implements Claim {
     this.#holder.left(this)
   }
 
-  #refusal(written: Written): Error {
+  #refusal(written: WriteResult): Error {
     const { subject, options } = this.#holder.core
     const { id } = this.job
     if (written.outcome !== 'absent' && written.status === 'cancelled') {

@@ -3,7 +3,7 @@
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import { handlerTurnsOf } from '../../../messaging/dispatch/handler-turns.ts'
-import type { JobWrite, Written } from '../../../ports/jobs/job-exchange.ts'
+import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
 import {
@@ -28,7 +28,7 @@ export interface Outgoing {
   readonly writes: readonly JobWrite[]
   /** How many of them end a lease. */
   readonly freed: number
-  answered(written: readonly Written[], sentAtMs: number): void
+  answered(written: readonly WriteResult[], sentAtMs: number): void
 }
 
 /** A job whose work threw is tried again after this time. */
@@ -79,7 +79,7 @@ export class HeldJobs implements Holder {
     this.#busy.add(held)
     this.#working.add(held)
     this.#renewed(lease, sentAtMs)
-    waiters.tell(job)
+    waiters.publish(job)
     handlerTurnsOf(this.core.options.node.runtime)(() => void this.#work(held))
   }
 
@@ -131,9 +131,9 @@ export class HeldJobs implements Holder {
       length += lengthOfWrite(write)
       if (write.move !== undefined && this.#busy.has(held)) freed += 1
     }
-    const answered = (written: readonly Written[], sentAtMs: number): void => {
+    const answered = (written: readonly WriteResult[], sentAtMs: number): void => {
       for (const [index, [held, write]] of sent.entries())
-        this.#answered(held, write, written[index] as Written, sentAtMs)
+        this.#answered(held, write, written[index] as WriteResult, sentAtMs)
     }
     return { writes: sent.map(([, write]) => write), freed, answered }
   }
@@ -159,7 +159,7 @@ export class HeldJobs implements Holder {
     this.#deadlines.close()
   }
 
-  #answered(held: HeldJob, write: JobWrite, written: Written, sentAtMs: number): void {
+  #answered(held: HeldJob, write: JobWrite, written: WriteResult, sentAtMs: number): void {
     const lease = this.#leases.get(held)
     const isRenewal = write.move?.to === 'renew'
     if (isRenewal) this.#renewing.delete(held)

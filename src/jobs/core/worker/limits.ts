@@ -1,7 +1,7 @@
 /**
  * Permits and rate limits, as a pure decision: from a survey of the store to how many jobs of each group may start now.
  */
-import type { Share, Surveyed } from '../../../ports/jobs/job-exchange.ts'
+import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { RateRule } from '../../../ports/rate-store.ts'
 import type { JobLimits, SharedOptions } from '../contract.ts'
 
@@ -27,7 +27,7 @@ export function rateLifeMs(limits: JobLimits | undefined): number {
 
 export function admit(
   options: SharedOptions,
-  survey: Surveyed,
+  survey: SurveyResult,
   nowMs: number,
   slots: number,
 ): Admission {

@@ -2,7 +2,7 @@
  * Decides what a worker asks the store for, and when: a round-robin take, or a survey and then the shares that the limits
  * admit. It keeps the worker's place among the groups.
  */
-import type { Exchange, Exchanged, Surveyed } from '../../../ports/jobs/job-exchange.ts'
+import type { Exchange, ExchangeResult, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { CoreOptions } from '../core-contract.ts'
 import { hintBackoff } from './hint-backoff.ts'
@@ -19,7 +19,7 @@ export interface Seeker {
   dueAtMs(slots: number): number
   /** @param frees the exchange ends leases, which may admit other jobs. */
   ask(slots: number, frees: boolean): Search
-  heard(asked: Search, answer: Exchanged): void
+  heard(asked: Search, answer: ExchangeResult): void
 }
 
 /** Due jobs are looked for at most this often. */
@@ -105,7 +105,7 @@ function leases({ random }: Runtime, ttlMs: number, pins: boolean): Lease {
 /** Groups that are at their limit are skipped page by page, until one can start a job or the lap is complete. */
 function limited(options: CoreOptions, lease: Lease) {
   const { clock, random } = options.node.runtime
-  let latest: { readonly survey: Surveyed; readonly atMs: number } | undefined
+  let latest: { readonly survey: SurveyResult; readonly atMs: number } | undefined
   let lap: { readonly seen: Set<string>; after: string; retryInMs: number } | undefined
   let misses = 0
   const admitted = ({ survey, atMs }: NonNullable<typeof latest>, slots: number) =>
@@ -131,7 +131,7 @@ function limited(options: CoreOptions, lease: Lease) {
       return { take, survey: { ...survey, after: last, groupsMax: slots } }
     },
     /** @returns the pause before the next question. */
-    heard(groupsMax: number, { surveyed, taken }: Exchanged, didTake: boolean): number {
+    heard(groupsMax: number, { surveyed, taken }: ExchangeResult, didTake: boolean): number {
       if (didTake) misses = taken.length === 0 ? misses + 1 : 0
       const last = surveyed?.groups.at(-1)
       if (surveyed === undefined || last === undefined) {

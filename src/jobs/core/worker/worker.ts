@@ -118,7 +118,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part {
       if (life.stopping.aborted || looping !== undefined) return
       const snapshot = () => ({ kind, name, inFlight: held.size, concurrency })
       cleanups.push(
-        core.internals.stirred.add(heard),
+        core.internals.localHints.add(heard),
         observer.snapshot(`job-workers/${name}`, snapshot),
       )
       const running = withoutContext(timers, loop).catch((error: unknown) => {

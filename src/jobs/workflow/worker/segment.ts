@@ -60,7 +60,7 @@ export class Segment {
     const { claim } = this.#site
     const activities = this.#activities
     this.#execution.wake = activities.wake
-    claim.heed(() => {
+    claim.onChange(() => {
       if (claim.stopped !== undefined) activities.abortAll(claim.stopped)
       activities.wake()
     })
@@ -79,7 +79,7 @@ export class Segment {
       if (error instanceof UnreadableRun) error.hadStarted = true
       throw error
     } finally {
-      claim.heed(undefined)
+      claim.onChange(undefined)
       this.#execution.wake = undefined
     }
   }

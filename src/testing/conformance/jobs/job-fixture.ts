@@ -1,17 +1,22 @@
 /**
  * Short forms of the calls of a `JobStore`, for one name.
  */
-import type { Exchanged, JobMove, JobWrite, Written } from '../../../ports/jobs/job-exchange.ts'
-import type { Added, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
+import type {
+  ExchangeResult,
+  JobMove,
+  JobWrite,
+  WriteResult,
+} from '../../../ports/jobs/job-exchange.ts'
+import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
 
 export interface JobFixture extends ConformanceBench<JobStore> {
   readonly name: string
-  add(...jobs: (string | (Partial<NewJob> & { id: string }))[]): Promise<readonly Added[]>
+  add(...jobs: (string | (Partial<NewJob> & { id: string }))[]): Promise<readonly AddResult[]>
   get(id: string): Promise<StoredJob | undefined>
-  write(write: JobWrite): Promise<Written>
-  tend(): Promise<Exchanged>
+  write(write: JobWrite): Promise<WriteResult>
+  tend(): Promise<ExchangeResult>
   take(
     limit: number,
     options?: { lease?: string; after?: string; ttlMs?: number; pins?: boolean },
@@ -52,7 +57,8 @@ async function fixtureOf(bench: ConformanceBench<JobStore>): Promise<JobFixture>
           .map((job) => ({ ...plain, input: `of ${job.id}`, ...job })),
       ),
     get: async (id) => (await store.get(name, [id]))[0],
-    write: async (write) => (await store.exchange(name, { writes: [write] })).written[0] as Written,
+    write: async (write) =>
+      (await store.exchange(name, { writes: [write] })).written[0] as WriteResult,
     tend: () => store.exchange(name, { writes: [], tends: true }),
     async take(limit, options) {
       const take = { lease: 'L', ttlMs: 60_000, pins: false, after: '', limit, ...options }

@@ -1,7 +1,7 @@
 /**
  * Conformance of a `JobStore`: taking jobs in a fair order, limits, reading and hints.
  */
-import type { Share, Surveyed } from '../../../ports/jobs/job-exchange.ts'
+import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
@@ -98,9 +98,9 @@ const takeCases: readonly ConformanceCase<JobStore>[] = [
           survey,
           take: { lease, ttlMs: 60_000, pins: false, gate, shares, rate, rateMs: 1_000 },
         })
-      const shown = ({ groups }: Surveyed) =>
+      const shown = ({ groups }: SurveyResult) =>
         groups.map(({ group, waiting, running, rate }) => [group, waiting, running, rate])
-      const first = (await store.exchange(name, { writes: [], survey })).surveyed as Surveyed
+      const first = (await store.exchange(name, { writes: [], survey })).surveyed as SurveyResult
       checkEqual(
         shown(first),
         [
@@ -121,7 +121,7 @@ const takeCases: readonly ConformanceCase<JobStore>[] = [
       )
       const late = await pass(first.gate, 'M', [{ group: 'b', count: 1, rate: 'late' }], 'late')
       checkEqual([idsOf(passed.taken), late.taken], [['b1', 'a1', 'a2'], []], 'taken')
-      const next = late.surveyed as Surveyed
+      const next = late.surveyed as SurveyResult
       checkEqual(
         [next.running, next.rate, next.gate === passed.surveyed?.gate],
         [3, 'whole', true],

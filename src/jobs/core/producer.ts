@@ -43,20 +43,20 @@ export interface Beginning<Input, Result> {
   run(input: Input, options?: BeginOptions & Waiting): Promise<JobEnd<Result>>
 }
 
-export interface Beginner extends Pick<Target, 'prepare'> {
+export interface Producer extends Pick<Target, 'prepare'> {
   /** Spread them into the feature. */
   readonly methods: Beginning<unknown, unknown>
   /** Opens the store, and starts the outbox if one is needed. Call it from the feature's `start`. */
   start(): Promise<void>
 }
 
-export function beginner(
+export function producer(
   core: JobCore,
   {
     schema,
     version,
   }: { readonly schema?: Schema<unknown> | undefined; readonly version?: number | undefined },
-): Beginner {
+): Producer {
   const { subject, values } = core
   const { node } = core.options
   const joined = joining(core)
