@@ -1,7 +1,8 @@
 /**
- * The steps of CI. They are deterministic and take at most 30 minutes on two cores; `test-long.mjs` has everything else.
+ * The steps of CI. They are deterministic and take at most 45 minutes on two cores; `test-long.mjs` has everything else.
  */
 import { checks } from './checks.mjs'
+import { sourceFiles } from './sources.mjs'
 import { node, npmRun, report, step } from './steps.mjs'
 
 const beside = { isBeside: true }
@@ -16,11 +17,28 @@ await Promise.all([installed, typed])
 
 await step(['tests', ['npm', 'test', '--silent']])
 await step(['simulations', npmRun('test:simulations')])
-await step(['live tests', node('scripts/test-live.mjs', '--engines=redis,postgres,pgbouncer')])
+
+// `.ci/install` installs MySQL only where there is micromamba. Without the server, its suites are skipped.
+const { engineAvailable } = await import('../dist/testing/engines/index.js')
+const hasMysql = engineAvailable('mysql').reason === undefined
+const mainEngines = 'redis,postgres,pgbouncer'
+const allEngines = `${mainEngines},mariadb${hasMysql ? ',mysql' : ''}`
+
+// `--engines` skips the suites of all other engines, so these files get a step that names MariaDB and MySQL too.
+const onAllEngines =
+  /job|workflow|schedule|disturbance|orms\/|mariadb|mysql|golden\/dumps|migrations\/sql\./
+const liveFiles = sourceFiles('src', 'tests', 'examples').filter((path) =>
+  path.endsWith('.live.test.ts'),
+)
+const live = (engines, isChosen) =>
+  node('scripts/test-live.mjs', `--engines=${engines}`, ...liveFiles.filter(isChosen))
+
 await step([
-  'stored data on MariaDB',
-  node('scripts/test-live.mjs', '--engines=mariadb', 'tests/golden/dumps', 'tests/migrations/sql.'),
+  `jobs, workflows and stored data on ${allEngines}`,
+  live(allEngines, (path) => onAllEngines.test(path)),
 ])
-// `.ci/install` installs MySQL only where there is micromamba. Without the server, these tests are skipped.
-await step(['MySQL', node('scripts/test-live.mjs', 'src/drivers/mysql/')])
+await step([
+  `other live tests on ${mainEngines}`,
+  live(mainEngines, (path) => !onAllEngines.test(path)),
+])
 report()

@@ -1,9 +1,17 @@
 /** The contract of the port `jobs`, on real servers. */
 import { afterAll, beforeAll, describe, test } from 'vitest'
+import { mariadb } from '../../src/drivers/mariadb/index.ts'
+import { mysql } from '../../src/drivers/mysql/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { redis } from '../../src/drivers/redis/index.ts'
 import { conformance } from '../../src/testing/driver-conformance.ts'
-import { engineSuiteWith, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
+import {
+  engineSuiteWith,
+  mariadbServer,
+  mysqlServer,
+  postgresServer,
+  redisServer,
+} from '../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const engines = {
@@ -12,6 +20,8 @@ const engines = {
     (url) => postgres(url, { schema: 'work' }),
   ],
   redis: [redisServer, redis],
+  mariadb: [mariadbServer, mariadb],
+  mysql: [mysqlServer, mysql],
 }
 
 for (const [engine, [start, driverOf]] of Object.entries(engines)) {
