@@ -2,7 +2,6 @@
  * Background work with an owner. Nothing in Holdfast floats a promise: whatever runs on its own is
  * spawned here under a name, so that a failure is reported and the simulator knows whose it is.
  */
-import type { ErrorDescription } from '../errors/describe-error.ts'
 
 export interface Tasks {
   /**
@@ -25,27 +24,33 @@ export interface Thread {
 
 export type ThreadResult = { readonly value: unknown } | { readonly error: string }
 
-/** A worker thread that runs the handler of a job, one call at a time. Values are copied by structured clone. */
+/** A worker thread that runs the handler of a job, one call at a time. Values and errors are copied. */
 export interface HandlerThread {
-  readonly hasEnded: boolean
+  /** Resolves when the module is loaded. @throws {ConfigurationError} it cannot be loaded, or the thread was closed first. */
+  readonly loaded: Promise<void>
+  /** Aborts when the thread has failed or exited, with the cause as its reason. */
+  readonly ended: AbortSignal
   /**
-   * @param fields become part of the handler's context.
-   * @param asked is called when the handler calls that function of its context.
+   * Rejects with what the handler throws.
    * @throws {OutcomeUnknownError} the thread died, or was closed.
    */
-  call(
-    payload: unknown,
-    fields: object,
-    asked: (method: 'progress' | 'log', value: unknown) => Promise<void>,
-  ): Promise<HandlerAnswer>
+  call(call: HandlerCall): Promise<HandlerAnswer>
   /** Aborts the signal of the running call. */
   abort(reason: unknown): void
-  /** Ends the thread, also in the middle of a call. Safe to repeat. */
+  /** Terminates the thread, and resolves when it has exited. A synchronous native call delays that until it returns. Safe to repeat. */
   close(): Promise<void>
+  /** The event loop no longer waits for the thread. */
+  unref(): void
 }
 
-export type HandlerAnswer =
-  | { readonly value: unknown }
-  | { readonly laterMs: number }
-  /** `refusal` holds the details of one. */
-  | { readonly error: ErrorDescription; readonly refusal?: Readonly<Record<string, unknown>> }
+export interface HandlerCall {
+  readonly payload: unknown
+  /** They become part of the handler's context. */
+  readonly fields: object
+  /** Checked in the thread, so that the functions of the context throw synchronously. */
+  readonly limits: { readonly delayMaxMs: number; readonly progressLengthMax: number }
+  /** The handler has called that function of its context. */
+  onRequest(method: 'progress' | 'log', value: unknown): Promise<void>
+}
+
+export type HandlerAnswer = { readonly value: unknown } | { readonly laterMs: number }

@@ -156,4 +156,6 @@ export interface Target {
   prepare(input: unknown, options: BeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */
   cancel(id: string): Promise<boolean>
+  /** Of a job: gives a stored input of that version in the present one. @throws {SchemaMismatchError} it has no such upgrade. */
+  upgrade?(input: unknown, version: number): unknown
 }

@@ -22,12 +22,14 @@ import { jobErrorOf, type StoredEnd } from '../core/values.ts'
 import { AttemptContext, laterMsOf } from './context.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
 import { crashError, entriesMax, type JobEntry } from './history.ts'
+import { StopListener } from './stop-request.ts'
+import type { HandlerThreads } from './threads.ts'
 
 export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsMax' | 'backoff'>> {
   readonly core: JobCore
   readonly definition: JobOptions<unknown>
   readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
-  readonly handler: JobHandler<unknown, unknown>
+  readonly handler: JobHandler<unknown, unknown> | HandlerThreads
   readonly timeoutMs: number | undefined
   readonly timeouts: Deadlines
 }
@@ -54,20 +56,18 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
     observer.measure('jobWaitedMs', Math.max(0, startedAtMs - job.createdAtMs), { name })
 
   const context = new AttemptContext(core, claim)
-  claim.onChange(() => claim.stopped && AttemptContext.end(context, claim.stopped))
+  const stop = new StopListener(core, claim, context)
   runtime.probe.note('jobAttempt', {
     job: name,
     id: job.id,
     attempt: job.attempt,
     phase: 'started',
   })
-  const answer =
-    'error' in read
-      ? read
-      : await withTimeout(plan, context, called(plan, claim, context, read.input))
+  const answer = 'error' in read ? read : await answerOf(plan, claim, context, read.input)
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'ran' })
   AttemptContext.end(context)
-  if ('end' in answer) await claim.end(answer.end)
+  if (stop.isRequested) await claim.end(core.values.end(job.id, { status: 'cancelled' }))
+  else if ('end' in answer) await claim.end(answer.end)
   else if ('laterMs' in answer) await claim.release(answer.laterMs, { attempt: job.attempt - 1 })
   else if (!claim.isGone) await fail(plan, claim, answer, startedAtMs)
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'stored' })
@@ -93,14 +93,28 @@ function inputOf(
   }
 }
 
-/** Never rejects. */
-function called(
+function answerOf(
   plan: AttemptPlan,
   claim: Claim,
   context: AttemptContext,
   input: unknown,
 ): Promise<Answer> {
-  const { core, definition, handler } = plan
+  const run = (handler: JobHandler<unknown, unknown>): Promise<Answer> =>
+    withTimeout(plan, context, called(plan, handler, claim, context, input))
+  return typeof plan.handler === 'function'
+    ? run(plan.handler)
+    : plan.handler.withHandler(context, plan.timeoutMs, run)
+}
+
+/** Never rejects. */
+function called(
+  plan: AttemptPlan,
+  handler: JobHandler<unknown, unknown>,
+  claim: Claim,
+  context: AttemptContext,
+  input: unknown,
+): Promise<Answer> {
+  const { core, definition } = plan
   const { node, name } = core.options
   const { id, attempt, group } = context
   let final: Outcome | undefined
@@ -213,7 +227,7 @@ async function storedErrorOf(core: JobCore, id: string, attempt: number) {
   try {
     const last = journal
       .map((entry) => core.values.readEntry(id, entry) as JobEntry)
-      .findLast(({ type }) => type !== 'log')
+      .findLast(({ type }) => type !== 'log' && type !== 'stop')
     if (last?.type !== 'failed' || last.attempt !== attempt) return undefined
     return ofWholeJob(last.error, attempt)
   } catch {

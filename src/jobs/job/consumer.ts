@@ -14,7 +14,7 @@ import { durationMaxMs } from '../core/options.ts'
 import { jobWorker } from '../core/worker/worker.ts'
 import { type AttemptPlan, attempt } from './attempt.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
-import { threadedHandler } from './threads.ts'
+import { handlerThreads } from './threads.ts'
 
 const names = optionNames<JobConsumeOptions>(
   { concurrency: true, attemptsMax: true, backoff: true, timeoutMs: true, ttlMs: true },
@@ -63,8 +63,8 @@ export function jobConsumer(
   checkOptionNames(node, `backoff of ${subject}`, backoff, backoffNames)
   requireBackoff(backoff)
 
-  const threads = isModule ? threadedHandler(node.runtime, given as URL) : undefined
-  const handler = threads?.handler ?? (given as JobHandler<unknown, unknown>)
+  const threads = isModule ? handlerThreads(node, core.options.name, given as URL) : undefined
+  const handler = threads ?? (given as JobHandler<unknown, unknown>)
   const timeouts = deadlines(clock, timers, { areFixed: true })
   const upgrades = upgradesOf(core.options.node, `input of ${core.subject}`, definition)
   const plan: AttemptPlan = {

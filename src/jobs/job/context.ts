@@ -77,6 +77,11 @@ export class AttemptContext implements JobContext {
     }
   }
 
+  /** How many log lines the handler has sent to the journal. */
+  static linesWritten(context: AttemptContext): number {
+    return Math.max(0, Math.min(context.#lines, logLinesMax) - context.#claim.job.entries)
+  }
+
   /** From now on, what the handler writes is dropped. With a reason, its signal aborts. */
   static end(context: AttemptContext, reason?: Error): void {
     context.#isOver = true

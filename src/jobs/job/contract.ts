@@ -45,7 +45,7 @@ export interface JobConsumeOptions {
   readonly backoff?: Backoff
   /**
    * Timeout of one attempt. After it the attempt has failed, its signal aborts, and the worker takes another job. A worker
-   * thread is terminated. 1 to 3_153_600_000_000.
+   * thread is terminated; loading its module does not count. 1 to 3_153_600_000_000.
    * @defaultValue no timeout
    */
   readonly timeoutMs?: number

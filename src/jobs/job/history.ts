@@ -5,11 +5,12 @@ import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { JobError } from '../core/contract.ts'
 import type { JobAttempt, JobLogLine } from './contract.ts'
 
-/** Stored. `retried` holds the number of attempts before an operator's `retry`. */
+/** Stored. `retried` holds the number of attempts before an operator's `retry`. For `stop`, see `stop-request.ts`. */
 export type JobEntry =
   | ({ readonly type: 'failed' } & JobAttempt)
   | ({ readonly type: 'log' } & JobLogLine)
   | { readonly type: 'retried'; readonly attempts: number }
+  | { readonly type: 'stop'; readonly attempt: number }
 
 export const logLinesMax = 1_000
 /** Beyond it, failed attempts are no longer recorded. The last error is also the job's result. */

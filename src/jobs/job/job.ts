@@ -2,10 +2,12 @@
  * `job()`: background jobs with a status, progress and a stored result.
  */
 
+import { SchemaMismatchError } from '../../errors.ts'
 import { requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { requireSchema } from '../../ports/schema.ts'
+import { upgradesOf } from '../../ports/values/upgrades.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { jobCore } from '../core/core.ts'
@@ -74,10 +76,21 @@ function jobPart(
   const life = lifecycle(core.subject, { close: core.close })
   const { methods, prepare, start } = producer(core, options)
   let consumers = 0
+  let upgrades: ReturnType<typeof upgradesOf> | undefined
 
   async function cancel(id: string): Promise<boolean> {
     const written = await core.cancel(id, ['delayed', 'waiting', 'running'])
     return written.outcome !== 'absent' && written.status === 'cancelled'
+  }
+
+  function upgrade(input: unknown, version: number): unknown {
+    if (version === (options.version ?? 1)) return input
+    upgrades ??= upgradesOf(node, `input of ${core.subject}`, options)
+    const read = upgrades.get(version)
+    if (read !== undefined) return read(input)
+    throw new SchemaMismatchError(
+      `input of ${core.subject} is stored in version ${version}, which this process does not know`,
+    )
   }
 
   const part: Job<unknown> & Part = {
@@ -101,7 +114,7 @@ function jobPart(
     ...life.running,
     start,
   }
-  targets.set(part, { core, prepare, cancel })
+  targets.set(part, { core, prepare, cancel, upgrade })
   return part
 }
 

@@ -1,15 +1,27 @@
 /**
- * A handler that runs in worker threads: one thread for each job that runs at the same time, kept for the next job. A thread
- * whose job was aborted is terminated, so a handler that computes can be stopped.
+ * A handler that runs in worker threads. A thread whose job was aborted is terminated, so a handler that computes can be stopped.
  */
-import type { ErrorDescription } from '../../errors/describe-error.ts'
-import { CapabilityMissingError, isHoldfastError, refuse } from '../../errors.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { HandlerAnswer, HandlerThread } from '../../runtime/tasks.ts'
+import { isHoldfastError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import type { HandlerThread } from '../../runtime/tasks.ts'
+import { durationMaxMs } from '../core/options.ts'
+import { progressLengthMax } from '../core/values.ts'
 import type { JobContext, JobHandler } from './contract.ts'
+import { threadPool } from './thread-pool.ts'
 
-export interface ThreadedHandler {
-  readonly handler: JobHandler<unknown, unknown>
+type Handler = JobHandler<unknown, unknown>
+
+export interface HandlerThreads {
+  /**
+   * Calls `run` when a thread has loaded the module, so that loading does not count against the timeout of the attempt. If the
+   * load fails, the handler that `run` gets throws that error.
+   */
+  withHandler<Result>(
+    context: JobContext,
+    timeoutMs: number | undefined,
+    run: (handler: Handler) => Promise<Result>,
+  ): Promise<Result>
   /** Loads the module once, so that a wrong one is an error at the start. */
   check(): Promise<void>
   close(): Promise<void>
@@ -17,76 +29,61 @@ export interface ThreadedHandler {
 
 /** After a cancellation or a shutdown, a handler has this long to clean up. After a timeout it has none. */
 const graceMs = 1_000
+const limits = { delayMaxMs: durationMaxMs, progressLengthMax }
 
-export function threadedHandler(runtime: Runtime, module: URL): ThreadedHandler {
-  const all = new Set<HandlerThread>()
-  const idle: HandlerThread[] = []
-  let isClosed = false
+/** The data of a context. Its type requires every member that `JobContext` gains. */
+type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'runLater'>
 
-  async function started(): Promise<HandlerThread> {
-    if (runtime.startHandlerThread === undefined) {
-      throw new CapabilityMissingError(
-        `${module} cannot run in a thread, because this runtime has none; pass the function itself`,
-      )
-    }
-    const thread = await runtime.startHandlerThread(module.href)
-    all.add(thread)
-    if (isClosed) await end(thread)
-    return thread
-  }
+const fieldsOf = ({ id, group, attempt }: JobContext): ContextFields => ({ id, group, attempt })
 
-  function end(thread: HandlerThread): Promise<void> {
-    all.delete(thread)
-    return thread.close()
-  }
+export function handlerThreads(node: HoldfastNode, name: string, module: URL): HandlerThreads {
+  const pool = threadPool(node, name, module)
 
-  async function handler(payload: unknown, context: JobContext): Promise<unknown> {
-    const { id, group, attempt, signal } = context
-    let thread = idle.pop()
-    for (; thread?.hasEnded; thread = idle.pop()) all.delete(thread)
-    const own = thread ?? (await started())
+  async function call(thread: HandlerThread, payload: unknown, context: JobContext) {
+    const { signal } = context
+    signal.throwIfAborted()
+    let timer: Timer | undefined
     const abort = (): void => {
       const isTimeout = isHoldfastError(signal.reason) && signal.reason.code === 'deadline-exceeded'
-      own.abort(signal.reason)
-      runtime.timers.schedule(isTimeout ? 0 : graceMs, () => void end(own), { background: true })
+      thread.abort(signal.reason)
+      if (!isTimeout) timer = node.runtime.timers.schedule(graceMs, () => void pool.destroy(thread))
     }
     signal.addEventListener('abort', abort, { once: true })
     try {
-      signal.throwIfAborted()
-      const answer = await own.call(payload, { id, group, attempt }, (method, value) =>
-        context[method](value as string),
-      )
-      return returned(answer, context)
+      const answer = await thread.call({
+        payload,
+        fields: fieldsOf(context),
+        limits,
+        onRequest: (method, value) => context[method](value as string),
+      })
+      return 'value' in answer ? answer.value : context.runLater(answer.laterMs)
     } finally {
+      timer?.cancel()
       signal.removeEventListener('abort', abort)
-      if (signal.aborted) void end(own)
-      else idle.push(own)
     }
   }
 
   return {
-    handler,
-    check: async () => void idle.push(await started()),
-    async close() {
-      isClosed = true
-      await Promise.all([...all].map(end))
+    async withHandler(context, timeoutMs, run) {
+      const { signal } = context
+      let thread: HandlerThread
+      try {
+        thread = await pool.acquire(signal, timeoutMs)
+      } catch (error) {
+        return run(() => Promise.reject(error))
+      }
+      let wasCalled = false
+      try {
+        return await run((payload) => {
+          wasCalled = !signal.aborted
+          return call(thread, payload, context)
+        })
+      } finally {
+        if (wasCalled && signal.aborted) void pool.destroy(thread)
+        else pool.release(thread)
+      }
     },
+    check: async () => pool.release(await pool.acquire(new AbortController().signal, undefined)),
+    close: () => pool.close(graceMs),
   }
-}
-
-function returned(answer: HandlerAnswer, context: JobContext): unknown {
-  if ('value' in answer) return answer.value
-  if ('laterMs' in answer) return context.runLater(answer.laterMs)
-  throw answer.refusal === undefined
-    ? revived(answer.error)
-    : refuse(answer.error.message, answer.refusal)
-}
-
-function revived({ name = 'Error', message, code, stack, cause }: ErrorDescription): Error {
-  const error = new Error(message, cause === undefined ? undefined : { cause: revived(cause) })
-  return Object.assign(
-    error,
-    { name, stack: `${name}: ${message}\n${stack ?? ''}` },
-    code && { code },
-  )
 }

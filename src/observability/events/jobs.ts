@@ -21,6 +21,15 @@ export const jobs: Section = {
   jobParentNotTold: warn(
     '{name}: could not tell the parent workflow that {id} has ended[: {error}]; a worker will try again',
   ),
+  jobThreadFailed: warn(
+    'job {name}: an idle worker thread has ended[: {error}]; the next job starts another',
+  ),
+  jobThreadStuck: warn(
+    'job {name}: a worker thread is in a native call and cannot be terminated; it ends when that call returns',
+  ),
+  scheduleReplaceTimedOut: warn(
+    'schedules {name}: {id} did not stop within {waitedMs} ms and is cancelled; its handler may overlap the next job of {key}',
+  ),
   scheduleBlocked: warn(
     'schedules {name}: {key} is overdue, because its previous job {id} has not ended',
   ),

@@ -3,51 +3,86 @@
  */
 
 import { parentPort, workerData } from 'node:worker_threads'
-import { boundedDetails } from '../../../errors/bounded-details.ts'
-import { describeError } from '../../../errors/describe-error.ts'
-import { isRefusal } from '../../../errors.ts'
-import type { HandlerAnswer } from '../../tasks.ts'
+import { errorText } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
+import type { HandlerCall } from '../../tasks.ts'
+import {
+  type PackedError,
+  type PackedValue,
+  packError,
+  packValue,
+  unpackError,
+  unpackValue,
+  unstorableTypeOf,
+} from './transfer.ts'
+
+interface CallMessage extends Pick<HandlerCall, 'limits'> {
+  readonly call: number
+  readonly payload: PackedValue
+  readonly fields: PackedValue
+}
 
 export type ToThread =
-  | { readonly call: number; readonly payload: unknown; readonly fields: object }
-  | { readonly abort: unknown }
-  | { readonly stored: number; readonly error?: unknown }
+  | CallMessage
+  | { readonly abort: PackedError }
+  | { readonly stored: number; readonly error?: PackedError }
+
+type Answer =
+  | { readonly result: PackedValue }
+  | { readonly laterMs: number }
+  | { readonly error: PackedError }
 
 export type FromThread =
   | 'ready'
-  | { readonly call: number; readonly answer: HandlerAnswer }
+  | { readonly call: number; readonly answer: Answer }
   | {
       readonly call: number
       readonly request: number
       readonly method: 'progress' | 'log'
-      readonly value: unknown
+      readonly value: PackedValue
     }
 
-const post = (message: FromThread): void => parentPort?.postMessage(message)
-const requests = new Map<number, (error: unknown) => void>()
+/** The key tells these messages from any that the user's module posts. */
+const post = (message: FromThread): void => parentPort?.postMessage({ holdfast: message })
+const requests = new Map<number, (error: PackedError | undefined) => void>()
 let lastRequest = 0
 let running: AbortController | undefined
 
 class Later {
   readonly delayMs: number
-  constructor(delayMs: number) {
+  constructor(delayMs: number, delayMaxMs: number) {
+    if (!Number.isInteger(delayMs) || delayMs < 0 || delayMs > delayMaxMs) {
+      throw new InvalidArgumentError(
+        `delayMs of runLater() is ${errorText(delayMs)}; expected an integer from 0 to ${delayMaxMs}`,
+      )
+    }
     this.delayMs = delayMs
   }
 }
 
-function ask(call: number, method: 'progress' | 'log', value: unknown): Promise<void> {
-  const request = ++lastRequest
-  post({ call, request, method, value })
+function request(call: number, method: 'progress' | 'log', value: PackedValue): Promise<void> {
+  const number = ++lastRequest
+  post({ call, request: number, method, value })
   return new Promise((resolve, reject) =>
-    requests.set(request, (error) => (error === undefined ? resolve() : reject(error))),
+    requests.set(number, (error) => (error === undefined ? resolve() : reject(unpackError(error)))),
   )
 }
 
-function answerTo(thrown: unknown): HandlerAnswer {
-  if (thrown instanceof Later) return { laterMs: thrown.delayMs }
-  return {
-    error: describeError(thrown),
-    ...(isRefusal(thrown) && { refusal: boundedDetails(thrown, 8_192).details ?? {} }),
+function packProgress(progress: unknown, lengthMax: number): PackedValue {
+  const packed = packValue(progress)
+  const type = unstorableTypeOf(packed)
+  if (type !== undefined)
+    throw new InvalidArgumentError(`progress cannot be stored: it holds a ${type}; pass plain data`)
+  if (packed.specials.size === 0 && jsonLengthOf(packed.value) > lengthMax)
+    throw new InvalidArgumentError(`progress has more than ${lengthMax} characters when encoded`)
+  return packed
+}
+
+function jsonLengthOf(value: unknown): number {
+  try {
+    return JSON.stringify(value, (_, one) => (ArrayBuffer.isView(one) ? 0 : one))?.length ?? 0
+  } catch {
+    return 0 // a bigint or a cycle: the main thread measures its encoding
   }
 }
 
@@ -55,20 +90,25 @@ type Handler = (payload: unknown, context: object) => unknown
 
 async function handle(
   handler: Handler,
-  { call, payload, fields }: Extract<ToThread, { call: number }>,
+  { call, payload, fields, limits }: CallMessage,
 ): Promise<void> {
   running = new AbortController()
   try {
-    const value = await handler(payload, {
-      ...fields,
+    const value = await handler(unpackValue(payload), {
+      ...(unpackValue(fields) as object),
       signal: running.signal,
-      progress: (progress: unknown) => ask(call, 'progress', progress),
-      log: (line: unknown) => ask(call, 'log', line),
-      runLater: (delayMs: number) => new Later(delayMs),
+      progress: (progress: unknown) =>
+        request(call, 'progress', packProgress(progress, limits.progressLengthMax)),
+      log: (line: unknown) =>
+        request(call, 'log', packValue(typeof line === 'string' ? line : errorText(line))),
+      runLater: (delayMs: number) => new Later(delayMs, limits.delayMaxMs),
     })
-    post({ call, answer: value instanceof Later || isRefusal(value) ? answerTo(value) : { value } })
-  } catch (error) {
-    post({ call, answer: answerTo(error) })
+    if (value instanceof Later || isRefusal(value)) throw value
+    post({ call, answer: { result: packValue(value) } })
+  } catch (thrown) {
+    const answer =
+      thrown instanceof Later ? { laterMs: thrown.delayMs } : { error: packError(thrown) }
+    post({ call, answer })
   }
 }
 
@@ -79,7 +119,7 @@ async function serve(): Promise<void> {
   if (typeof handler !== 'function') throw new TypeError('its default export is not a function')
   parentPort?.on('message', (message: ToThread) => {
     if ('call' in message) void handle(handler as Handler, message)
-    else if ('abort' in message) running?.abort(message.abort)
+    else if ('abort' in message) running?.abort(unpackError(message.abort))
     else {
       requests.get(message.stored)?.(message.error)
       requests.delete(message.stored)

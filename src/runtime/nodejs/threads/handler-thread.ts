@@ -1,21 +1,21 @@
 /**
  * A worker thread for the handler of a job, as the main thread sees it.
  */
-import { once } from 'node:events'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError, OutcomeUnknownError } from '../../../errors.ts'
-import type { HandlerAnswer, HandlerThread } from '../../tasks.ts'
+import type { HandlerAnswer, HandlerCall, HandlerThread } from '../../tasks.ts'
 import { startWorker } from '../package-files/start-worker.ts'
 import type { FromThread, ToThread } from './handler-program.ts'
+import { packError, packValue, unpackError, unpackValue } from './transfer.ts'
 
-interface Call {
+interface Call extends Pick<HandlerCall, 'onRequest'> {
   readonly number: number
-  readonly asked: Parameters<HandlerThread['call']>[2]
   resolve(answer: HandlerAnswer): void
   reject(error: unknown): void
 }
 
-export async function startHandlerThread(moduleUrl: string): Promise<HandlerThread> {
+/** Returns before the module is loaded, so that a load that hangs can be terminated. */
+export function startHandlerThread(moduleUrl: string): HandlerThread {
   const worker = startWorker('runtime/nodejs/threads/handler-program.js', {
     workerData: { moduleUrl },
   })
@@ -24,44 +24,55 @@ export async function startHandlerThread(moduleUrl: string): Promise<HandlerThre
   const { signal } = ended
   let calls = 0
   let current: Call | undefined
+  let onLoaded = (): void => {}
   const failure = (): Error =>
     new OutcomeUnknownError(`the thread of ${moduleUrl} ended: ${errorMessage(signal.reason)}`, {
       cause: signal.reason,
     })
+  const loaded = new Promise<void>((resolve, reject) => {
+    onLoaded = resolve
+    signal.addEventListener('abort', () => {
+      const message = `${moduleUrl} cannot run in a thread: ${errorMessage(signal.reason)}`
+      reject(new ConfigurationError(message, { cause: signal.reason }))
+    })
+  })
+  loaded.catch(() => {}) // nobody waits for a thread that is closed at once
 
-  async function hear(message: FromThread): Promise<void> {
-    if (message === 'ready') return
+  async function onMessage(message: FromThread): Promise<void> {
+    if (message === 'ready') return onLoaded()
     const call = current?.number === message.call ? current : undefined
-    if ('answer' in message) return call?.resolve(message.answer)
+    if ('answer' in message) {
+      const { answer } = message
+      if ('error' in answer) return call?.reject(unpackError(answer.error))
+      return call?.resolve('result' in answer ? { value: unpackValue(answer.result) } : answer)
+    }
     try {
-      await call?.asked(message.method, message.value)
+      await call?.onRequest(message.method, unpackValue(message.value))
       post({ stored: message.request })
     } catch (error) {
-      post({ stored: message.request, error })
+      post({ stored: message.request, error: packError(error) })
     }
   }
 
   worker.on('error', (error) => ended.abort(error))
   worker.on('exit', (code) => ended.abort(`exit code ${code}`))
-  worker.on('message', hear)
-  signal.addEventListener('abort', () => current?.reject(failure()))
-  await once(worker, 'message', { signal }).catch(() => {
-    const message = `${moduleUrl} cannot run in a thread: ${errorMessage(signal.reason)}`
-    throw new ConfigurationError(message, { cause: signal.reason })
+  worker.on('message', (posted?: { readonly holdfast?: FromThread }) => {
+    if (posted?.holdfast !== undefined) void onMessage(posted.holdfast)
   })
+  signal.addEventListener('abort', () => current?.reject(failure()))
   return {
-    get hasEnded() {
-      return signal.aborted
-    },
-    call: (payload, fields, asked) =>
+    loaded,
+    ended: signal,
+    call: ({ payload, fields, limits, onRequest }) =>
       new Promise<HandlerAnswer>((resolve, reject) => {
         if (signal.aborted) return reject(failure())
-        current = { number: ++calls, asked, resolve, reject }
-        post({ call: calls, payload, fields })
+        current = { number: ++calls, onRequest, resolve, reject }
+        post({ call: calls, payload: packValue(payload), fields: packValue(fields), limits })
       }).finally(() => {
         current = undefined
       }),
-    abort: (reason) => post({ abort: reason }),
+    abort: (reason) => post({ abort: packError(reason) }),
     close: async () => void (await worker.terminate()),
+    unref: () => worker.unref(),
   }
 }

@@ -1,0 +1,82 @@
+/**
+ * A request that a running job stop. Unlike `cancel`, it leaves the job `running` until its handler has returned, so that a
+ * schedule can begin the next job without an overlap.
+ *
+ * The request is a journal entry whose key names the lease. So it is stored once, and does not apply to a later attempt or to an
+ * operator's `retry`. A worker of 0.3 ignores it.
+ */
+import { CancelledError } from '../../errors.ts'
+import type { StoredJob } from '../../ports/jobs/stored-job.ts'
+import { outage } from '../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
+import type { Claim, JobCore } from '../core/core-contract.ts'
+import { AttemptContext } from './context.ts'
+import type { JobEntry } from './history.ts'
+
+const keyOf = ({ lease }: StoredJob): string => `stop:${lease}`
+
+/** Safe to repeat. @param job as it was read while it was running. */
+export async function requestStop(core: JobCore, job: StoredJob): Promise<void> {
+  const { id, attempt } = job
+  const entry: JobEntry = { type: 'stop', attempt }
+  const entries = [core.values.entry(id, 'a stop request', entry, keyOf(job))]
+  await core.write({ id, from: ['running'], entries })
+}
+
+/** Aborts the handler's signal when its claim is stopped or its job is asked to stop. */
+export class StopListener {
+  /** The job must end as `cancelled`. */
+  isRequested = false
+  readonly #core: JobCore
+  readonly #claim: Claim
+  readonly #context: AttemptContext
+  /** How many entries that are not its log lines were found to be no stop request. */
+  #others = 0
+  #isReading = false
+
+  constructor(core: JobCore, claim: Claim, context: AttemptContext) {
+    this.#core = core
+    this.#claim = claim
+    this.#context = context
+    claim.onChange(() => this.#onChange())
+    this.#onChange()
+  }
+
+  #onChange(): void {
+    const { stopped } = this.#claim
+    if (stopped !== undefined) AttemptContext.end(this.#context, stopped)
+    else if (this.#foreignEntries() > this.#others) this.#read()
+  }
+
+  /** The handler's own log lines cause no read. */
+  #foreignEntries(): number {
+    return (
+      this.#claim.entries - this.#claim.job.entries - AttemptContext.linesWritten(this.#context)
+    )
+  }
+
+  #read(): void {
+    if (this.#isReading || this.isRequested) return
+    this.#isReading = true
+    const { node, name, kind } = this.#core.options
+    const { job } = this.#claim
+    const task = `the worker of ${this.#core.subject}`
+    const { signal } = this.#context
+    const backoff = { baseMs: 200, capMs: 5_000 }
+    const failures = outage(node, { task, fields: { kind, name, id: job.id }, signal })
+    const options = { outage: failures, signal, backoff, stream: 'job-stop', background: true }
+    node.runtime.tasks.spawn(task, async () => {
+      const others = this.#foreignEntries()
+      const read = async () => (this.#claim.isGone ? [] : this.#core.journal(job.id, job.entries))
+      // It fails only when the signal has aborted for another reason.
+      const entries = await retryUntilDone(node.runtime, options, read).catch(() => [])
+      this.#isReading = false
+      this.#others = Math.max(this.#others, others)
+      if (this.#claim.isGone) return
+      if (!entries.some(({ key }) => key === keyOf(job))) return this.#onChange()
+      this.isRequested = true
+      const message = `"${job.id}" of ${this.#core.subject} was replaced by the next job of its schedule`
+      AttemptContext.end(this.#context, new CancelledError(message, { details: { id: job.id } }))
+    })
+  }
+}
