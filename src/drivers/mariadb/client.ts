@@ -11,6 +11,7 @@ import type { DriverContext } from '../../ports/driver.ts'
 import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
+import { requireFits } from './packets.ts'
 import { type Definition, type ServerKind, statementsFor } from './procedure.ts'
 import {
   type CheckedConnections,
@@ -38,7 +39,7 @@ export interface MariadbConnectionOptions {
   readonly prepare?: (server: ServerKind) => Promise<unknown>
   /** Created after `prepare`, for a store that is used without the driver. */
   readonly tables?: readonly Definition[]
-  /** A statement without an answer for so long has an unknown outcome. Default: 5_000. */
+  /** A statement without an answer for so long is cancelled. Default: 5_000. */
   readonly answerWithinMs?: number
   /** Default: background failures are not reported. */
   readonly outages?: Outages
@@ -70,8 +71,8 @@ export interface MariadbConnection extends MariadbStatements {
   reportReset(lost: string): void
   /** For the background work of the stores. */
   readonly outages: Outages
-  /** The pool stays open: it is the user's. */
-  close(): void
+  /** Cancels the statements in flight. The pool stays open: it is the user's. */
+  close(): Promise<void>
 }
 
 const deadlockRetriesMax = 20
@@ -89,6 +90,8 @@ export function mariadbConnection(
   const { answerWithinMs: withinMs = 5_000, outages = unreported } = options
   const driver = product.toLowerCase()
   const connections = checkedConnections(pool, { runtime, product, outages })
+  /** A procedure takes its row locks before it commits, so this timeout is `not-applied`. MySQL has no such clause. */
+  const rowLockTimeout = `set statement innodb_lock_wait_timeout = ${Math.max(1, Math.floor(withinMs / 1_000) - 1)} for `
   const reportReset = (lost: string): void =>
     context?.observer.event('storeEmptied', { driver, namespace: context.namespace, lost })
 
@@ -119,13 +122,14 @@ export function mariadbConnection(
   /** Repeats a statement that the server has rolled back, if the cause is gone by then. */
   async function execute(
     how: StatementOptions,
-    sql: string,
+    text: string,
     given: readonly MariadbValue[],
   ): Promise<unknown> {
     const values = given.map((value) => (typeof value === 'bigint' ? String(value) : value))
     for (let retries = 0; ; retries += 1) {
       const prepared = ready()
-      await prepared
+      const sql = (await prepared) === 'mariadb' && !how.isAtomic ? rowLockTimeout + text : text
+      requireFits(product, await settings(), sql, values)
       try {
         const [found] = await connections.use(how, (connection) =>
           connection.execute({ sql, values, ...numberOptions, ...rowOptions(connection) }),
@@ -149,9 +153,13 @@ export function mariadbConnection(
     const how = { withinMs, isUrgent, needsPrimary: true }
     return {
       query: <Row>(text: string, values: readonly MariadbValue[] = []) =>
-        execute(how, text, values) as Promise<readonly Row[]>,
+        execute({ ...how, kind: text, isAtomic: true }, text, values) as Promise<readonly Row[]>,
       async call(procedure, values) {
-        const found = await execute(how, `call ${procedure}(${values.map(() => '?')})`, values)
+        const found = await execute(
+          { ...how, kind: procedure },
+          `call ${procedure}(${values.map(() => '?')})`,
+          values,
+        )
         // Without a select there is only a header.
         return Array.isArray(found) ? found.filter((rows) => Array.isArray(rows)) : []
       },

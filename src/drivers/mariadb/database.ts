@@ -20,7 +20,8 @@ export function mariadbDatabase(connections: CheckedConnections): DatabaseStore 
     dialect: 'mysql',
     async run({ text: sql, values: given }) {
       const values = [...given] as (string | number | null)[]
-      const [found] = await connections.use({ withinMs }, (connection) =>
+      const isAtomic = /^\s*(select|insert|update|delete|replace)\b/i.test(sql)
+      const [found] = await connections.use({ withinMs, isAtomic }, (connection) =>
         connection.query({ sql, values, ...rowOptions(connection) }),
       )
       if (Array.isArray(found)) return { rows: found, changed: 0 }

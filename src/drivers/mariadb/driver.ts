@@ -140,7 +140,7 @@ export function mysql2Driver(
           withdraw?.()
           await Promise.all([queues.close(), logs.close()])
           records.close()
-          connection.close()
+          await connection.close()
           await release()
         },
       }

@@ -1,7 +1,10 @@
 /**
- * Splits a batch of messages into parts that fit into a packet of MariaDB.
+ * The limit `max_allowed_packet`: splits a batch of messages into parts that fit, and refuses a statement that does not.
  */
+import { InvalidArgumentError } from '../../errors.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
+import type { Product } from './server/errors.ts'
+import type { ServerSettings } from './server/findings.ts'
 
 /** Of text in one call. JSON writes a character in up to six bytes; the server's default packet has 16 million. */
 const lettersMax = 2_000_000
@@ -24,4 +27,33 @@ export function packetsOf<Message extends LogEntry>(
     packets.at(-1)?.push(message)
   }
   return packets
+}
+
+/** The type and length of a value in a packet, or a number itself. */
+const valueOverheadBytes = 16
+
+/**
+ * The server would close the connection, often before its error arrives, and the outcome would be unknown.
+ * @throws {InvalidArgumentError}
+ */
+export function requireFits(
+  product: Product,
+  settings: ServerSettings,
+  sql: string,
+  values: readonly unknown[],
+): void {
+  const limitBytes = Number(settings.max_allowed_packet ?? Number.POSITIVE_INFINITY)
+  const sizeBy = (measure: (text: string) => number): number =>
+    values.reduce<number>(
+      (sum, value) => sum + valueOverheadBytes + (typeof value === 'string' ? measure(value) : 0),
+      sql.length,
+    )
+  // UTF-8 has at most three bytes for a UTF-16 code unit, so small statements are not encoded.
+  if (sizeBy((text) => text.length * 3) < limitBytes) return
+  const sizeBytes = sizeBy((text) => new TextEncoder().encode(text).length)
+  if (sizeBytes < limitBytes) return
+  throw new InvalidArgumentError(
+    `the statement has ${sizeBytes} bytes, and max_allowed_packet of ${product} is ${limitBytes}; store a smaller value, or raise max_allowed_packet and restart this process`,
+    { details: { sizeBytes, limitBytes } },
+  )
 }

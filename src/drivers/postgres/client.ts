@@ -34,7 +34,7 @@ export const pollMsDefault = 500
 
 export interface PostgresConnectionOptions {
   readonly timers: Timers
-  /** A statement without an answer for so long has an unknown outcome. Default: 5_000. */
+  /** A statement without an answer for so long is cancelled. Default: 5_000. */
   readonly answerWithinMs?: number
   /** `false`: never prepare statements. Default: unless `adapt` finds a pooler. */
   readonly isPrepared?: boolean
@@ -58,7 +58,8 @@ export interface SessionDefaults {
 
 export interface PostgresStatements {
   /**
-   * One statement, in a transaction of its own at READ COMMITTED. It never waits behind the user's queries.
+   * One statement, in a transaction of its own at READ COMMITTED. It never waits behind the user's queries, and is
+   * sent again if a deadlock rolled it back.
    * @throws {UnavailableError} it did not happen. @throws {OutcomeUnknownError} no answer came.
    */
   query<Row>(text: string, values?: readonly PostgresArgument[]): Promise<readonly Row[]>
@@ -79,15 +80,21 @@ export interface PostgresConnection extends PostgresStatements {
   readonly sessions: SessionSource
   /** For the background work of the stores. */
   readonly outages: Outages
-  close(): void
+  /** Cancels the statements in flight. Never rejects. */
+  close(): Promise<void>
 }
 
+const deadlock = '40P01'
+/** Each takes the server's `deadlock_timeout`, a second by default. */
+const deadlockRetriesMax = 5
+
 const defaultsQuery = `select pg_backend_pid() as pid, current_setting('default_transaction_isolation') as isolation,
-  current_setting('synchronous_commit') as commit`
+  current_setting('synchronous_commit') as commit, current_setting('synchronous_standby_names') as standbys`
 interface DefaultsRow {
   readonly pid: number
   readonly isolation: string
   readonly commit: string
+  readonly standbys: string
 }
 
 export function postgresConnection(
@@ -100,13 +107,14 @@ export function postgresConnection(
     isPrepared: mayPrepare,
     setsIsolation: false,
     setsDurability: false,
+    hasSynchronousStandby: false,
   }
   const form = statementForms(traits, schema)
   const sessions = sessionSource(client)
   const directSessions = direct && sessionSource(direct)
   const outage = outages('a connection to Postgres')
   const connections = dispatcher({
-    ...{ client, sessions, directSessions },
+    ...{ client, sessions, directSessions, traits },
     ...{ timers, answerWithinMs, outage },
   })
   let isClosed = false
@@ -133,13 +141,17 @@ export function postgresConnection(
     const send = (): Promise<readonly unknown[]> => {
       requireOpen()
       const statement = form(text, values)
-      return connections.run((on) => on.send(statement), isUrgent)
+      return connections.run((on) => on.send(statement), { text, isUrgent })
     }
-    try {
-      return (await send()) as readonly Row[]
-    } catch (error) {
-      if (!learnFrom(error)) throw error
-      return (await send()) as readonly Row[]
+    let hasAdapted = false
+    for (let deadlocks = 0; ; ) {
+      try {
+        return (await send()) as readonly Row[]
+      } catch (error) {
+        if (sqlStateOf(error) === deadlock && deadlocks < deadlockRetriesMax) deadlocks += 1
+        else if (!hasAdapted && learnFrom(error)) hasAdapted = true
+        else throw error
+      }
     }
   }
 
@@ -170,10 +182,16 @@ export function postgresConnection(
       return notifications.listen(channel, listener)
     },
     async adapt() {
-      const defaults = await connections.run(async ({ send, announcedPid }) => {
-        const [{ pid, isolation, commit }] = (await send({ text: defaultsQuery })) as [DefaultsRow]
-        return { isDirect: pid === announcedPid, isolation, synchronousCommit: commit }
-      }, false)
+      const defaults = await connections.run(
+        async ({ send, announcedPid }) => {
+          const [{ pid, isolation, commit, standbys }] = (await send({ text: defaultsQuery })) as [
+            DefaultsRow,
+          ]
+          traits.hasSynchronousStandby = standbys !== ''
+          return { isDirect: pid === announcedPid, isolation, synchronousCommit: commit }
+        },
+        { text: defaultsQuery, isUrgent: false },
+      )
       traits.isPrepared = mayPrepare && defaults.isDirect
       traits.setsIsolation = ['repeatable read', 'serializable'].includes(defaults.isolation)
       traits.setsDurability = defaults.synchronousCommit === 'off'
@@ -183,7 +201,7 @@ export function postgresConnection(
     close() {
       isClosed = true
       notifications.end()
-      connections.close()
+      return connections.close()
     },
   }
 }

@@ -77,7 +77,7 @@ export function postgres(
         const { examineServer } = await import('./server/examine.ts')
         return await examineServer(connection, context, schema)
       } finally {
-        connection.close()
+        await connection.close()
         await release()
       }
     },

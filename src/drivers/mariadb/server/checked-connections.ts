@@ -4,13 +4,27 @@
  * A pool keeps its connections when the address moves to another server, and when the network drops them silently. So a
  * connection is probed before use if its last probe is five seconds old, or if another connection has failed since. One
  * that is silent, or whose server has become read-only, is replaced before a statement is sent on it.
+ *
+ * A statement that times out is killed, and keeps its connection until the server has stopped working on it. So a locked
+ * table cannot make the driver open more connections.
  */
 import { isMysqlReadOnly } from '../../../errors/mysql-outcome.ts'
-import { ClosedError, type HoldfastError, UnavailableError } from '../../../errors.ts'
+import {
+  ClosedError,
+  type HoldfastError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { answerWithin } from '../../shared/answer-within.ts'
+import {
+  cancelUntilEnded,
+  confirmWithinMs,
+  statementsInFlight,
+} from '../../shared/connection/cancellation.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
-import { mariadbError, type Product } from './errors.ts'
+import { errnoOf, mariadbError, type Product } from './errors.ts'
+import { isInTransaction, queryKiller, type ServerThread, serverIdentity } from './kill-query.ts'
 import { coreConnection, type Mysql2Pool, type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
 import { type Checkout, withSpareConnections } from './spare-connections.ts'
 
@@ -25,6 +39,10 @@ export interface StatementOptions {
   readonly withinMs: number
   /** A heartbeat or an acknowledgement. */
   readonly isUrgent?: boolean
+  /** The statement without its values. Urgent statements of one kind share an overflow connection. */
+  readonly kind?: string
+  /** One statement that is no procedure, so it has no effect if it is interrupted. Default `false`. */
+  readonly isAtomic?: boolean
   /** Refuses a read-only server even for a read, which could be stale. Default `false`. */
   readonly needsPrimary?: boolean
 }
@@ -37,8 +55,8 @@ export interface CheckedConnections {
   ): Promise<Value>
   /** A connection for a series of statements, without a probe or a timeout. It is a spare one if the pool is busy. */
   take(): Promise<Checkout>
-  /** The user's pool stays open. */
-  close(): void
+  /** Cancels the statements in flight. The user's pool stays open. Never rejects. */
+  close(): Promise<void>
 }
 
 interface Probe {
@@ -46,10 +64,13 @@ interface Probe {
   /** The value of `failures` when it began. */
   readonly failures: number
   readonly isReadOnly: boolean
+  /** Absent behind a proxy that shares its server connections, where a kill could hit another client. */
+  readonly thread: ServerThread | undefined
   /** Statements that set the session as the driver needs it, and back. Absent if it is set so. */
   readonly session: readonly [before: string, after: string] | undefined
 }
 
+const interrupted = 1317
 const probeEveryMs = 5_000
 /** For a connection that has answered before. */
 const probeWithinMs = 1_000
@@ -57,20 +78,23 @@ const probeWithinMs = 1_000
 const sessionDefaults = { autocommit: '1', sql_safe_updates: '0', completion_type: 'NO_CHAIN' }
 const probeStatement = `select concat(@@read_only) as read_only, concat(@@innodb_read_only) as innodb_read_only,
   concat(@@autocommit + 0) as autocommit, concat(@@sql_safe_updates + 0) as sql_safe_updates,
-  @@completion_type as completion_type`
+  @@completion_type as completion_type, concat(connection_id()) as thread, ${serverIdentity} as server`
 
 export function checkedConnections(
   pool: Mysql2Pool,
   { runtime: { clock, timers }, product, outages }: CheckedConnectionsOptions,
 ): CheckedConnections {
   const outage = () => outages(`opening a spare connection to ${product}`)
-  const source = withSpareConnections(pool, { clock, outage })
+  const source = withSpareConnections(pool, { clock, timers, outage })
+  const killQuery = queryKiller(timers, source.takeExtra)
+  const inFlight = statementsInFlight(timers)
   const probes = new WeakMap<object, Probe>()
   let failures = 0
   let hasConnected = false
   /** A pool for a replica never sees a writable server, and keeps its connections. */
   let hasSeenPrimary = false
   let isClosed = false
+  let isDrained = false
 
   async function probe(connection: Mysql2PoolConnection, withinMs: number): Promise<Probe> {
     const key = coreConnection(connection)
@@ -79,7 +103,9 @@ export function checkedConnections(
     const asked = rowsOf(connection, probeStatement)
     const [row = {}] = await answerWithin(timers, limitMs, asked, () => {})
     const isReadOnly = [row.read_only, row.innodb_read_only].some(isOn)
-    const found = { ...began, isReadOnly, session: sessionChanges(row) }
+    const id = Number(row.thread)
+    const thread = id === (key.threadId ?? id) ? { id, server: String(row.server) } : undefined
+    const found = { ...began, isReadOnly, thread, session: sessionChanges(row) }
     probes.set(key, found)
     hasConnected = true
     hasSeenPrimary ||= !isReadOnly
@@ -94,11 +120,11 @@ export function checkedConnections(
 
   /** Each attempt closes a connection, so the last one is made on a new connection. */
   async function checkOut(
-    { withinMs, isUrgent = false, needsPrimary = false }: StatementOptions,
+    { withinMs, isUrgent = false, kind, needsPrimary = false }: StatementOptions,
     isAbandoned: () => boolean,
   ): Promise<readonly [Checkout, Probe]> {
     for (let attemptsLeft = source.openCount(); ; attemptsLeft -= 1) {
-      const checkout = await source.take(isUrgent)
+      const checkout = await source.take(isUrgent, kind)
       const isLast = attemptsLeft === 0 || isAbandoned()
       try {
         const found =
@@ -124,51 +150,136 @@ export function checkedConnections(
     return new UnavailableError(error.message, { cause })
   }
 
-  return {
-    async use(options, work) {
-      if (isClosed) throw new ClosedError(`the connection to ${product} was closed`)
-      let isAbandoned = false
-      const connecting = checkOut(options, () => isAbandoned)
-      const [{ connection, release }, { session }] = await answerWithin(
+  /** @param expiry rejects when the node stops. */
+  async function connect(options: StatementOptions, expiry: Promise<never>) {
+    let isAbandoned = false
+    const connecting = checkOut(options, () => isAbandoned)
+    try {
+      return await answerWithin(
         timers,
         options.withinMs,
-        connecting,
-        () => {
-          isAbandoned = true
-          // The timeout is the error that the caller gets.
-          connecting.then(([late]) => late.release(true)).catch(() => {})
-        },
-      ).catch((cause: unknown) => {
-        throw connectError(cause)
-      })
-      let isReusable = true
-      const giveUp = (): void => {
-        isReusable = false
-      }
-      try {
-        const working = session ? inSession(connection, session, work, giveUp) : work(connection)
-        return await answerWithin(timers, options.withinMs, working, giveUp)
-      } catch (cause) {
-        const error = mariadbError(cause, 'sent', product)
-        if (error.outcome === 'unknown' || isMysqlReadOnly(cause)) {
-          isReusable = false
-          failures += 1
-        }
+        Promise.race([connecting, expiry]),
+        () => {},
+      )
+    } catch (cause) {
+      isAbandoned = true
+      // The timeout is the error that the caller gets.
+      connecting.then(([late]) => late.release(true)).catch(() => {})
+      throw connectError(cause)
+    }
+  }
+
+  /** The result of a statement that is being killed, if it finishes first. */
+  async function outcomeOf<Value>(
+    working: Promise<Value>,
+    isRolledBack: Promise<boolean>,
+    { withinMs }: StatementOptions,
+  ): Promise<Value> {
+    const timeout = `no answer within ${withinMs} ms`
+    const confirmed = await answerWithin(timers, confirmWithinMs, isRolledBack, () => {}).catch(
+      () => {
+        throw new Error(timeout)
+      },
+    )
+    return working.catch((cause: unknown) => {
+      if (errnoOf(cause) !== interrupted) throw cause
+      const message = `${product} gave ${timeout}, and the statement was cancelled; another transaction may hold a lock that it needs`
+      throw confirmed
+        ? new UnavailableError(message, { cause })
+        : new OutcomeUnknownError(message, { cause })
+    })
+  }
+
+  async function use<Value>(
+    options: StatementOptions,
+    work: (connection: Mysql2PoolConnection) => Promise<Value>,
+  ): Promise<Value> {
+    if (isClosed) throw new ClosedError(`the connection to ${product} was closed`)
+    let isExpired = false
+    let stop = (): void => {}
+    const expiry = new Promise<never>((_, reject) => {
+      stop = () => reject(new Error('the node has stopped'))
+    })
+    const giveUp = (): void => {
+      isExpired = true
+    }
+    const forget = inFlight.add(() => {
+      giveUp()
+      stop()
+    })
+    const [{ connection, release }, { session, thread }] = await connect(options, expiry).catch(
+      (error: unknown) => {
+        forget()
         throw error
-      } finally {
-        release(isReusable)
+      },
+    )
+    let isReusable = true
+    let killing: Promise<unknown> | undefined
+    const discard = (): void => {
+      isReusable = false
+    }
+    const working = session
+      ? inSession(connection, session, work, discard)
+      : attempt(work, connection)
+    try {
+      return await answerWithin(
+        timers,
+        options.withinMs,
+        Promise.race([working, expiry]),
+        giveUp,
+      ).catch((cause: unknown) => {
+        if (!isExpired) throw cause
+        // A procedure can also be interrupted after its commit. Closing the connection rolls an open transaction back.
+        const isRolledBack = working.then(
+          () => false,
+          async (error: unknown) =>
+            errnoOf(error) === interrupted &&
+            (options.isAtomic === true || (await isInTransaction(connection).catch(() => false))),
+        )
+        killing = cancelUntilEnded(
+          timers,
+          isRolledBack,
+          async () => thread !== undefined && !isDrained && killQuery(thread),
+        )
+        return outcomeOf(working, isRolledBack, options)
+      })
+    } catch (cause) {
+      const error = mariadbError(cause, 'sent', product)
+      if (error.outcome === 'unknown' || isMysqlReadOnly(cause)) {
+        discard()
+        failures += 1
       }
-    },
+      throw error
+    } finally {
+      // After a kill, the connection is never reused: a late one would hit the next statement.
+      if (killing) void killing.then(() => release(false)).finally(forget)
+      else {
+        release(isReusable)
+        forget()
+      }
+    }
+  }
+
+  return {
+    use,
     async take() {
       if (isClosed) throw new ClosedError(`the connection to ${product} was closed`)
       return source.take(false)
     },
-    close() {
+    async close() {
       isClosed = true
+      await inFlight.drain()
+      isDrained = true
       source.close()
     },
   }
 }
+
+/** mysql2 throws at once for some arguments. */
+const attempt = async <Value>(
+  work: (connection: Mysql2PoolConnection) => Promise<Value>,
+  connection: Mysql2PoolConnection,
+): Promise<Value> => work(connection)
 
 const isOn = (value: unknown): boolean => !['0', 'OFF'].includes(String(value))
 

@@ -33,7 +33,7 @@ export async function examineServer(
     }
     return [...serverFindings(settings), migrationFinding(pending)]
   } finally {
-    connections.close()
+    await connections.close()
   }
 }
 

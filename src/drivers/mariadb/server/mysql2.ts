@@ -24,6 +24,8 @@ type Listener = (connection: CoreConnection) => void
 
 /** The callback connection inside a promise connection. Unlike that wrapper, it is the same at each checkout. */
 export interface CoreConnection {
+  /** The id given at login. A proxy invents one, so it differs from `connection_id()`. */
+  readonly threadId?: number
   readonly stream?: { ref?(): void }
   readonly config?: { readonly typeCast?: unknown }
   on(event: 'error', listener: () => void): void

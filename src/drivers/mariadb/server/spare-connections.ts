@@ -3,11 +3,16 @@
  * lost and messages are delivered twice, just when the service is busiest.
  *
  * A statement uses the pool if that has a connection for it right now. Otherwise it uses one of two spare connections,
- * and an urgent statement may use a third. They are opened on demand with the pool's options, and do not keep the process
+ * and an urgent statement may use a third, or else an overflow connection. They are opened on demand with the pool's options, and do not keep the process
  * alive.
  */
-import type { Clock } from '../../../runtime/clock.ts'
+import type { Clock, Timers } from '../../../runtime/clock.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
+import {
+  overflowAfterMs,
+  overflowSlots,
+  overflowSlotsMax,
+} from '../../shared/connection/overflow.ts'
 import { unref } from '../../shared/connection/process-hold.ts'
 import { type CorePool, corePool, type Mysql2Pool, type Mysql2PoolConnection } from './mysql2.ts'
 
@@ -18,23 +23,37 @@ export interface Checkout {
 }
 
 export interface ConnectionSource {
-  take(isUrgent: boolean): Promise<Checkout>
+  /** @param kind the statement without its values. */
+  take(isUrgent: boolean, kind?: string): Promise<Checkout>
+  /** For cancelling statements, which may hold all other connections. */
+  takeExtra(): Promise<Checkout>
   /** How many connections are open, as far as the pool tells. */
   openCount(): number
   close(): void
 }
 
 const sparesMax = { ordinary: 2, urgent: 3 } as const
+/** With the overflow connections, and the one that cancels statements. */
+const sparePoolSize = sparesMax.urgent + overflowSlotsMax + 1
 /** After the server has refused a spare connection, statements wait in the user's pool for this long. */
 const suspendMs = 5_000
 
+export interface SpareOptions {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly outage: () => ReturnType<Outages>
+}
+
 export function withSpareConnections(
   pool: Mysql2Pool,
-  { clock, outage }: { readonly clock: Clock; readonly outage: () => ReturnType<Outages> },
+  { clock, timers, outage }: SpareOptions,
 ): ConnectionSource {
   const core = corePool(pool)
   type Waiter = (checkout: Promise<Checkout>) => void
   const waiting = { urgent: [] as Waiter[], ordinary: [] as Waiter[] }
+  /** Urgent statements that have waited long enough for an overflow connection, with their kinds. */
+  const overdue = new Map<Waiter, string>()
+  const overflow = overflowSlots()
   let spares: ReturnType<CorePool['promise']> | undefined
   let sparesInUse = 0
   let suspendedUntilMs = 0
@@ -72,6 +91,31 @@ export function withSpareConnections(
     }
   }
 
+  /** Beyond the spare connections, so it is closed after use. */
+  async function checkOutExtra(model: CorePool, released?: () => void): Promise<Checkout> {
+    spares ??= sparePool(model)
+    const { connection, release } = await checkOut(spares, released)
+    return { connection, release: () => release(false) }
+  }
+
+  function serveOverdue(model: CorePool): void {
+    for (const [waiter, kind] of overdue) {
+      if (!overflow.isFree(kind)) continue
+      const free = overflow.take(kind)
+      overdue.delete(waiter)
+      waiting.urgent.splice(waiting.urgent.indexOf(waiter), 1)
+      const orWait = (error: unknown): Promise<Checkout> => {
+        outage().failed(error)
+        free()
+        return new Promise((resolve) => {
+          waiting.urgent.unshift(resolve)
+          serve()
+        })
+      }
+      waiter(checkOutExtra(model, free).catch(orWait))
+    }
+  }
+
   function tryTake(lane: keyof typeof sparesMax): Promise<Checkout> | undefined {
     if (core === undefined || hasRoom(core)) return checkOut(pool)
     if (isClosed || clock.monotonicMs() < suspendedUntilMs) return checkOut(pool)
@@ -83,20 +127,38 @@ export function withSpareConnections(
     for (const lane of ['urgent', 'ordinary'] as const) {
       while (waiting[lane].length > 0) {
         const taken = tryTake(lane)
-        if (taken === undefined) return
+        if (taken === undefined) break
         waiting[lane].shift()?.(taken)
       }
     }
+    if (core) serveOverdue(core)
   }
 
   return {
-    take(isUrgent) {
+    take(isUrgent, kind = '') {
       const lane = isUrgent ? 'urgent' : 'ordinary'
       const taken = waiting[lane].length === 0 ? tryTake(lane) : undefined
       if (taken !== undefined) return taken
       return new Promise((resolve) => {
-        waiting[lane].push(resolve)
+        const waiter: Waiter = (checkout) => {
+          timer?.cancel()
+          overdue.delete(waiter)
+          resolve(checkout)
+        }
+        const promote = (): void => {
+          overdue.set(waiter, kind)
+          serve()
+        }
+        const timer = isUrgent ? timers.schedule(overflowAfterMs, promote) : undefined
+        waiting[lane].push(waiter)
         serve()
+      })
+    },
+    takeExtra() {
+      if (core === undefined || isClosed) return checkOut(pool)
+      return checkOutExtra(core).catch((error: unknown) => {
+        if (core._freeConnections.length === 0) throw error
+        return checkOut(pool)
       })
     },
     openCount: () =>
@@ -125,8 +187,8 @@ const copyOf = <Value extends object>(value: Value, changes: object = {}): Value
 function sparePool(model: CorePool): ReturnType<CorePool['promise']> {
   const config = copyOf(model.config, {
     connectionConfig: copyOf(model.config.connectionConfig),
-    connectionLimit: sparesMax.urgent,
-    maxIdle: sparesMax.urgent,
+    connectionLimit: sparePoolSize,
+    maxIdle: sparePoolSize,
     waitForConnections: true,
     resetOnRelease: false,
   })

@@ -7,6 +7,7 @@ import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
 import { answerWithin } from '../../shared/answer-within.ts'
+import { cancelUntilEnded } from '../../shared/connection/cancellation.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import type { Session, SessionSource } from '../connection/sessions.ts'
 import { digest } from '../connection/statements.ts'
@@ -67,7 +68,15 @@ export async function advisorySession(
     // Unprepared, postgres.js needs two round trips for a statement with arguments.
     const prepared = values.length > 0 && { name: `holdfast_${digest(qualified)}` }
     const sent = on.send({ text: qualified, values: [...values], ...prepared })
-    const [row] = await hold.during(answerWithin(timers, answerWithinMs, sent, lose))
+    const giveUp = (): void => {
+      lost()
+      void cancelUntilEnded(
+        timers,
+        sent,
+        async (attempt) => attempt === 0 && on.cancel(timers).then(() => true),
+      ).then(lose)
+    }
+    const [row] = await hold.during(answerWithin(timers, answerWithinMs, sent, giveUp))
     return row as Row & { readonly pid: number }
   }
 
@@ -75,7 +84,7 @@ export async function advisorySession(
     if (isLost) throw new UnavailableError('the session of the advisory locks is lost')
     const row = await send<Row>(session, text, values).catch((cause: unknown) => {
       const error = postgresError(cause)
-      if (error.outcome !== 'invalid') lose()
+      if (error.outcome !== 'invalid' && !isLost) lose()
       throw error
     })
     if (row.pid === pid) return row

@@ -1,33 +1,52 @@
 /**
  * Gives each statement a connection, and a time limit. No statement waits in the user's pool: any of them may be a
  * heartbeat, and one that waits behind the user's queries lets work run twice just when there is the most to do.
+ *
+ * A statement that times out is cancelled, and keeps its connection until the server has stopped working on it. So a
+ * locked table cannot make the driver open more connections.
  */
 import { describeError } from '../../../errors/describe-error.ts'
-import { UnavailableError } from '../../../errors.ts'
+import { type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { statementsInFlight } from '../../shared/connection/cancellation.ts'
+import {
+  overflowAfterMs,
+  overflowSlots,
+  overflowSlotsMax,
+} from '../../shared/connection/overflow.ts'
 import type { PostgresClient } from '../server/client-types.ts'
 import { connectError, postgresError } from '../server/errors.ts'
+import { statementCanceller } from './canceller.ts'
 import { type Borrowed, type Lane, ownLane, poolLane } from './lanes.ts'
 import { isCopyable, type SessionSource } from './sessions.ts'
+import type { SessionTraits } from './statements.ts'
 
 export interface DispatcherOptions {
   readonly client: PostgresClient
   readonly sessions: SessionSource
   /** Of the direct connection, if there is one. */
   readonly directSessions: SessionSource | undefined
+  readonly traits: SessionTraits
   readonly timers: Timers
   readonly answerWithinMs: number
   /** Hears of connections that were given up because they were silent or read-only. */
   readonly outage: Outage
 }
 
+export interface StatementKind {
+  /** Without its values. */
+  readonly text: string
+  readonly isUrgent: boolean
+}
+
 export interface Dispatcher {
   /** @throws {HoldfastError} */
-  run<Result>(work: (on: Borrowed) => Promise<Result>, isUrgent: boolean): Promise<Result>
+  run<Result>(work: (on: Borrowed) => Promise<Result>, kind: StatementKind): Promise<Result>
   /** Closes the driver's own idle connections. */
   closeIdle(): void
-  close(): void
+  /** Cancels the statements in flight. */
+  close(): Promise<void>
 }
 
 /** Beside a pool of pg, for the time in which it has no free connection. */
@@ -40,10 +59,33 @@ const reservedIdleMs = 60_000
 
 const tooManyConnections = '53300'
 const readOnly = '25006'
+/** A refused value, a deadlock or a lock that was not available says nothing against the connection. */
+const harmless = /^(2[23]...|40P01|55P03|P0001)$/
 
 interface Waiting {
-  readonly lanes: readonly Lane[]
+  lanes: readonly Lane[]
   start(lane: Lane): void
+}
+
+function overflowLanes(lane: Lane): (text: string) => Lane {
+  const slots = overflowSlots()
+  return (text) => ({
+    hasRoom: () => slots.isFree(text),
+    async borrow() {
+      const free = slots.take(text)
+      try {
+        const connection = await lane.borrow()
+        const giveBack = (isHealthy: boolean): void => {
+          free()
+          connection.giveBack(isHealthy)
+        }
+        return { ...connection, giveBack }
+      } catch (error) {
+        free()
+        throw error
+      }
+    },
+  })
 }
 
 function lanesOf({ client, sessions, directSessions, timers }: DispatcherOptions) {
@@ -55,30 +97,65 @@ function lanesOf({ client, sessions, directSessions, timers }: DispatcherOptions
     size: directSessions ? 2 : 1,
     idleMs: reservedIdleMs,
   })
-  const own = [spare, reserved]
+  const overflow = ownLane(directSessions ?? sessions, { timers, size: overflowSlotsMax, idleMs })
+  const own = [spare, reserved, overflow]
+  const overflowFor = overflowLanes(overflow)
   if (pool && !('unsafe' in client) && !isCopyable(client)) {
     const always: Lane = { ...pool, hasRoom: () => true }
-    return { pool, own, usual: [always], urgent: [directSessions ? reserved : always] }
+    return { pool, own, overflowFor, usual: [always], urgent: [directSessions ? reserved : always] }
   }
   const usual = pool ? [pool, spare] : [spare]
   // Whether a pooler has a free server connection cannot be seen from here.
-  return { pool, own, usual, urgent: directSessions ? [reserved] : [reserved, ...usual] }
+  return {
+    pool,
+    own,
+    overflowFor,
+    usual,
+    urgent: directSessions ? [reserved] : [reserved, ...usual],
+  }
 }
 
 export function dispatcher(options: DispatcherOptions): Dispatcher {
   const { timers, answerWithinMs, outage } = options
-  const { pool, own, usual, urgent } = lanesOf(options)
-  const queues = [new Set<Waiting>(), new Set<Waiting>()] as const
+  const { pool, own, usual, urgent, overflowFor } = lanesOf(options)
+  const canceller = statementCanceller(options)
+  const inFlight = statementsInFlight(timers)
+  /** By priority. In the first, each statement has lanes of its own. */
+  const [overdue, ...queues] = [new Set<Waiting>(), new Set<Waiting>(), new Set<Waiting>()] as const
 
   /** Statements wait only while the driver's own connections are in use, so the end of one always follows. */
   function startWaiting(): void {
+    for (const waiting of overdue) tryStart(waiting, overdue)
     for (const queue of queues) {
-      for (const waiting of queue) {
-        const lane = waiting.lanes.find((one) => one.hasRoom())
-        if (lane === undefined) break
-        queue.delete(waiting)
-        waiting.start(lane)
-      }
+      for (const waiting of queue) if (!tryStart(waiting, queue)) break
+    }
+  }
+
+  function tryStart(waiting: Waiting, queue: Set<Waiting>): boolean {
+    const lane = waiting.lanes.find((one) => one.hasRoom())
+    if (lane === undefined) return false
+    queue.delete(waiting)
+    waiting.start(lane)
+    return true
+  }
+
+  /** @returns a function that takes the statement out of its queue. */
+  function enqueue({ text, isUrgent }: StatementKind, start: Waiting['start']): () => void {
+    let queue = queues[isUrgent ? 0 : 1]
+    const waiting: Waiting = { lanes: isUrgent ? urgent : usual, start }
+    queue.add(waiting)
+    startWaiting()
+    function promote(): void {
+      if (!queue.delete(waiting)) return
+      waiting.lanes = [...urgent, overflowFor(text)]
+      queue = overdue.add(waiting)
+      startWaiting()
+    }
+    const timer =
+      isUrgent && queue.has(waiting) ? timers.schedule(overflowAfterMs, promote) : undefined
+    return () => {
+      timer?.cancel()
+      queue.delete(waiting)
     }
   }
 
@@ -102,53 +179,68 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
     outage.failed(error)
   }
 
-  function run<Result>(work: (on: Borrowed) => Promise<Result>, isUrgent: boolean) {
+  function run<Result>(work: (on: Borrowed) => Promise<Result>, kind: StatementKind) {
     return new Promise<Result>((resolve, reject) => {
-      const queue = queues[isUrgent ? 0 : 1]
-      let connection: Borrowed | undefined
-      let isOver = false
-      function end(isHealthy: boolean): void {
-        isOver = true
+      let running: { readonly connection: Borrowed; readonly answer: Promise<Result> } | undefined
+      let isExpired = false
+      function end(connection: Borrowed | undefined, isHealthy: boolean): void {
         timer.cancel()
+        dequeue()
+        forget()
         connection?.giveBack(isHealthy)
-        connection = undefined
         startWaiting()
       }
       async function start(lane: Lane): Promise<void> {
+        let connection: Borrowed | undefined
         try {
           connection = await borrow(lane)
-          if (!isOver) resolve(await work(connection))
-          if (!isOver) outage.recovered()
-          end(true)
+          if (isExpired) return end(connection, true)
+          running = { connection, answer: work(connection) }
+          const result = await running.answer
+          if (isExpired) return
+          resolve(result)
+          outage.recovered()
+          end(connection, true)
         } catch (cause) {
+          if (isExpired && running) return
           const error = postgresError(cause)
-          if (describeError(cause).code === readOnly) distrust(error)
+          const { code = '' } = describeError(cause)
+          if (code === readOnly) distrust(error)
           reject(error)
-          end(false)
+          end(connection, harmless.test(code))
         }
       }
-      function giveUp(): void {
-        queue.delete(waiting)
-        const error = connection
-          ? postgresError(new Error(`no answer within ${answerWithinMs} ms`))
-          : new UnavailableError(`no connection to Postgres within ${answerWithinMs} ms`)
-        if (connection) distrust(error)
-        reject(error)
-        end(false)
+      function expire(): void {
+        if (isExpired) return
+        isExpired = true
+        if (running === undefined) {
+          reject(new UnavailableError(`no connection to Postgres within ${answerWithinMs} ms`))
+          end(undefined, false)
+          return
+        }
+        const { connection, answer } = running
+        const { outcome, ended } = canceller.cancel(connection, answer, kind.text)
+        outcome.then(resolve, (error: HoldfastError) => {
+          if (error.outcome === 'unknown') distrust(error)
+          else outage.failed(error)
+          reject(error)
+        })
+        void ended.then(() => end(connection, false))
       }
       // It also keeps the process alive, which the driver's own sockets do not.
-      const timer = timers.schedule(answerWithinMs, giveUp)
-      const waiting: Waiting = { lanes: isUrgent ? urgent : usual, start }
-      queue.add(waiting)
-      startWaiting()
+      const timer = timers.schedule(answerWithinMs, expire)
+      const forget = inFlight.add(expire)
+      const dequeue = enqueue(kind, start)
     })
   }
 
   return {
     run,
     closeIdle,
-    close() {
+    async close() {
       for (const lane of own) lane.close()
+      await inFlight.drain()
+      canceller.close()
     },
   }
 }

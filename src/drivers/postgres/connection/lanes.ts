@@ -3,7 +3,7 @@
  */
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { PgPool } from '../server/client-types.ts'
-import { announcedPidOf, type Session, type SessionSource, sendOnPg } from './sessions.ts'
+import { pgSession, type Session, type SessionSource } from './sessions.ts'
 
 export interface Borrowed extends Omit<Session, 'close'> {
   /** Call it once. @param isHealthy `false` closes the connection. */
@@ -43,8 +43,7 @@ export function poolLane(pool: PgPool & PoolCounts): Lane {
       const client = await pool.connect()
       client.on('error', ignore)
       return {
-        send: (statement) => sendOnPg(client, statement),
-        announcedPid: announcedPidOf(client),
+        ...pgSession(pool, client),
         giveBack(isHealthy) {
           if (isHealthy) client.off?.('error', ignore)
           client.release(!isHealthy)
@@ -104,7 +103,7 @@ export function ownLane(source: SessionSource, { timers, size, idleMs }: OwnLane
         borrowed -= 1
         throw error
       }
-      const { send, announcedPid, close } = slot.session
+      const { send, cancel, announcedPid, close } = slot.session
       const giveBack = (isHealthy: boolean): void => {
         borrowed -= 1
         slot.wasUsed = true
@@ -112,7 +111,7 @@ export function ownLane(source: SessionSource, { timers, size, idleMs }: OwnLane
         else close()
         planTrim()
       }
-      return { send, announcedPid, giveBack }
+      return { send, cancel, announcedPid, giveBack }
     },
     closeIdle: () => closeIdle(),
     close() {

@@ -3,9 +3,16 @@
  * wait behind the user's queries, and do not keep the process alive.
  */
 import { ConfigurationError } from '../../../errors.ts'
+import type { Timers } from '../../../runtime/clock.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { unref } from '../../shared/connection/process-hold.ts'
 import type { PgPool, PgPoolClient, PostgresClient, PostgresJs } from '../server/client-types.ts'
+import {
+  type BackendKey,
+  type PostgresJsAddress,
+  sendCancelRequest,
+  sendPlainCancelRequest,
+} from './cancel-request.ts'
 
 export interface Statement {
   readonly text: string
@@ -17,6 +24,11 @@ export interface Statement {
 export interface Session {
   /** @returns the rows of the last statement in the text. Errors are those of the client. */
   send(statement: Statement): Promise<readonly unknown[]>
+  /**
+   * Asks the server to cancel the statement in flight. Close the session afterwards: a late request would cancel the next one.
+   * @returns when the server has received the request.
+   */
+  cancel(timers: Timers): Promise<void>
   /** The process id given at login. A pooler invents one, so it differs from `pg_backend_pid()`. */
   readonly announcedPid: number | undefined
   /** Safe to repeat. */
@@ -40,21 +52,36 @@ const connectWithinMs = 5_000
 export const sessionSource = (client: PostgresClient): SessionSource =>
   'unsafe' in client ? postgresJsSessions(client) : pgSessions(client)
 
-/** pg returns a list of results for a text with several statements. */
-export async function sendOnPg(
-  client: PgPoolClient,
-  statement: Statement,
-): Promise<readonly unknown[]> {
-  const result = await client.query(statement)
-  return (Array.isArray(result) ? result.at(-1) : result).rows
+interface PgClientDetails {
+  readonly processID?: number
+  readonly connectionParameters?: { readonly query_timeout?: unknown }
 }
 
-export const announcedPidOf = (client: PgPoolClient): number | undefined =>
-  (client as { readonly processID?: number }).processID
+/** pg's `query_timeout` would abandon a statement without cancelling it, and 0 does not turn it off. */
+const noQueryTimeout = { query_timeout: 2 ** 31 - 1 }
+
+export function pgSession(pool: PgPool, client: PgPoolClient): Omit<Session, 'close'> {
+  const { processID, connectionParameters } = client as PgClientDetails
+  return {
+    async send(statement) {
+      const result = await client.query(
+        connectionParameters?.query_timeout ? { ...statement, ...noQueryTimeout } : statement,
+      )
+      // pg returns a list of results for a text with several statements.
+      return (Array.isArray(result) ? result.at(-1) : result).rows
+    },
+    cancel: (timers) => sendCancelRequest(client, timers, (pool as CopyablePool).options?.stream),
+    announcedPid: processID,
+  }
+}
 
 type Listener = (...values: unknown[]) => void
 interface CopyablePool extends PgPool {
-  readonly options: { readonly password?: unknown; readonly connectionTimeoutMillis?: number }
+  readonly options: {
+    readonly password?: unknown
+    readonly stream?: unknown
+    readonly connectionTimeoutMillis?: number
+  }
   on(event: string, listener: Listener): unknown
   listeners(event: string): readonly Listener[]
 }
@@ -97,8 +124,7 @@ function pgSessions(pool: PgPool): SessionSource {
         events.notified?.(channel, payload)
       })
       unref(client)
-      const send = (statement: Statement) => sendOnPg(client, statement)
-      return { send, announcedPid: announcedPidOf(client), close }
+      return { ...pgSession(pool, client), close }
     },
   }
 }
@@ -133,14 +159,25 @@ const copiedOptions = [
   ...['keep_alive', 'prepare', 'fetch_types', 'open'],
 ]
 
-async function sendOnPostgresJs(
-  sql: PostgresJs,
-  { text, values, name }: Statement,
-): Promise<readonly unknown[]> {
-  const result = await (values
-    ? sql.unsafe(text, values as never[], { prepare: name !== undefined })
-    : sql.unsafe(text))
-  return Array.isArray(result[0]) ? (result.at(-1) as unknown[]) : result
+function postgresJsStatements(sql: PostgresJs): Pick<Session, 'send' | 'cancel'> {
+  const inFlight = new Set<PromiseLike<readonly unknown[]> & { cancel?(): unknown }>()
+  return {
+    async send({ text, values, name }) {
+      const query = values
+        ? sql.unsafe(text, values as never[], { prepare: name !== undefined })
+        : sql.unsafe(text)
+      inFlight.add(query)
+      try {
+        const result = await query
+        return Array.isArray(result[0]) ? (result.at(-1) as unknown[]) : result
+      } finally {
+        inFlight.delete(query)
+      }
+    },
+    async cancel() {
+      await Promise.all([...inFlight].map((query) => query.cancel?.()))
+    },
+  }
 }
 
 /** postgres.js cannot close one connection of a client, so each session is a client with one connection. */
@@ -165,15 +202,19 @@ function postgresJsSessions(client: PostgresJs): SessionSource {
         ...Object.fromEntries(given.map((name) => [name, options?.[name]])),
         ...{ max: 1, idle_timeout: null, max_lifetime: null, unref_sockets: true },
         connect_timeout: connectWithinMs / 1_000,
+        cancel_timeout: 0, // it would close a connection whose server process is still working
         onnotice() {},
         onnotify: (channel: string, payload: string) => events.notified?.(channel, payload),
         onclose: (_: unknown, error: unknown) => isOpen && lose(error),
       })
       try {
-        const { state } = (await sql.unsafe('select 1')) as { state?: { pid?: number } }
+        const rows = await sql.unsafe('select pg_backend_pid() as pid')
+        const { state } = rows as { readonly state?: BackendKey }
         isOpen = true
-        const send = (statement: Statement) => sendOnPostgresJs(sql, statement)
-        return { send, announcedPid: state?.pid, close }
+        const session = { ...postgresJsStatements(sql), announcedPid: state?.pid, close }
+        if (state === undefined || state.pid === (rows[0] as BackendKey).pid) return session
+        const address = sql.options as unknown as PostgresJsAddress
+        return { ...session, cancel: (timers) => sendPlainCancelRequest(address, state, timers) }
       } catch (error) {
         close()
         throw error
@@ -191,7 +232,7 @@ function sharedSession(client: PostgresJs): Session {
     )
   }
   return {
-    send: (statement) => sendOnPostgresJs(client, statement),
+    ...postgresJsStatements(client),
     announcedPid: undefined,
     close() {},
   }

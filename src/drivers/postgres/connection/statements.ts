@@ -17,6 +17,8 @@ export interface SessionTraits {
   setsIsolation: boolean
   /** `synchronous_commit` is off by default. */
   setsDurability: boolean
+  /** Commits may wait for a standby. */
+  hasSynchronousStandby: boolean
 }
 
 export type FormStatement = (text: string, values?: readonly PostgresArgument[]) => Statement

@@ -94,7 +94,7 @@ export async function openStores(
       }
     }
   } catch (error) {
-    opened.close()
+    await opened.close()
     throw error
   }
   const emptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
@@ -125,7 +125,7 @@ export async function openStores(
     async close() {
       withdraw()
       await Promise.all([queues.close(), logs.close(), jobs.close(), advisory?.close()])
-      opened.close()
+      await opened.close()
     },
   }
 }

@@ -1,0 +1,125 @@
+/**
+ * Cancels a statement that has timed out, and finds its outcome.
+ */
+import { describeError } from '../../../errors/describe-error.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { postgresMigrationLock } from '../../../runtime/migrations/sql-statements.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+import { answerWithin } from '../../shared/answer-within.ts'
+import { cancelUntilEnded, confirmWithinMs } from '../../shared/connection/cancellation.ts'
+import { postgresError } from '../server/errors.ts'
+import type { Session, SessionSource } from './sessions.ts'
+import type { SessionTraits } from './statements.ts'
+
+export interface CancellerOptions {
+  readonly sessions: SessionSource
+  readonly directSessions: SessionSource | undefined
+  readonly traits: SessionTraits
+  readonly timers: Timers
+  readonly answerWithinMs: number
+}
+
+export interface Cancellation<Result> {
+  /** The result, if the statement finished first. Otherwise it rejects with a `HoldfastError`. */
+  readonly outcome: Promise<Result>
+  /** The server has stopped working on the statement, or is unreachable. Never rejects. */
+  readonly ended: Promise<void>
+}
+
+export interface StatementCanceller {
+  cancel<Result>(
+    session: Omit<Session, 'close'>,
+    answer: Promise<Result>,
+    text: string,
+  ): Cancellation<Result>
+  /** Stops waiting for statements that are still running. */
+  close(): void
+}
+
+interface Backend {
+  readonly pid: number
+  /** Its commit has waited for a synchronous standby for a second. */
+  readonly stalled: boolean
+}
+
+/** A role sees these columns for its own sessions. */
+const activeBackends = `select pid, coalesce(wait_event = 'SyncRep' and query_start < now() - interval '1 second', false) as stalled
+  from pg_stat_activity where state = 'active' and pid <> pg_backend_pid()`
+const inspectWithinMs = 1_000
+const queryCanceled = '57014'
+
+/** A migration may take long, and has lock timeouts of its own. The migrator waits for it. */
+const migration = new RegExp(
+  `^\\s*create (unique )?index concurrently|pg_advisory_xact_lock\\(${postgresMigrationLock}\\)`,
+  'i',
+)
+
+export function statementCanceller(options: CancellerOptions): StatementCanceller {
+  const { sessions, directSessions, traits, timers, answerWithinMs } = options
+  let inspecting: Promise<readonly Backend[] | undefined> | undefined
+  let isClosed = false
+
+  /** On one extra connection. @returns `undefined` if the server does not say. */
+  function inspect(): Promise<readonly Backend[] | undefined> {
+    if (inspecting) return inspecting
+    const opening = (directSessions ?? sessions).connect({ lost() {} })
+    const reading = opening.then(({ send }) => send({ text: activeBackends }))
+    inspecting = answerWithin(timers, inspectWithinMs, reading as Promise<Backend[]>, () => {})
+      .catch(() => undefined)
+      .finally(() => {
+        inspecting = undefined
+        opening.then(({ close }) => close()).catch(() => {})
+      })
+    return inspecting
+  }
+
+  function cancel<Result>(session: Omit<Session, 'close'>, answer: Promise<Result>, text: string) {
+    const isMigration = migration.test(text)
+    let isRequested = false
+    let misses = 0
+
+    async function attempt(number: number): Promise<boolean> {
+      if (isClosed) return false
+      const needsInspection = number > 0 || isMigration || traits.hasSynchronousStandby
+      const backends = needsInspection ? await inspect() : undefined
+      const own = backends?.find(({ pid }) => pid === session.announcedPid)
+      if (isMigration) return own !== undefined
+      // Cancelling this wait would publish a commit that the standby lacks. A pooler hides which backend is ours.
+      if (own ? own.stalled : backends?.some(({ stalled }) => stalled)) return true
+      isRequested = true
+      await session.cancel(timers)
+      // The server gets the requests but shows no such statement, so the connection is dead or the pooler has not sent it.
+      misses = own ? 0 : misses + 1
+      return misses < (backends ? 2 : 4)
+    }
+
+    async function outcome(): Promise<Result> {
+      const timeout = `no answer within ${answerWithinMs} ms`
+      let hasAnswered = false
+      const answered = answer.finally(() => {
+        hasAnswered = true
+      })
+      await settledWithin(timers, confirmWithinMs, answered)
+      if (!hasAnswered) throw postgresError(new Error(timeout))
+      const result = await answered.catch((cause: unknown) => {
+        if (describeError(cause).code !== queryCanceled) throw postgresError(cause)
+        const message = `Postgres gave ${timeout}, and the statement was cancelled; another transaction may hold a lock that it needs`
+        throw new UnavailableError(message, { cause })
+      })
+      if (!isRequested || !traits.hasSynchronousStandby) return result
+      throw new OutcomeUnknownError(
+        `Postgres gave ${timeout}; the statement has committed, but its standby may lack it`,
+      )
+    }
+
+    return { ended: cancelUntilEnded(timers, answer, attempt), outcome: outcome() }
+  }
+
+  return {
+    cancel,
+    close() {
+      isClosed = true
+    },
+  }
+}

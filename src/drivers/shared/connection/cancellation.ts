@@ -1,0 +1,73 @@
+/**
+ * Cancellation of a statement that has timed out. Closing its connection is not enough: a server that waits for a lock
+ * does not notice, keeps the connection's process, and commits the statement when it gets the lock.
+ */
+import type { Timers } from '../../../runtime/clock.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+import { answerWithin } from '../answer-within.ts'
+
+/** How long a caller waits, after its timeout, for the server to confirm the cancellation. */
+export const confirmWithinMs = 1_000
+/** A server that does not answer an attempt in this time counts as unreachable. */
+const attemptWithinMs = 2_000
+const repeatMs = 1_000
+
+/**
+ * Repeats `cancel`, because a server ignores a request that arrives before the statement has started. Never rejects.
+ * @param cancel resolves with whether the server may still be working on the statement.
+ * @returns when the statement has ended, or the server is unreachable.
+ */
+export async function cancelUntilEnded(
+  timers: Timers,
+  statement: Promise<unknown>,
+  cancel: (attempt: number) => Promise<boolean>,
+): Promise<void> {
+  let hasEnded = false
+  const ended = Promise.allSettled([statement]).then(() => {
+    hasEnded = true
+    return false
+  })
+  for (let attempt = 0; !hasEnded; attempt += 1) {
+    const cancelling = Promise.race([cancel(attempt), ended])
+    if (!(await answerWithin(timers, attemptWithinMs, cancelling, () => {}).catch(() => false)))
+      return
+    await answerWithin(timers, repeatMs, ended, () => {}).catch(() => {})
+  }
+}
+
+export interface StatementsInFlight {
+  /** @param expire ends the statement as its timeout would. @returns a function to call when it has ended. */
+  add(expire: () => void): () => void
+  /** Lets the statements finish for a moment, and then cancels the rest. */
+  drain(): Promise<void>
+}
+
+const finishWithinMs = 500
+
+export function statementsInFlight(timers: Timers): StatementsInFlight {
+  const statements = new Set<() => void>()
+  let onEmpty: (() => void) | undefined
+  let draining: Promise<void> | undefined
+
+  async function drain(): Promise<void> {
+    if (statements.size === 0) return
+    const empty = new Promise<void>((resolve) => {
+      onEmpty = resolve
+    })
+    await settledWithin(timers, finishWithinMs, empty)
+    // Newest first, so that none of those that wait for a connection gets one.
+    for (const expire of [...statements].reverse()) expire()
+    await settledWithin(timers, confirmWithinMs, empty)
+  }
+
+  return {
+    add(expire) {
+      statements.add(expire)
+      return () => {
+        statements.delete(expire)
+        if (statements.size === 0) onEmpty?.()
+      }
+    },
+    drain: () => (draining ??= drain()),
+  }
+}
