@@ -1,7 +1,8 @@
 /**
  * The backoff of retries: its limits, and its own stream of chance. The shapes are in `runtime/backoff.ts`.
  */
-import { requireInteger } from '../ports/arguments.ts'
+import { requireInteger, shownValue } from '../ports/arguments.ts'
+import { type MisuseContext, reportMisuse } from '../ports/options/misuse.ts'
 import { type Backoff, backoffMs } from '../runtime/backoff.ts'
 import type { RandomSource } from '../runtime/random.ts'
 
@@ -11,6 +12,29 @@ export type { Backoff } from '../runtime/backoff.ts'
 export function requireBackoff({ baseMs, capMs }: Backoff): void {
   requireInteger('backoff.baseMs', baseMs, 1, 3_600_000)
   requireInteger('backoff.capMs', capMs, baseMs, 86_400_000)
+}
+
+export const jitters: readonly NonNullable<Backoff['jitter']>[] = [
+  'full',
+  'equal',
+  'decorrelated',
+  'none',
+]
+
+/**
+ * Warns of an unknown `jitter`, which released programs may pass. It acts as `equal`.
+ * @throws {InvalidArgumentError} the node is strict.
+ */
+export function checkJitter(context: MisuseContext, subject: string, backoff?: Backoff): void {
+  const jitter = backoff?.jitter
+  if (jitter === undefined || jitters.includes(jitter)) return
+  const expected = jitters.map((one) => `'${one}'`).join(', ')
+  reportMisuse(context, {
+    event: 'optionUnknown',
+    key: `${subject} jitter`,
+    message: `jitter in ${subject} is ${shownValue(jitter)}; expected one of ${expected}`,
+    fields: { subject, option: 'jitter' },
+  })
 }
 
 /**

@@ -29,7 +29,7 @@ import { optionNames } from '../ports/options/option-names.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
-import { type Backoff, nextPauseMs, requireBackoff } from './backoff.ts'
+import { type Backoff, checkJitter, nextPauseMs, requireBackoff } from './backoff.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
 import { mayRetry, outcomeOfAttempts, retryAfterMsOf } from './retry-rule.ts'
@@ -132,6 +132,7 @@ export function retryExecutor(
   requireInteger('attemptMinMs', attemptMinMs, 0, 86_400_000)
   requireInteger('retryAfterMaxMs', retryAfterMaxMs, 0, 86_400_000)
   requireBackoff(backoff)
+  checkJitter({ observer }, 'backoff of a retry', backoff)
 
   /** The pause before the next attempt, or why there is none. The budget is asked last: it pays. */
   function decide(

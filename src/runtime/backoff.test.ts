@@ -27,3 +27,11 @@ it('a spread delay lies around the regular one', () => {
   const delays = [0, 0.5, 1].map((share) => Math.round(spreadMs(100, 0.2, chance(share), 'test')))
   expect(delays).toEqual([80, 100, 120])
 })
+
+it('without jitter, doubles exactly up to the cap', () => {
+  const backoff = { baseMs: 100, capMs: 500, jitter: 'none' } as const
+  const random = { fraction: () => 0.25 } as never
+  expect([1, 2, 3, 4].map((failures) => backoffMs(backoff, random, 'test', failures))).toEqual([
+    100, 200, 400, 500,
+  ])
+})

@@ -15,9 +15,9 @@ export interface Backoff {
   /**
    * With grown = base · 2^(failures − 1), at most the cap. `full`: uniform from 0 to grown. `equal`:
    * uniform from grown / 2 to grown. `decorrelated`: uniform from base to three times the last pause.
-   * Default `full`.
+   * `none`: exactly grown. Default `full`.
    */
-  readonly jitter?: 'full' | 'equal' | 'decorrelated'
+  readonly jitter?: 'full' | 'equal' | 'decorrelated' | 'none'
 }
 
 /**
@@ -35,6 +35,7 @@ export function backoffMs(
   lastMs: number = failures > 1 ? grownMs(backoff, failures - 1) : 0,
 ): number {
   const { baseMs, capMs, jitter = 'full' } = backoff
+  if (jitter === 'none') return grownMs(backoff, failures)
   const share = random.fraction(stream)
   if (jitter === 'decorrelated') {
     return Math.min(capMs, baseMs + share * (3 * Math.max(baseMs, lastMs) - baseMs))

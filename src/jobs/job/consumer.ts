@@ -7,7 +7,7 @@ import { requireGiven, requireInteger, requireOptions, requireWork } from '../..
 import type { Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { upgradesOf } from '../../ports/values/upgrades.ts'
-import { type Backoff, requireBackoff } from '../../resilience/backoff.ts'
+import { type Backoff, checkJitter, requireBackoff } from '../../resilience/backoff.ts'
 import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import { durationMaxMs } from '../core/options.ts'
@@ -62,6 +62,7 @@ export function jobConsumer(
   requireGiven(`backoff of ${subject}`, backoff)
   checkOptionNames(node, `backoff of ${subject}`, backoff, backoffNames)
   requireBackoff(backoff)
+  checkJitter(node, `backoff of ${subject}`, backoff)
 
   const threads = isModule ? handlerThreads(node, core.options.name, given as URL) : undefined
   const handler = threads ?? (given as JobHandler<unknown, unknown>)

@@ -17,9 +17,9 @@ export interface Backoff {
   readonly capMs: number
   /**
    * `full`: uniform from 0 to base · 2^(failures − 1). `decorrelated`: uniform from base to three
-   * times the last pause. Default `full`.
+   * times the last pause. `none`: exactly base · 2^(failures − 1). Default `full`.
    */
-  readonly jitter?: 'full' | 'decorrelated'
+  readonly jitter?: 'full' | 'decorrelated' | 'none'
 }
 
 /** @throws {InvalidArgumentError} */
@@ -40,6 +40,7 @@ export function nextPauseMs(
   failures: number,
   lastMs: number,
 ): number {
+  if (jitter === 'none') return Math.min(capMs, baseMs * 2 ** (failures - 1))
   const share = random.fraction('retry-backoff')
   const pauseMs =
     jitter === 'full'

@@ -214,7 +214,7 @@ function backoffOf(node: HoldfastNode, subject: string, given?: Partial<Backoff>
   const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = given
   requireInteger(`baseMs in ${subject}`, baseMs, 1, 3_600_000)
   requireInteger(`capMs in ${subject}`, capMs, baseMs, 86_400_000)
-  requireOneOf(`jitter in ${subject}`, jitter, ['full', 'equal', 'decorrelated'])
+  requireOneOf(`jitter in ${subject}`, jitter, ['full', 'equal', 'decorrelated', 'none'])
   return { baseMs, capMs, jitter }
 }
 
