@@ -14,7 +14,7 @@ const elsewhere = ['**/node_modules/**', 'dist/**', 'build/**']
 /** Simulated scenarios, and searches over all orders or over mutants: minutes that `npm test` does not have. */
 const simulations = [
   '{src,examples}/**/*.sim.test.ts',
-  'tests/deploys/*.sim.test.ts',
+  'tests/{deploys,job-guarantees}/*.sim.test.ts',
   'src/drivers/{cluster/cluster,sqlite/leases/leases}.test.ts',
   'src/verification/{containers/conflict,isolation/malformed-input,linearizability/checker}.test.ts',
   'src/protocols/paxos/{multi-paxos,single-decree}.test.ts',

@@ -1,0 +1,42 @@
+/** The limits on large workflow runs, which take seconds to reach. */
+import { workflow } from 'holdfast/jobs'
+import { expect } from 'vitest'
+import { range } from './helpers.ts'
+import { test } from './virtual-time.ts'
+
+test('a run has 100,000 flow calls and recorded values between two continueAsNew', async ({
+  node,
+}) => {
+  let recorded = 0
+  const made = workflow(node, 'w', {}, (isNew, flow) => {
+    if (!isNew) return flow.step('a', () => 1).then(() => flow.continueAsNew(true))
+    for (recorded = 0; recorded < 100_010; recorded++) flow.random()
+  })
+  expect([(await made.run(false)).error?.code, recorded]).toEqual(['limit-exceeded', 100_000])
+})
+
+/** How often the function is called for `runs` runs that store `values` values and then sleep. */
+const cases = [
+  { title: 'a short run is replayed', runs: 1, values: 190, sleepMs: 1_000, calls: 2 },
+  {
+    title: 'a run of 200 entries stays in memory',
+    runs: 1,
+    values: 200,
+    sleepMs: 59_000,
+    calls: 1,
+  },
+  { title: 'it stays for a minute only', runs: 1, values: 200, sleepMs: 61_000, calls: 2 },
+  { title: 'at most 32 runs stay', runs: 34, values: 200, sleepMs: 10_000, calls: 36 },
+]
+for (const { title, runs, values, sleepMs, calls } of cases) {
+  test(title, async ({ node }) => {
+    let called = 0
+    const made = workflow(node, 'w', {}, (_, flow) => {
+      called += 1
+      for (const _ of range(values)) flow.random()
+      return flow.sleep('nap', sleepMs)
+    })
+    await Promise.all(range(runs).map(() => made.run(0)))
+    expect(called).toBe(calls)
+  })
+}

@@ -1,0 +1,10 @@
+/** The guarantees of the guides on jobs and workflows that depend on the store, on every engine. */
+import { engines } from '../../workflows/engines.mjs'
+import { beginCases } from './begin-cases.ts'
+import { runOn } from './fixture.ts'
+import { jobCases } from './job-cases.ts'
+import { limitCases } from './limit-cases.ts'
+import { workflowCases } from './workflow-cases.ts'
+
+for (const engine of Object.keys(engines))
+  runOn(engine, { ...jobCases, ...limitCases, ...workflowCases, ...beginCases })
