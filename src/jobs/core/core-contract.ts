@@ -109,7 +109,8 @@ export interface ClaimWriteResult {
 
 /**
  * A job under lease. Heartbeats are automatic. Writes are applied in the order of the calls, and are retried until the store
- * answers. They reject only with `stopped`, and then this worker must leave the job alone.
+ * answers. They reject with `invalid-argument` if the server refuses a value, which changes nothing. Otherwise they reject only
+ * with `stopped`, and then this worker must leave the job alone.
  */
 export interface Claim {
   readonly job: StoredJob
@@ -130,8 +131,13 @@ export interface Claim {
   onChange(listener: (() => void) | undefined): void
 
   write(write: ClaimWrite): Promise<ClaimWriteResult>
-  /** Gives the job back for `inMs`; `neverMs` means until a write wakes it. */
-  release(inMs: number, write?: ClaimWrite): Promise<ClaimWriteResult>
+  /**
+   * Gives the job back for `inMs`; `neverMs` means until a write wakes it.
+   * @param requeue it goes behind the other jobs of its group and priority.
+   */
+  release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult>
+  /** Gives back a job that was not started. It costs no attempt, and does not count against a rate limit. */
+  putBack(inMs: number): Promise<void>
   /** Ends the job, and tells its parent. @param end from `values.end`. */
   end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult>
 }
@@ -144,6 +150,13 @@ export interface WorkerOptions {
    * If it throws, that is reported and the job is released with a delay.
    */
   work(claim: Claim): Promise<void>
+  /** The last attempt counts only once the worker has confirmed that it starts. */
+  readonly attemptsMax?: number | undefined
+  /**
+   * If the job may be what crashes its workers: for how long no other such job starts in this process, unless it ends sooner.
+   * Otherwise 0. It is asked from the second attempt on.
+   */
+  isolationMs(claim: Claim): number | Promise<number>
   /** Runs before the first job is taken, and after the last has been given back. */
   readonly open?: (() => Promise<void>) | undefined
   close?(): Promise<void>

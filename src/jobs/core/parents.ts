@@ -3,12 +3,14 @@
  * the parent's journal, and then the child's move from `reporting` to `ended`. Both are safe to repeat, and the store hands a
  * child that stays `reporting` to a worker.
  */
+import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
 import { errorFields } from '../../errors/describe-error.ts'
 import type { JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type Batches, batchesOf } from './batches.ts'
-import { type ChildEntry, type JobValues, jobValues, metaOf } from './values.ts'
+import { storableRefusal } from './store/refusal.ts'
+import { type ChildEntry, type JobValues, jobErrorOf, jobValues, metaOf } from './values.ts'
 
 /** Never rejects: a failure is reported, and a worker tries again. */
 export type Report = (child: Pick<StoredJob, 'id' | 'meta' | 'status' | 'result'>) => Promise<void>
@@ -37,9 +39,16 @@ export function reporter(
         const { id, key } = parent
         const { values, write } = parentNamed(parent.name)
         const atMs = Math.floor(node.runtime.clock.wallMs())
-        const ended: ChildEntry = { type: 'child', key, end: own.values.readEnd(child), atMs }
-        const entry = values.entry(id, `result of the child "${child.id}"`, ended, key)
-        await write({ id, entries: [entry], move: { to: 'wake' } })
+        const append = (end: ChildEntry['end']): Promise<unknown> => {
+          const ended: ChildEntry = { type: 'child', key, end, atMs }
+          const entry = values.entry(id, `result of the child "${child.id}"`, ended, key)
+          return write({ id, entries: [entry], move: { to: 'wake' } })
+        }
+        await append(own.values.readEnd(child)).catch((cause: unknown) => {
+          if (!isRefusedValue(cause)) throw cause
+          const error = jobErrorOf(storableRefusal('the result of a child that has ended', cause))
+          return append({ status: 'failed', error })
+        })
       }
       await own.write({ id: child.id, move: { to: 'reported' } })
     } catch (error) {

@@ -1,6 +1,7 @@
 /**
  * One attempt of a job: reads its input, calls the handler, and stores what follows from the answer.
  */
+import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import {
   DeadlineExceededError,
@@ -18,6 +19,7 @@ import { type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts
 import type { JobError } from '../core/contract.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
 import { durationMaxMs } from '../core/options.ts'
+import { storableRefusal } from '../core/store/refusal.ts'
 import { jobErrorOf, type StoredEnd } from '../core/values.ts'
 import { AttemptContext, laterMsOf } from './context.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
@@ -38,7 +40,7 @@ export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsM
 type Answer =
   | { readonly end: StoredEnd }
   | { readonly laterMs: number }
-  | { readonly error: unknown; readonly final?: Outcome }
+  | { readonly error: unknown; readonly final?: Outcome | undefined }
 
 /** A job that this process cannot read waits for one that can: half as long as it is old. */
 const unreadableMs = { min: 1_000, max: 60_000, share: 0.5 } as const
@@ -67,9 +69,19 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'ran' })
   AttemptContext.end(context)
   if (stop.isRequested) await claim.end(core.values.end(job.id, { status: 'cancelled' }))
-  else if ('end' in answer) await claim.end(answer.end)
-  else if ('laterMs' in answer) await claim.release(answer.laterMs, { attempt: job.attempt - 1 })
-  else if (!claim.isGone) await fail(plan, claim, answer, startedAtMs)
+  else if ('laterMs' in answer)
+    await claim.release(answer.laterMs, { attempt: job.attempt - 1 }, true)
+  else {
+    try {
+      if ('end' in answer) await claim.end(answer.end)
+      else if (!claim.isGone) await fail(plan, claim, answer, startedAtMs)
+    } catch (error) {
+      if (!isRefusedValue(error)) throw error
+      const [what, final] =
+        'end' in answer ? (['result', 'unknown'] as const) : ['error', answer.final]
+      await fail(plan, claim, { error: storableRefusal(`its ${what}`, error), final }, startedAtMs)
+    }
+  }
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'stored' })
 }
 
@@ -242,10 +254,10 @@ const ofWholeJob = (error: JobError, attempt: number): JobError =>
 
 async function leaveToOthers(core: JobCore, claim: Claim, reason: string): Promise<void> {
   const { node, name } = core.options
-  const { id, attempt, createdAtMs } = claim.job
+  const { id, createdAtMs } = claim.job
   const ageMs = node.runtime.clock.wallMs() - createdAtMs
   const aimMs = Math.min(unreadableMs.max, Math.max(unreadableMs.min, ageMs * unreadableMs.share))
   const retryMs = Math.round(spreadMs(aimMs, 0.2, node.runtime.random, 'job-unreadable'))
   node.observer.event('jobUnreadable', { name, id, reason, retryMs })
-  await claim.release(retryMs, { attempt: attempt - 1 })
+  await claim.putBack(retryMs)
 }

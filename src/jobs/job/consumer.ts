@@ -14,6 +14,7 @@ import { durationMaxMs } from '../core/options.ts'
 import { jobWorker } from '../core/worker/worker.ts'
 import { type AttemptPlan, attempt } from './attempt.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
+import { isolationMsOf } from './crashes.ts'
 import { handlerThreads } from './threads.ts'
 
 const names = optionNames<JobConsumeOptions>(
@@ -81,7 +82,9 @@ export function jobConsumer(
   return jobWorker(core, {
     concurrency,
     ttlMs,
+    attemptsMax,
     work: (claim) => attempt(plan, claim),
+    isolationMs: ({ job }) => isolationMsOf(core, job, attemptsMax),
     open: threads?.check,
     async close() {
       timeouts.close()

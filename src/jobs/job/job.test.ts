@@ -239,20 +239,21 @@ describe('attempts', () => {
     node,
   }) => {
     const store = await node.port('jobs')
-    const { exchange } = store
+    const { exchange } = store.batch
     const lost = new Set()
-    store.exchange = async (name, asked) => {
-      const answer = await exchange(name, asked)
+    store.batch.exchange = async (requests, options) => {
+      const answers = await exchange(requests, options)
+      const [answer, asked] = [answers[0], requests[0].exchange]
       const kind = answer.taken.length > 0 ? 'take' : asked.writes[0]?.receipt
       if (kind !== undefined && lost.size < lost.add(kind).size) throw new Error('connection reset')
-      return answer
+      return answers
     }
     job(node, 'export').consume((_, { attempt, log }) => log('once').then(() => attempt), {
       attemptsMax: 1,
     })
     await node.start()
     expect(await job(node, 'export').run(1, { id: 'x' })).toMatchObject({ result: 1 })
-    expect([lost.size, (await job(node, 'export').find('x')).logs.length]).toEqual([3, 1])
+    expect([lost.size, (await job(node, 'export').find('x')).logs.length]).toEqual([4, 1])
   })
 
   test('leaves a job of an unknown version to a process that knows it', async ({

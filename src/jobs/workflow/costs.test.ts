@@ -7,11 +7,12 @@ it(
   'costs one write for each step and one for the end, and no read of the journal',
   withWorkflows(async ({ node }) => {
     const store = await node.port('jobs')
-    const { exchange, journal } = store
+    const { journal } = store
+    const { exchange } = store.batch
     const calls = []
-    store.exchange = (name, asked) => {
-      calls.push(...asked.writes.map(({ move }) => move?.to ?? 'step'))
-      return exchange(name, asked)
+    store.batch.exchange = (requests, options) => {
+      calls.push(...requests[0].exchange.writes.map(({ move }) => move?.to ?? 'step'))
+      return exchange(requests, options)
     }
     store.journal = (...values) => calls.push('read') && journal(...values)
     const made = workflow(node, 'w', {}, async (_, flow) => {

@@ -158,7 +158,7 @@ function versionsOf(
     const runner = concurrency === 0 ? undefined : runnerOf(core, definitions)
     if (runner !== undefined) {
       node.part('workflow worker', name, {}, () =>
-        jobWorker(core, { concurrency, ttlMs, work: runner.work }),
+        jobWorker(core, { concurrency, ttlMs, work: runner.work, isolationMs: runner.isolationMs }),
       )
     }
     const { running } = lifecycle(core.subject, {

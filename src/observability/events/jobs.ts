@@ -18,6 +18,16 @@ export const jobs: Section = {
     '{kind} {name}: lost the lease on {id}, because the event loop was blocked or the store did not answer; another worker may run it',
   ),
   jobInterrupted: warn('{kind} {name}: work on {id} was interrupted[: {error}][; {next}]'),
+  jobRowLocked: warn(
+    '{name}: {id} waits for a row that another transaction holds; other jobs are not affected',
+  ),
+  jobWriteRefused: error('{kind} {name}: the store has refused a value of {id}[: {error}]'),
+  jobHandlerAbandoned: warn(
+    '{kind} {name}: the work on {id} has ignored its aborted signal for {afterMs} ms; its slot goes to the next job',
+  ),
+  jobSequenceAdvanced: warn(
+    'the sequence of jobs in Postgres was behind their table, as after a move by logical replication, and has been advanced',
+  ),
   jobParentNotTold: warn(
     '{name}: could not tell the parent workflow that {id} has ended[: {error}]; a worker will try again',
   ),

@@ -1,53 +1,74 @@
 /**
- * The arguments and answers of the functions for jobs, which travel as JSON.
+ * The arguments and results of the functions for jobs, which travel as JSON.
  */
-import type {
-  Exchange,
-  ExchangeResult,
-  JobWrite,
-  SurveyResult,
-  WriteResult,
+import {
+  type JobWrite,
+  type SurveyResult,
+  type Take,
+  takeLengthMax,
+  type WriteResult,
 } from '../../../ports/jobs/job-exchange.ts'
-import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import type {
+  AddResult,
+  BatchExchangeResult,
+  Locked,
+  NamedExchange,
+  NamedJob,
+} from '../../../ports/jobs/job-store.ts'
+import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import type { PostgresArgument } from '../client.ts'
 
-export function jobsArgument(jobs: readonly NewJob[]): string {
+export type ScopeOf = (name: string) => string
+
+export function jobsArgument(scopeOf: ScopeOf, jobs: readonly NamedJob[]): string {
   return JSON.stringify(
-    jobs.map(({ id, input, meta, group, priority, delayMs, hasParent, debounce, entry }) => ({
-      id,
-      input,
-      meta,
-      grp: group,
-      priority,
-      delay: delayMs,
-      child: hasParent,
-
-      debounce: debounce?.key,
-      latest: debounce?.delayMaxMs,
-      value: entry?.value,
-      name: entry?.key,
+    jobs.map(({ name, job }) => ({
+      scope: scopeOf(name),
+      id: job.id,
+      input: job.input,
+      meta: job.meta,
+      grp: job.group,
+      priority: job.priority,
+      delay: job.delayMs,
+      child: job.hasParent,
+      debounce: job.debounce?.key,
+      latest: job.debounce?.delayMaxMs,
+      value: job.entry?.value,
+      name: job.entry?.key,
     })),
   )
 }
 
-export function addedOf(count: number, answer: unknown): AddResult[] {
-  const added: AddResult[] = Array(count).fill({ outcome: 'added' })
-  const others: [place: number, id: string | null, input: string, meta: string][] = JSON.parse(
-    String(answer),
-  )
+export function addResultsOf(count: number, text: unknown): (AddResult | Locked)[] {
+  const results: (AddResult | Locked)[] = Array(count).fill({ outcome: 'added' })
+  const others: [place: number, id: string | null | undefined, input: string, meta: string][] =
+    JSON.parse(String(text))
   for (const [place, id, input, meta] of others) {
-    added[place - 1] =
-      id === null ? { outcome: 'exists', input, meta } : { outcome: 'debounced', id }
+    if (id === undefined) results[place - 1] = { outcome: 'locked' }
+    else if (id === null) results[place - 1] = { outcome: 'exists', input, meta }
+    else results[place - 1] = { outcome: 'debounced', id }
   }
-  return added
+  return results
 }
 
-function rowOf(write: JobWrite): object {
+type Route = 'probe' | 'bulk' | 'single'
+
+function routeOf(write: JobWrite): Route {
+  const { lease, from, clears, status, move } = write
+  if (lease === undefined || from || clears || status || repeatKeyOf(write) !== undefined)
+    return 'single'
+  if (move?.to === 'renew') return move.isProbe ? 'probe' : 'bulk'
+  return move === undefined || move.to === 'end' ? 'bulk' : 'single'
+}
+
+function writeRow(scope: string, write: JobWrite, route: Route): object {
   const { id, lease, receipt, seen, clears, entries, progress, attempt, move } = write
   const end = move?.to === 'end' ? move : undefined
   return {
+    route,
+    scope,
     id,
     lease,
     receipt,
@@ -60,84 +81,181 @@ function rowOf(write: JobWrite): object {
     states: stateListFor(write),
     key: repeatKeyOf(write),
     entries: entries?.length ? entries.map(({ value, key }) => [value, key]) : undefined,
-
     move: move?.to,
     ms: move && 'inMs' in move ? move.inMs : undefined,
+    requeue: (move?.to === 'release' && move.requeue) || undefined,
     ending: end?.status,
     result: end?.result,
   }
 }
 
-/** What `holdfast_job_advance` can do. */
-function isOrdinary(write: JobWrite): boolean {
-  const { lease, from, clears, status, move } = write
-  const isPlainMove = move === undefined || move.to === 'renew' || move.to === 'end'
-  return (
-    lease !== undefined &&
-    isPlainMove &&
-    !from &&
-    !clears &&
-    !status &&
-    repeatKeyOf(write) === undefined
+function takeRow(scope: string, take: Take): object {
+  const { lease, ttlMs: ttl, pins, countedAttemptsMax: counted } = take
+  if ('limit' in take)
+    return { scope, lease, ttl, pins, counted, most: take.limit, after: take.after }
+  const { gate, rate, rateMs, shares } = take
+  const rates = shares.flatMap((share) =>
+    share.rate === undefined ? [] : [[share.group, share.rate]],
   )
+  return {
+    ...{ scope, lease, ttl, pins, counted, gate, rate, rateMs },
+    groups: shares.map(({ group }) => group),
+    counts: shares.map(({ count }) => count),
+    rates: rates.length === 0 ? undefined : rates,
+  }
 }
 
 type Row = Readonly<Record<string, unknown>>
-type Answer = [
-  nowMs: number,
-  advanced: [place: number, state: string, status: string, entries: number][] | null,
-  written: [outcome: string, state?: string, status?: string, entries?: number][] | null,
-  tended: [unreported: Row[] | null, nextMs: number | null] | null,
-  taken: Row[] | null,
-  surveyed: StoredSurvey | 'undeclared' | null,
+type LeasedRow = [
+  take: number,
+  id: string,
+  status: StoredStatus,
+  input: string,
+  meta: string,
+  group: string,
+  priority: number,
+  attempt: number,
+  entries: number,
+  progress: string | null,
+  createdAtMs: number,
+  startedAtMs: number,
+  changedAtMs: number,
+  dueAtMs: number,
+  totalLength: number,
 ]
 type StoredSurvey = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
   readonly rate: string | null
   readonly groups: [group: string, waiting: number, running: number, rate: string | null][]
 }
+type Response = [
+  nowMs: number,
+  written:
+    | [place: number, outcome: string, state: string, status: string, entries: number][]
+    | null,
+  maintained: [nextMs: number | null, unreported: Row[] | null, hasMoreDue: boolean][] | null,
+  leased: LeasedRow[] | null,
+  surveyed: (StoredSurvey | 'undeclared' | null)[] | null,
+]
 
-export interface ExchangeCall {
-  readonly values: readonly (string | number | boolean | null)[]
-  /** `isUndeclared`: the name's row is gone, so there is no survey. */
-  answer(text: unknown): ExchangeResult & { readonly isUndeclared: boolean }
+/** `isUndeclared`: the name's row is gone, so there is no survey. */
+export interface PostgresExchangeResult extends BatchExchangeResult {
+  written: (WriteResult | Locked)[]
+  taken: StoredJob[]
+  unreported: StoredJob[]
+  nextInMs: number | undefined
+  hasMoreDue: boolean
+  isTruncated: boolean
+  surveyed: SurveyResult | undefined
+  isUndeclared: boolean
 }
 
-export function exchangeCall({ writes, tends = false, take, survey }: Exchange): ExchangeCall {
-  // Stable, so the writes of one job keep their order.
-  const sorted = [...writes.entries()].sort(([, a], [, b]) =>
-    a.id < b.id ? -1 : Number(a.id > b.id),
+interface Part {
+  readonly scope: string
+  readonly exchange: NamedExchange['exchange']
+  readonly result: PostgresExchangeResult
+}
+
+export interface ExchangeCall {
+  readonly values: readonly PostgresArgument[]
+  resultsOf(text: unknown): readonly PostgresExchangeResult[]
+}
+
+const compare = (one: string, other: string): number => (one < other ? -1 : Number(one > other))
+const jsonOf = (rows: readonly object[]): string | null =>
+  rows.length === 0 ? null : JSON.stringify(rows)
+
+export function exchangeCall(
+  scopeOf: ScopeOf,
+  requests: readonly NamedExchange[],
+  waitsForLocks: boolean,
+): ExchangeCall {
+  const parts = requests.map(
+    ({ name, exchange }): Part => ({ scope: scopeOf(name), exchange, result: emptyResult() }),
   )
-  const json = (value: unknown): string | null =>
-    value === undefined ? null : JSON.stringify(value)
-  const rows = writes.length === 0 ? undefined : sorted.map(([, write]) => rowOf(write))
-  const areOrdinary = sorted.every(
-    ([, write], at) => isOrdinary(write) && write.id !== sorted[at - 1]?.[1].id,
-  )
+  // All calls lock rows in this order. It is stable, so the writes of one job keep theirs.
+  const writes = parts
+    .flatMap((part) => part.exchange.writes.map((write, index) => ({ part, write, index })))
+    .sort((a, b) => compare(a.part.scope, b.part.scope) || compare(a.write.id, b.write.id))
+  const routes = new Set<Route>()
+  const writeRows = writes.map(({ part, write }, at) => {
+    const isSame = (other: (typeof writes)[number] | undefined): boolean =>
+      other?.part === part && other.write.id === write.id
+    const route = isSame(writes[at - 1]) || isSame(writes[at + 1]) ? 'single' : routeOf(write)
+    routes.add(route)
+    return writeRow(part.scope, write, route)
+  })
+  const maintained = parts.filter(({ exchange }) => exchange.tends)
+  const taking = parts.filter(({ exchange }) => exchange.take !== undefined)
+  const surveying = parts.filter(({ exchange }) => exchange.survey !== undefined)
   return {
-    values: [json(rows), areOrdinary ? writes.length : 0, tends, json(take), json(survey)],
-    answer(text) {
-      const [nowMs, advanced, outcomes, tended, taken, surveyed]: Answer = JSON.parse(String(text))
-      const written: WriteResult[] = []
-      let [nextAdvanced, nextOutcome] = [0, 0]
-      for (const [at, [index]] of sorted.entries()) {
-        const isAdvanced = advanced?.[nextAdvanced]?.[0] === at + 1
-        const [said, state, status, entries] =
-          (isAdvanced ? advanced?.[nextAdvanced++] : outcomes?.[nextOutcome++]) ?? []
-        const outcome = isAdvanced ? 'applied' : said
-        written[index] = (
-          outcome === 'absent' ? { outcome } : { outcome, state, status, entries }
+    values: [
+      ...[jsonOf(writeRows), writes.length, [...routes].join(), waitsForLocks],
+      maintained.length === 0 ? null : maintained.map(({ scope }) => scope),
+      jsonOf(taking.map(({ scope, exchange }) => takeRow(scope, exchange.take as Take))),
+      taking.some(({ exchange }) => 'gate' in (exchange.take as Take)),
+      jsonOf(surveying.map(({ scope, exchange }) => ({ scope, ...exchange.survey }))),
+    ],
+    resultsOf(text) {
+      const [nowMs, written, due, leased, surveys]: Response = JSON.parse(String(text))
+      for (const [place, outcome, state, status, entries] of written ?? []) {
+        const { part, index } = writes[place - 1] as (typeof writes)[number]
+        const isBare = outcome === 'absent' || outcome === 'locked'
+        part.result.written[index] = (
+          isBare ? { outcome } : { outcome, state, status, entries }
         ) as WriteResult
       }
-      const nextMs = tended?.[1] ?? neverMs
-      return {
-        written,
-        taken: taken?.map(storedJobOf) ?? [],
-        unreported: tended?.[0]?.map(storedJobOf) ?? [],
-        nextInMs: nextMs >= neverMs ? undefined : Math.max(0, nextMs - nowMs),
-        surveyed: surveyed === null || surveyed === 'undeclared' ? undefined : surveyOf(surveyed),
-        isUndeclared: surveyed === 'undeclared',
+      for (const [at, [nextMs, unreported, hasMoreDue]] of due?.entries() ?? []) {
+        const { result } = maintained[at] as Part
+        if (nextMs !== null && nextMs < neverMs) result.nextInMs = Math.max(0, nextMs - nowMs)
+        if (unreported !== null) result.unreported = unreported.map(storedJobOf)
+        result.hasMoreDue = hasMoreDue
       }
+      for (const row of leased ?? []) {
+        const { result, exchange } = taking[row[0] - 1] as Part
+        result.taken.push(leasedJobOf(row, (exchange.take as Take).lease))
+      }
+      if ((leased?.at(-1)?.[14] ?? 0) >= takeLengthMax)
+        for (const { result } of taking) result.isTruncated = true
+      for (const [at, survey] of surveys?.entries() ?? []) {
+        const { result } = surveying[at] as Part
+        if (survey === 'undeclared') result.isUndeclared = true
+        else if (survey !== null) result.surveyed = surveyOf(survey)
+      }
+      return parts.map(({ result }) => result)
     },
+  }
+}
+
+const emptyResult = (): PostgresExchangeResult => ({
+  written: [],
+  taken: [],
+  unreported: [],
+  nextInMs: undefined,
+  hasMoreDue: false,
+  isTruncated: false,
+  surveyed: undefined,
+  isUndeclared: false,
+})
+
+function leasedJobOf(row: LeasedRow, lease: string): StoredJob {
+  const [, id, status, input, meta, group, priority, attempt, entries, progress] = row
+  return {
+    id,
+    state: 'running',
+    status,
+    input,
+    meta,
+    group,
+    priority,
+    attempt,
+    lease,
+    entries,
+    progress: progress ?? undefined,
+    result: undefined,
+    createdAtMs: row[10],
+    startedAtMs: row[11],
+    changedAtMs: row[12],
+    dueAtMs: row[13],
   }
 }
 

@@ -1,9 +1,10 @@
 /**
  * Jobs and workflow runs in Postgres. Each call is one statement and one commit.
  */
+import { ConfigurationError } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
-import type { JobKind, JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
+import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import {
@@ -14,11 +15,12 @@ import {
   pageStart,
   storedJobOf,
 } from '../../shared/jobs/job-rows.ts'
+import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
-import { addedOf, exchangeCall, jobsArgument } from './calls.ts'
+import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
 import { postgresHints } from './hints.ts'
 import { postgresJobSchema } from './schema.ts'
 import { nowMs } from './tables.ts'
@@ -28,29 +30,28 @@ type Row = Readonly<Record<string, unknown>>
 const DECLARE = `
   insert into holdfast_job_name as n (scope, namespace, name, kind, paused)
   values ($1::text, $2::text, $3::text, $4::text, coalesce($5::boolean, false))
-  on conflict (scope) do update set paused = coalesce($5::boolean, n.paused) returning kind`
+  on conflict (scope) do update set paused = coalesce($5::boolean, n.paused)
+  returning kind, nextval('holdfast_job_seq') <= greatest(
+    (select max(job) from holdfast_job_entry), (select seq from holdfast_job limit 1)) as is_behind`
+/** Sequences are not replicated. The margin covers what processes that started meanwhile have added. */
+const ADVANCE_SEQUENCE = `
+  select setval('holdfast_job_seq', max(seq) + 1000000) from holdfast_job having max(seq) >= nextval('holdfast_job_seq')`
 const NAMES =
   'select name, kind, paused from holdfast_job_name where namespace = $1::text order by name'
-const ADD = 'select holdfast_job_add($1::text, $2::text::json) as answer'
-const ADD_IN = 'select holdfast_job_add(?::text, ?::text::json) as answer'
-const EXCHANGE =
-  'select holdfast_job_exchange($1::text, $2::text::json, $3::int, $4::boolean, $5::text::json, $6::text::json) as answer'
+const ADD = 'select holdfast_job_add_batch($1::text::json, $2::boolean) as result'
+const ADD_IN = `
+  select array_to_json(holdfast_job_insert(?::text::json))::text as result, txid_current()::text as transaction`
+const EXCHANGE = `
+  select holdfast_job_exchange_batch(
+    $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json) as result`
+const GET = `select ${jobColumns} from holdfast_job_get($1::text, $2::text::text[])`
+const JOURNAL = `
+  select substr(name, strpos(name, ':') + 1) as name, value from holdfast_job_journal($1::text, $2::text, $3::int, $4::int)`
+const LIST = `
+  select ${jobColumns}
+  from holdfast_job_list($1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::int, $8::boolean)`
 
 const now = `(select ${nowMs})`
-const live = `not (state = 'ended' and due <= ${now})`
-/** A subquery for each id, so that no plan reads the whole table. */
-const GET = `
-  select job.* from unnest($2::text::text[]) as asked (wanted), lateral (
-    select ${jobColumns} from holdfast_job where key = $1::text || wanted and ${live} limit 1) job`
-const JOURNAL = `
-  select substr(name, strpos(name, ':') + 1) as name, value from holdfast_job_entry
-  where job = (select seq from holdfast_job where key = $1::text || $2::text and ${live}) and position > $3::int
-  order by position limit $4::int`
-const listSql = ({ isNewestFirst }: JobPage): string => `
-  select ${jobColumns} from holdfast_job
-  where scope = $1::text and status = $2::text and ($3::text is null or grp = $3::text) and ${live}
-    and (changed, id) ${isNewestFirst ? '<' : '>'} ($4::bigint, $5::text) and changed ${isNewestFirst ? '>=' : '<='} $6::bigint
-  order by ${isNewestFirst ? 'changed desc, id desc' : 'changed, id'} limit $7::int`
 const dueIn = (state: string): string =>
   `holdfast_job where scope || state = $1::text || '${state}' and due <= ${now}`
 /**
@@ -80,9 +81,14 @@ export function postgresJobs(
   const hints = postgresHints(connection, context.runtime.timers)
   const kinds = new Map<string, JobKind>()
   const tables = openOnce(() => ensureSchema(context, database, postgresJobSchema))
-  const scope = (name: string): string => {
+  const scopes = new Map<string, string>()
+
+  function scope(name: string): string {
+    const known = scopes.get(name)
+    if (known !== undefined) return known
     const whole = scopeOf(namespace, name)
-    return `${whole.length}:${whole}:`
+    scopes.set(name, `${whole.length}:${whole}:`)
+    return scope(name)
   }
 
   /** A database that was emptied gets its tables again. */
@@ -104,8 +110,43 @@ export function postgresJobs(
     }
   }
 
-  const declare = (name: string, paused: boolean | null): Promise<readonly Row[]> =>
-    ask(DECLARE, [scope(name), namespace, name, kinds.get(name) ?? 'job', paused])
+  async function declare(name: string, paused: boolean | null): Promise<JobKind> {
+    const values = [scope(name), namespace, name, kinds.get(name) ?? 'job', paused]
+    const [row] = await ask(DECLARE, values)
+    if (row?.is_behind === true) await advanceSequence()
+    return row?.kind as JobKind
+  }
+
+  async function advanceSequence(): Promise<void> {
+    await connection.migrate(ADVANCE_SEQUENCE).catch((cause: unknown) => {
+      if (sqlStateOf(cause) !== '42501') throw cause
+      throw new ConfigurationError(
+        `the sequence of jobs is behind their table, as after a move by logical replication; run this as its owner: ${ADVANCE_SEQUENCE.trim()}`,
+        { cause },
+      )
+    })
+    observer.event('jobSequenceAdvanced', { namespace })
+  }
+
+  const batch: JobBatchStore = {
+    async add(jobs, { waitsForLocks = false } = {}) {
+      const [row] = await ask(ADD, [jobsArgument(scope, jobs), waitsForLocks])
+      for (const name of new Set(jobs.map((one) => one.name))) hints.give(scope(name), ['ready'])
+      return addResultsOf(jobs.length, row?.result)
+    },
+    async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
+      const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks)
+      const [row] = await ask(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
+      const results = resultsOf(row?.result)
+      for (const [index, { name, exchange }] of requests.entries()) {
+        const { written, isUndeclared } = results[index] as PostgresExchangeResult
+        if (written.length > 0) hints.give(scope(name), possibleHints(exchange.writes, written))
+        // The results must not be lost over it, and the next survey finds out whether it has failed.
+        if (isUndeclared) await declare(name, null).catch(() => {})
+      }
+      return results
+    },
+  }
 
   return {
     pollMs: 5_000,
@@ -113,7 +154,7 @@ export function postgresJobs(
     async declare(name, kind) {
       await tables()
       kinds.set(name, kind)
-      return (await declare(name, null))[0]?.kind as JobKind
+      return declare(name, null)
     },
     async names() {
       if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
@@ -129,28 +170,11 @@ export function postgresJobs(
       await declare(name, isPaused)
       hints.give(scope(name), ['ready'])
     },
-    async add(name, jobs) {
-      const [row] = await ask(ADD, [scope(name), jobsArgument(jobs)])
-      hints.give(scope(name), ['ready'])
-      return addedOf(jobs.length, row?.answer)
-    },
+    ...withSingleName(batch),
     *addIn(name, job) {
-      const { rows } = yield { text: ADD_IN, values: [scope(name), jobsArgument([job])] }
-      return addedOf(1, rows[0]?.answer)[0] ?? { outcome: 'added' }
-    },
-    notify: (name) => hints.give(scope(name), ['ready']),
-    async exchange(name, exchange) {
-      const { values, answer } = exchangeCall(exchange)
-      const isHeartbeat = exchange.writes.some(({ move }) => move?.to === 'renew')
-      const [row] = await ask(
-        EXCHANGE,
-        [scope(name), ...values],
-        isHeartbeat ? connection.urgent : connection,
-      )
-      const { isUndeclared, ...exchanged } = answer(row?.answer)
-      hints.give(scope(name), possibleHints(exchange.writes, exchanged.written))
-      if (isUndeclared) await declare(name, null)
-      return exchanged
+      const { rows } = yield { text: ADD_IN, values: [jobsArgument(scope, [{ name, job }])] }
+      hints.giveAfter(scope(name), String(rows[0]?.transaction))
+      return addResultsOf(1, rows[0]?.result)[0] as AddResult
     },
     get: async (name, ids) => (await ask(GET, [scope(name), ids])).map(storedJobOf),
     journal: async (name, id, after, limit) =>
@@ -159,7 +183,7 @@ export function postgresJobs(
       const { status, group = null, isNewestFirst, fromMs, toMs, limit } = page
       const bounds = [...pageStart(page), isNewestFirst ? fromMs : toMs]
       return listingOf(
-        await ask(listSql(page), [scope(name), status, group, ...bounds, limit]),
+        await ask(LIST, [scope(name), status, group, ...bounds, limit, isNewestFirst]),
         page,
       )
     },

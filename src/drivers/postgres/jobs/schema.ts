@@ -2,11 +2,22 @@
  * The schema of jobs and workflows in Postgres. To change it, append a migration: CONTRIBUTING.md has the rules.
  */
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
-import { exchangeFunctions } from './exchange-function.ts'
-import { addFunction, jobTables } from './tables.ts'
+import { addFunctions } from './add-functions.ts'
+import { baselineFunctions } from './baseline.ts'
+import { exchangeFunctions } from './exchange-functions.ts'
+import { readFunctions } from './read-functions.ts'
+import { jobTables } from './tables.ts'
+
+/** The tools that advance sequences after a move by logical replication find only those that a column owns. */
+const ownedSequence = 'alter sequence holdfast_job_seq owned by holdfast_job.seq;'
 
 export const postgresJobSchema: SqlSchema = {
   name: 'jobs',
-  baseline: { postgres: [jobTables + addFunction + exchangeFunctions] },
-  migrations: [],
+  baseline: { postgres: [jobTables + baselineFunctions] },
+  migrations: [
+    {
+      name: 'shared-batches',
+      postgres: [addFunctions + exchangeFunctions + readFunctions + ownedSequence],
+    },
+  ],
 }

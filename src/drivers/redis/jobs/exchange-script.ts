@@ -1,14 +1,13 @@
 /**
- * An exchange as one script. ARGV: the channel, the request as JSON, and the large texts, which the request names by their
+ * The exchanges of many names as one script. ARGV: the requests as JSON, and the large texts, which a request names by their
  * index. It runs on a full Redis, because it is what drains a backlog.
  */
-import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
+import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { whenFull } from '../server/when-full.ts'
-import { prelude } from './prelude.ts'
+import { forEachName, prelude } from './prelude.ts'
 
 const write = `
-local hints = {}
 local function outcomeOf(w, job)
   if w.receipt and w.receipt == job[RECEIPT] then return 'repeated' end
   if w.key and call('HGET', base .. 'keys:' .. w.id, w.key) then return 'repeated' end
@@ -17,7 +16,7 @@ local function outcomeOf(w, job)
   if not string.find(w.states, job[STATE], 1, true) then return 'refused' end
   return w.seen and w.seen ~= job[ENTRIES] and 'behind' or 'applied'
 end
-local function apply(w, job)
+local function apply(w, job, hints)
   local id, to, key = w.id, w.move, base .. 'job:' .. w.id
   if not w.lease and job[STATE] == 'running' then hints.interrupted = true end
   if w.pin or w.progress or (to and to ~= 'renew') then hints.changed = true end
@@ -29,6 +28,7 @@ local function apply(w, job)
     job[RETAIN] = whole(w.ms)
     if job[CHILD] then move(id, job, 'reporting', whole(now + ${reportWithinMs})) else move(id, job, 'ended', whole(now + w.ms)) end
   elseif to == 'release' then
+    if w.requeue then job[ORDER] = orderOf(job[PRIORITY], call('HINCRBY', base .. 'name', 'seq', 1)) end
     move(id, job, w.ms == 0 and 'waiting' or 'delayed', whole(math.min(${neverMs}, now + w.ms)))
     if w.ms < ${neverMs} then hints.ready = true end
   elseif to == 'reported' then move(id, job, 'ended', whole(now + tonumber(job[RETAIN])))
@@ -43,113 +43,149 @@ local function apply(w, job)
   if w.result then call('HSET', key, 'r', encode(job), 'result', ARGV[w.result]) else call('HSET', key, 'r', encode(job)) end
   if w.progress then call('HSET', key, 'progress', ARGV[w.progress]) end
 end
-local written = {}
-for place, w in ipairs(asked.writes) do
-  local job = read(w.id)
-  if not job or isExpired(job) then written[place] = 'absent' else
-    local outcome = outcomeOf(w, job)
-    if outcome == 'applied' then apply(w, job) end
-    written[place] = outcome .. ' ' .. job[STATE] .. ' ' .. job[STATUS] .. ' ' .. job[ENTRIES]
+local function write(writes, channel)
+  local written, hints = {}, {}
+  for place, w in ipairs(writes) do
+    local job = read(w.id)
+    if not job or isExpired(job) then written[place] = 'absent' else
+      local outcome = outcomeOf(w, job)
+      if outcome == 'applied' and not w.probe then apply(w, job, hints) end
+      written[place] = outcome .. ' ' .. job[STATE] .. ' ' .. job[STATUS] .. ' ' .. job[ENTRIES]
+    end
   end
+  for kind in pairs(hints) do hint(channel, kind) end
+  return table.concat(written, ',')
 end
 `
 
-const tend = `
-local unreported, nextDue = {}, ${neverMs}
-if asked.tends then
-  flush()
-  local states = { 'reporting', 'delayed', 'running', 'ended' }
-  for _, state in ipairs(states) do
-    for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:' .. state, '-inf', nowText, 'LIMIT', 0, ${tendedMax})) do
-      local job = read(id)
-      if not job then put('due:' .. state, id, false)
-      elseif state == 'ended' then forget(id, job)
-      else
-        if state == 'reporting' then move(id, job, state, whole(now + ${reportWithinMs})) else
-          move(id, job, 'waiting', job[DUE])
-          if not job[PINNED] then label(id, job, 'waiting') end
-        end
-        call('HSET', base .. 'job:' .. id, 'r', encode(job))
-        if state == 'reporting' then unreported[#unreported + 1] = shown(id) end
+/** Once a script has changed so many due jobs, the names that have not had their turn are left for the next. */
+const maintainedMax = 2 * tendedMax
+
+const maintain = `
+local states, maintained = { 'reporting', 'delayed', 'running', 'ended' }, 0
+local function firstDue(state)
+  return tonumber(call('ZRANGE', base .. 'due:' .. state, '0', '0', 'WITHSCORES')[2]) or ${neverMs}
+end
+local function changeDue(state, unreported)
+  for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:' .. state, '-inf', nowText, 'LIMIT', '0', '${tendedMax}')) do
+    local job = read(id)
+    maintained = maintained + 1
+    if not job then put('due:' .. state, id, false)
+    elseif state == 'ended' then forget(id, job)
+    else
+      if state == 'reporting' then move(id, job, state, whole(now + ${reportWithinMs})) else
+        move(id, job, 'waiting', job[DUE])
+        if not job[PINNED] then label(id, job, 'waiting') end
       end
+      call('HSET', base .. 'job:' .. id, 'r', encode(job))
+      if state == 'reporting' then unreported[#unreported + 1] = shown(id) end
     end
   end
   flush()
+end
+local function maintain()
+  local hasTurn, unreported, nextDue, hasMoreDue = maintained < ${maintainedMax}, {}, ${neverMs}, 0
+  flush()
   for _, state in ipairs(states) do
-    nextDue = math.min(nextDue, tonumber(call('ZRANGE', base .. 'due:' .. state, 0, 0, 'WITHSCORES')[2] or nextDue))
+    local due = firstDue(state)
+    if due <= now and hasTurn then changeDue(state, unreported) due = firstDue(state) end
+    if due <= now and state == 'delayed' then hasMoreDue = 1 end
+    nextDue = math.min(nextDue, due)
   end
-  local expired = call('ZRANGEBYSCORE', base .. 'rate-ends', '-inf', nowText, 'LIMIT', 0, ${tendedMax})
+  local expired = call('ZRANGEBYSCORE', base .. 'rate-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
   send('HDEL', base .. 'rates', expired)
   send('ZREM', base .. 'rate-ends', expired)
+  return { unreported, whole(nextDue), hasMoreDue }
 end
 `
 
 const take = `
+local takenLength = 0
 local function groupsAfter(after, count)
-  local found = call('ZRANGEBYLEX', base .. 'groups', '(' .. after, '+', 'LIMIT', 0, count)
+  if after == '' then
+    local first = call('ZRANGE', base .. 'groups', '0', whole(count))
+    if first[1] == '' then table.remove(first, 1) first[#first + 1] = '' end
+    first[count + 1] = nil
+    return first
+  end
+  local found = call('ZRANGEBYLEX', base .. 'groups', '(' .. after, '+', 'LIMIT', '0', count)
   if #found == count then return found end
-  for _, group in ipairs(call('ZRANGEBYLEX', base .. 'groups', '-', '[' .. after, 'LIMIT', 0, count - #found)) do
+  for _, group in ipairs(call('ZRANGEBYLEX', base .. 'groups', '-', '[' .. after, 'LIMIT', '0', count - #found)) do
     found[#found + 1] = group
   end
   return found
 end
-local take, taken = asked.take, {}
-local name = (take or asked.survey) and call('HMGET', KEYS[1], 'paused', 'gate', 'rate')
-if take and name[1] ~= '1' then
-  if next(groups) then flush() end
+local function sharesOf(take, nameKey)
   local shares = {}
   if take.limit then
     local found = groupsAfter(take.after, take.limit)
+    if #found == 0 or call('HGET', nameKey, 'paused') == '1' then return shares end
     for place, group in ipairs(found) do shares[place] = { group = group, count = math.floor((take.limit - place + #found) / #found) } end
-  elseif take.gate == tonumber(name[2] or 0) then
-    shares, name[2], name[3] = take.shares, whole(take.gate + 1), take.rate or ''
-    call('HSET', KEYS[1], 'gate', name[2], 'rate', name[3])
+    return shares
   end
-  local offers, turns, due = {}, 0, whole(now + take.ttlMs)
+  local name = call('HMGET', nameKey, 'paused', 'gate')
+  if name[1] == '1' or take.gate ~= tonumber(name[2] or 0) then return shares end
+  call('HSET', nameKey, 'gate', whole(take.gate + 1), 'rate', take.rate or '')
+  return take.shares
+end
+local function lease(take, nameKey)
+  if next(groups) then flush() end
+  local shares, offers, turns, taken = sharesOf(take, nameKey), {}, 0, {}
   for place, share in ipairs(shares) do
-    offers[place] = call('ZRANGE', base .. 'ready:' .. share.group, 0, share.count - 1)
+    offers[place] = share.count == 0 and {} or call('ZRANGE', base .. 'ready:' .. share.group, '0', whole(share.count - 1))
     turns = math.max(turns, #offers[place])
     if share.rate then call('HSET', base .. 'rates', share.group, share.rate) put('rate-ends', share.group, whole(now + take.rateMs)) end
   end
   for turn = 1, turns do
     for place, ids in ipairs(offers) do
       local id = ids[turn]
+      if id and takenLength >= ${takeLengthMax} then return taken, 1 end
       local fields = id and shown(id)
       if fields then
         local job = decode(fields[2])
-        move(id, job, 'running', due)
+        local attempt = job[ATTEMPT]
+        move(id, job, 'running', whole(now + take.ttlMs))
         if not job[PINNED] then label(id, job, 'running') end
-        job[LEASE], job[ATTEMPT], job[PINNED] = take.lease, job[ATTEMPT] + 1, job[PINNED] or take.pins
+        job[LEASE], job[PINNED] = take.lease, job[PINNED] or take.pins
+        if attempt < (take.countedAttemptsMax or math.huge) then job[ATTEMPT] = attempt + 1 else fields[7] = attempt + 1 end
         if job[STARTED] == '' then job[STARTED] = nowText end
         fields[2] = encode(job)
         call('HSET', base .. 'job:' .. id, 'r', fields[2])
-        taken[#taken + 1] = fields
+        taken[#taken + 1], takenLength = fields, takenLength + #fields[3]
       elseif id then
         -- Its key was evicted or deleted by hand.
         put('ready:' .. shares[place].group, id, false) put('due:waiting', id, false) put('at:waiting', id, false)
-        groups[shares[place].group] = false
+        markGroup(shares[place].group, 'shrunk')
       end
     end
   end
+  return taken, 0
 end
-flush()
 `
 
 const survey = `
-local surveyed = {}
-if asked.survey and name[1] ~= '1' then
-  local found = {}
-  for place, group in ipairs(groupsAfter(asked.survey.after, asked.survey.groupsMax)) do
-    found[place] = {
-      group, math.min(asked.survey.waitingMax, call('ZCARD', base .. 'ready:' .. group)),
-      tonumber(call('HGET', base .. 'busy', group) or 0), call('HGET', base .. 'rates', group) or '' }
+local function survey(asked, nameKey)
+  local name, found = call('HMGET', nameKey, 'paused', 'gate', 'rate'), {}
+  if name[1] == '1' then return false end
+  local names = groupsAfter(asked.after, asked.groupsMax)
+  if #names > 0 then
+    local running, rates = call('HMGET', base .. 'busy', unpack(names)), call('HMGET', base .. 'rates', unpack(names))
+    for place, group in ipairs(names) do
+      local waiting = math.min(asked.waitingMax, call('ZCARD', base .. 'ready:' .. group))
+      found[place] = { group, waiting, tonumber(running[place] or 0), rates[place] or '' }
+    end
   end
-  surveyed = { name[2] or '0', call('ZCARD', base .. 'due:running'), name[3] or '', found }
+  return encode({ name[2] or '0', call('ZCARD', base .. 'due:running'), name[3] or '', found })
 end
 `
 
-export const exchangeScript: string = whenFull(`${prelude}
-local asked = decode(ARGV[2])
-${write}${tend}${take}${survey}
-for kind in pairs(hints) do hint(ARGV[1], kind) end
-return { nowText, table.concat(written, ','), taken, unreported, whole(nextDue), surveyed }`)
+export const exchangeScript: string = whenFull(`${prelude}${write}${maintain}${take}${survey}
+local function forName(request, nameKey)
+  local written = request.writes and write(request.writes, request.channel) or ''
+  local maintenance = request.tends and maintain() or false
+  local taken, isTruncated = {}, 0
+  if request.take then taken, isTruncated = lease(request.take, nameKey) end
+  flush()
+  return { written, taken, isTruncated, maintenance, request.survey and survey(request.survey, nameKey) or false }
+end
+${forEachName}`)

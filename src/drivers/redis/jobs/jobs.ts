@@ -3,27 +3,28 @@
  * on one primary, and different names spread over all.
  */
 
-import type {
-  Exchange,
-  ExchangeResult,
-  SurveyResult,
-  WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import type { AddResult, JobKind, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
-import {
-  type JobState,
-  neverMs,
-  type StoredJob,
-  type StoredStatus,
-} from '../../../ports/jobs/stored-job.ts'
+import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
+import type { StoredJob, StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { pageStart } from '../../shared/jobs/job-rows.ts'
-import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { byName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { keptSubscription } from '../../shared/kept-subscription.ts'
 import { escapedName, scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
+import { isCrossSlot, redisError } from '../server/errors.ts'
+import {
+  type AddArgument,
+  type AddReply,
+  addRequestOf,
+  addResultsOf,
+  exchangeRequestOf,
+  exchangeResultOf,
+  type JobReply,
+  jobOf,
+} from './calls.ts'
 import { exchangeScript } from './exchange-script.ts'
 import {
+  addChildrenScript,
   addScript,
   countsScript,
   fieldsScript,
@@ -35,14 +36,12 @@ import {
 } from './scripts.ts'
 import { redisJobValues } from './stored-values.ts'
 
-type Shown = readonly [
-  id: string,
-  row: string,
-  input: string,
-  meta: string,
-  progress?: string | null | false,
-  result?: string | null | false,
-]
+/** One name's part of a script. */
+interface ScriptPart<Reply, Result> {
+  readonly name: string
+  request(argument: AddArgument): unknown
+  result(reply: Reply, nowMs: number): Result
+}
 
 const statuses: readonly StoredStatus[] = [
   'delayed',
@@ -59,8 +58,13 @@ export function redisJobs(
   connection: RedisConnection,
   { namespace, timers }: { readonly namespace: string; readonly timers: Timers },
 ): JobStore {
-  // Escaped, so that no brace in a name ends the tag, and no name and id together give the key of another.
-  const tag = (name: string): string => `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`
+  const tags = new Map<string, string>()
+  function tag(name: string): string {
+    // Escaped, so that no brace in a name ends the tag, and no name and id together give the key of another.
+    if (!tags.has(name)) tags.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
+    return tags.get(name) as string
+  }
+  const batch = redisBatch(connection, tag)
   const namesKey = [`{holdfast:jobs:${scopeOf(namespace, '')}}:names`]
   const run = <Answer>(
     script: string,
@@ -83,24 +87,10 @@ export function redisJobs(
       )
     },
     pause: (name, isPaused) => run<void>(pauseScript, name, [tag(name), Number(isPaused)]),
-    async add(name, jobs) {
-      const texts = jobs.flatMap(({ input, meta, entry }) => [input, meta, entry?.value ?? ''])
-      type Other = readonly [place: number, id: string, input?: string, meta?: string]
-      const others = await run<Other[]>(addScript, name, [
-        tag(name),
-        JSON.stringify(jobs.map(tupleOf)),
-        ...texts,
-      ])
-      const added: AddResult[] = Array(jobs.length).fill({ outcome: 'added' })
-      for (const [place, id, input, meta = ''] of others) {
-        added[place - 1] =
-          input === undefined ? { outcome: 'debounced', id } : { outcome: 'exists', input, meta }
-      }
-      return added
-    },
-    exchange: async (name, exchange) =>
-      exchangedOf(await run(exchangeScript, name, argumentsOf(tag(name), exchange))),
-    get: async (name, ids) => liveJobs(...(await run<[string, Shown[]]>(getScript, name, ids))),
+    ...withSingleName(batch),
+    // Each name has a slot of its own there, and must not wait for the primary of another.
+    batch: connection.isCluster ? undefined : batch,
+    get: async (name, ids) => liveJobs(...(await run<[string, JobReply[]]>(getScript, name, ids))),
     async journal(name, id, after, limit) {
       const entries = await run<[string, string][]>(journalScript, name, [
         id,
@@ -120,7 +110,7 @@ export function redisJobs(
         Number(group !== undefined),
         group ?? '',
       ]
-      const [now, jobs, changed, id] = await run<[string, Shown[], string?, string?]>(
+      const [now, jobs, changed, id] = await run<[string, JobReply[], string?, string?]>(
         listScript,
         name,
         values,
@@ -147,150 +137,67 @@ export function redisJobs(
   return { ...store, storedValues: redisJobValues(connection, store, tag) }
 }
 
-const tupleOf = ({
-  id,
-  group,
-  priority,
-  delayMs,
-  hasParent,
-  debounce,
-  entry,
-}: NewJob): readonly unknown[] => [
-  id,
-  group,
-  priority,
-  delayMs,
-  hasParent,
-  debounce?.key ?? '',
-  debounce?.delayMaxMs ?? 0,
-  entry !== undefined,
-  entry?.key ?? '',
-]
-
-function argumentsOf(channel: string, exchange: Exchange): readonly string[] {
-  const values = [channel, '']
-  const placed = (text: string | undefined): number | undefined =>
-    text === undefined ? undefined : values.push(text)
-  const writes = exchange.writes.map((write) => {
-    const { id, lease, receipt, seen, clears, attempt, entries, move } = write
-    const end = move?.to === 'end' ? move : undefined
-    return {
-      id,
-      lease,
-      receipt,
-      seen,
-      clears,
-      attempt,
-      pin: write.status,
-      from: write.from?.join(),
-
-      states: stateListFor(write),
-      key: repeatKeyOf(write),
-      progress: placed(write.progress),
-      entries: entries?.length
-        ? entries.map(({ value, key = '' }) => [placed(value), key])
-        : undefined,
-
-      move: move?.to,
-      ms: move && 'inMs' in move ? move.inMs : undefined,
-      ending: end?.status,
-      result: placed(end?.result),
-    }
-  })
-  values[1] = JSON.stringify({ ...exchange, writes })
-  return values
-}
-
-type Group = readonly [group: string, waiting: number, running: number, rate: string]
-type Answer = readonly [
-  now: string,
-  written: string,
-  taken: Shown[],
-  unreported: Shown[],
-  nextDue: string,
-  surveyed: readonly [] | readonly [gate: string, running: number, rate: string, groups: Group[]],
-]
-
-function exchangedOf([now, written, taken, unreported, nextDue, survey]: Answer): ExchangeResult {
-  const surveyed: SurveyResult | undefined =
-    survey.length === 0
-      ? undefined
-      : {
-          gate: Number(survey[0]),
-          nowMs: Number(now),
-          running: survey[1],
-          rate: survey[2] || undefined,
-          groups: survey[3].map(([group, waiting, running, rate]) => ({
-            group,
-            waiting,
-            running,
-            rate: rate || undefined,
-          })),
-        }
-  return {
-    written: written === '' ? [] : written.split(',').map(writtenOf),
-    taken: taken.map(jobOf),
-    unreported: unreported.map(jobOf),
-    nextInMs: Number(nextDue) >= neverMs ? undefined : Math.max(0, Number(nextDue) - Number(now)),
-    surveyed,
-  }
-}
-
-function writtenOf(text: string): WriteResult {
-  const [outcome, state, status, entries] = text.split(' ')
-  return (
-    outcome === 'absent' ? { outcome } : { outcome, state, status, entries: Number(entries) }
-  ) as WriteResult
-}
-
-const liveJobs = (now: string, jobs: readonly Shown[]): readonly StoredJob[] =>
+const liveJobs = (now: string, jobs: readonly JobReply[]): readonly StoredJob[] =>
   jobs.map(jobOf).filter(({ state, dueAtMs }) => state !== 'ended' || dueAtMs > Number(now))
 
-/** The first fields of a job's `r`, in the order of `rowFields` in `prelude.ts`. */
-type Row = readonly [
-  JobState,
-  StoredStatus,
-  string,
-  number,
-  number,
-  string,
-  number,
-  string,
-  string,
-  string,
-  string,
-]
+function redisBatch(connection: RedisConnection, tag: (name: string) => string): JobBatchStore {
+  let sharesScripts = true
 
-function jobOf([id, row, input, meta, progress, result]: Shown): StoredJob {
-  const [
-    state,
-    status,
-    group,
-    priority,
-    attempt,
-    lease,
-    entries,
-    created,
-    started,
-    changed,
-    due,
-  ]: Row = JSON.parse(row)
+  async function runShared<Reply, Result>(
+    script: string,
+    parts: readonly ScriptPart<Reply, Result>[],
+  ): Promise<readonly (Result | Error)[]> {
+    const values = ['']
+    const argument = (text: string): number => values.push(text)
+    values[0] = JSON.stringify(parts.map(({ request }) => request(argument)))
+    const keys = parts.map(({ name }) => `${tag(name)}name`)
+    const [now, replies] = (await connection.script(script, keys, values)) as [
+      string,
+      (Reply | string)[],
+    ]
+    return parts.map(({ result }, index) => {
+      const reply = replies[index] as Reply | string
+      return typeof reply === 'string' ? redisError(new Error(reply)) : result(reply, Number(now))
+    })
+  }
+
+  /** A proxy can make several servers look like one. Then each name has a script of its own, as in a cluster. */
+  async function run<Reply, Result>(
+    script: string,
+    parts: readonly ScriptPart<Reply, Result>[],
+  ): Promise<readonly (Result | Error)[]> {
+    try {
+      if (sharesScripts || parts.length === 1) return await runShared(script, parts)
+    } catch (error) {
+      if (parts.length === 1 || !isCrossSlot(error)) throw error
+      sharesScripts = false
+    }
+    const apart = parts.map((part) => runShared(script, [part]).catch((error: Error) => [error]))
+    return (await Promise.all(apart)).map(([result]) => result as Result | Error)
+  }
+
   return {
-    id,
-    state,
-    status,
-    input,
-    meta,
-    group,
-    priority,
-    attempt,
-    entries,
-    lease: lease || undefined,
-    progress: typeof progress === 'string' ? progress : undefined,
-    result: typeof result === 'string' ? result : undefined,
-    createdAtMs: Number(created),
-    startedAtMs: started === '' ? undefined : Number(started),
-    changedAtMs: Number(changed),
-    dueAtMs: Number(due),
+    async add(jobs) {
+      const { names, groups, inOrder } = byName(jobs)
+      const parts = groups.map((group, index): ScriptPart<AddReply, readonly AddResult[]> => {
+        const name = names[index] as string
+        return {
+          name,
+          request: (argument) => addRequestOf(tag(name), group, argument),
+          result: (reply) => addResultsOf(group.length, reply),
+        }
+      })
+      const areChildren = jobs.every(({ job }) => job.hasParent)
+      return inOrder(await run(areChildren ? addChildrenScript : addScript, parts))
+    },
+    exchange: (requests) =>
+      run(
+        exchangeScript,
+        requests.map(({ name, exchange }) => ({
+          name,
+          request: (argument: AddArgument) => exchangeRequestOf(tag(name), exchange, argument),
+          result: exchangeResultOf,
+        })),
+      ),
   }
 }

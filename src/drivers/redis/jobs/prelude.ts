@@ -1,7 +1,7 @@
 /**
  * What all scripts for jobs share: the keys of one name, and how a job is read, moved and saved.
  *
- * All keys of a name begin with one hash tag, which is KEYS[1] without its last part:
+ * A script has one key for each name. All keys of a name begin with one hash tag, which is that key without its last part:
  *
  * | part | type | contents |
  * | --- | --- | --- |
@@ -66,6 +66,7 @@ local function send(command, key, words)
   for from = 1, #words, 4000 do call(command, key, unpack(words, from, math.min(from + 3999, #words))) end
 end
 local function flush()
+  if not next(sets) then return end
   for part, set in pairs(sets) do
     local added, removed, a, r = {}, {}, 0, 0
     for member, score in pairs(set) do
@@ -74,29 +75,35 @@ local function flush()
     send('ZREM', base .. part, removed)
     send('ZADD', base .. part, added)
   end
-  local filled, emptied = {}, {}
-  for group, hasGrown in pairs(groups) do
-    if call('EXISTS', base .. 'ready:' .. group) == 0 then emptied[#emptied + 1] = group
-    elseif hasGrown then filled[#filled + 1] = 0 filled[#filled + 1] = group end
+  if next(groups) then
+    local filled, emptied = {}, {}
+    for group, change in pairs(groups) do
+      if change == 'grown' or (change == 'mixed' and call('EXISTS', base .. 'ready:' .. group) == 1) then
+        filled[#filled + 1] = '0' filled[#filled + 1] = group
+      elseif change ~= 'shrunk' or call('EXISTS', base .. 'ready:' .. group) == 0 then emptied[#emptied + 1] = group end
+    end
+    send('ZREM', base .. 'groups', emptied)
+    send('ZADD', base .. 'groups', filled)
   end
-  send('ZREM', base .. 'groups', emptied)
-  send('ZADD', base .. 'groups', filled)
   for group, by in pairs(busy) do
     if by ~= 0 and call('HINCRBY', base .. 'busy', group, by) <= 0 then call('HDEL', base .. 'busy', group) end
   end
   sets, busy, groups = {}, {}, {}
 end
 
+-- 43 bits number the jobs, and the 10 above them hold the priority.
+local function orderOf(priority, seq) return format('%.0f', (1000 - priority) * 8796093022208 + seq) end
 local function read(id)
   local text = call('HGET', base .. 'job:' .. id, 'r')
   return text and decode(text)
 end
 local function isExpired(job) return job[STATE] == 'ended' and tonumber(job[DUE]) <= now end
 
+local function markGroup(group, change) groups[group] = (groups[group] or change) == change and change or 'mixed' end
 local function leave(id, job)
   local state, group = job[STATE], job[GROUP]
   put('due:' .. state, id, false)
-  if state == 'waiting' then put('ready:' .. group, id, false) groups[group] = groups[group] or false
+  if state == 'waiting' then put('ready:' .. group, id, false) markGroup(group, 'shrunk')
   elseif state == 'running' then busy[group] = (busy[group] or 0) - 1 job[LEASE] = ''
   elseif job[DEBOUNCE] ~= '' then call('HDEL', base .. 'debounce', job[DEBOUNCE]) job[DEBOUNCE] = '' end
 end
@@ -104,7 +111,7 @@ local function enter(id, job, state, due)
   local group = job[GROUP]
   job[STATE], job[DUE] = state, due
   put('due:' .. state, id, due)
-  if state == 'waiting' then put('ready:' .. group, id, job[ORDER]) groups[group] = true
+  if state == 'waiting' then put('ready:' .. group, id, job[ORDER]) markGroup(group, 'grown')
   elseif state == 'running' then busy[group] = (busy[group] or 0) + 1 end
 end
 local function move(id, job, state, due)
@@ -136,3 +143,23 @@ local function shown(id)
 end
 local function hint(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') end
 `
+
+/**
+ * Ends a script for many names: calls `forName(request, key)` with each element of the JSON array in ARGV[1]. An error in one name
+ * is its result, as text. One with which the server refuses all writes comes before the first, and is the script's.
+ */
+export const forEachName = `
+local results = {}
+for index, request in ipairs(decode(ARGV[1])) do
+  base = string.sub(KEYS[index], 1, -5)
+  local isDone, result = pcall(forName, request, KEYS[index])
+  if not isDone then
+    result, sets, busy, groups = type(result) == 'table' and result.err or tostring(result), {}, {}, {}
+    for _, code in ipairs({ 'OOM', 'READONLY', 'MISCONF', 'NOREPLICAS' }) do
+      local refusal = string.match(result, '%f[%u]' .. code .. ' .*')
+      if refusal then return { err = refusal } end
+    end
+  end
+  results[index] = result
+end
+return { nowText, results }`

@@ -2,7 +2,7 @@
  * The scripts that declare, add and read jobs. Large texts are arguments of their own; all else is one JSON argument.
  */
 import { whenFull } from '../server/when-full.ts'
-import { prelude } from './prelude.ts'
+import { forEachName, prelude } from './prelude.ts'
 
 /** KEYS[1] is any hash. ARGV: field and value. */
 export const keepFirstScript: string = whenFull(`
@@ -17,47 +17,52 @@ redis.call('HSET', KEYS[1], 'paused', ARGV[2])
 redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 
 /**
- * ARGV: the channel; for each job `[id, group, priority, delayMs, child, debounce, delayMaxMs, has an entry, its key]`; then each
- * job's input, meta and entry. Returns those that were not added.
+ * The request of a name is its channel and its jobs, each `[id, group, priority, delayMs, child, debounce, delayMaxMs, has an
+ * entry, its key, the index in ARGV of its input]`. Its meta and entry follow the input. The result has those that were not added.
  */
 export const addScript: string = `${prelude}
-local jobs, others = decode(ARGV[2]), {}
-local seq = call('HINCRBY', KEYS[1], 'seq', #jobs) - #jobs
-for place, given in ipairs(jobs) do
-  local id, delay, debounce = given[1], given[4], given[6]
-  local input, meta = ARGV[3 * place], ARGV[3 * place + 1]
-  local delayed = debounce ~= '' and call('HGET', base .. 'debounce', debounce)
-  local job = delayed and read(delayed)
-  if job and tonumber(job[DUE]) > now then
-    move(delayed, job, 'delayed', whole(math.min(tonumber(job[LATEST]), now + delay)))
-    call('HSET', base .. 'job:' .. delayed, 'r', encode(job), 'input', input, 'meta', meta)
-    others[#others + 1] = { place, delayed }
-  else
-    if job then
-      job[DEBOUNCE] = ''
-      call('HSET', base .. 'job:' .. delayed, 'r', encode(job))
-      call('HDEL', base .. 'debounce', debounce)
-    end
-    job = read(id)
-    if job and isExpired(job) then forget(id, job) job = nil end
-    if job then
-      others[#others + 1] = { place, id, unpack(call('HMGET', base .. 'job:' .. id, 'input', 'meta')) }
+local function forName(request, nameKey)
+  local jobs, others = request[2], {}
+  local seq = call('HINCRBY', nameKey, 'seq', #jobs) - #jobs
+  for place, given in ipairs(jobs) do
+    local id, delay, debounce = given[1], given[4], given[6]
+    local input, meta = ARGV[given[10]], ARGV[given[10] + 1]
+    local delayed = debounce ~= '' and call('HGET', base .. 'debounce', debounce)
+    local job = delayed and read(delayed)
+    if job and tonumber(job[DUE]) > now then
+      move(delayed, job, 'delayed', whole(math.min(tonumber(job[LATEST]), now + delay)))
+      call('HSET', base .. 'job:' .. delayed, 'r', encode(job), 'input', input, 'meta', meta)
+      others[#others + 1] = { place, delayed }
     else
-      local state = delay == 0 and 'waiting' or 'delayed'
-      -- 43 bits number the jobs, and the 10 above them hold the priority.
-      local order = whole((1000 - given[3]) * 8796093022208 + seq + place)
-      job = { state, state, given[2], given[3], 0, '', 0, nowText, '', nowText, '', order, false, given[5], '', '', debounce, '' }
-      enter(id, job, state, delay == 0 and nowText or whole(now + delay))
-      put('at:' .. state, id, nowText)
-      if debounce ~= '' then job[LATEST] = whole(now + given[7]) call('HSET', base .. 'debounce', debounce, id) end
-      if given[8] then append(id, job, ARGV[3 * place + 2], given[9]) end
-      call('HSET', base .. 'job:' .. id, 'r', encode(job), 'input', input, 'meta', meta)
+      if job then
+        job[DEBOUNCE] = ''
+        call('HSET', base .. 'job:' .. delayed, 'r', encode(job))
+        call('HDEL', base .. 'debounce', debounce)
+      end
+      job = read(id)
+      if job and isExpired(job) then forget(id, job) job = nil end
+      if job then
+        others[#others + 1] = { place, id, unpack(call('HMGET', base .. 'job:' .. id, 'input', 'meta')) }
+      else
+        local state = delay == 0 and 'waiting' or 'delayed'
+        local order = orderOf(given[3], seq + place)
+        job = { state, state, given[2], given[3], 0, '', 0, nowText, '', nowText, '', order, false, given[5], '', '', debounce, '' }
+        enter(id, job, state, delay == 0 and nowText or whole(now + delay))
+        put('at:' .. state, id, nowText)
+        if debounce ~= '' then job[LATEST] = whole(now + given[7]) call('HSET', base .. 'debounce', debounce, id) end
+        if given[8] then append(id, job, ARGV[given[10] + 2], given[9]) end
+        call('HSET', base .. 'job:' .. id, 'r', encode(job), 'input', input, 'meta', meta)
+      end
     end
   end
+  flush()
+  hint(request[1], 'ready')
+  return others
 end
-flush()
-hint(ARGV[1], 'ready')
-return others`
+${forEachName}`
+
+/** Old work needs its children in order to end. */
+export const addChildrenScript: string = whenFull(addScript)
 
 /** ARGV: ids. Returns the time, and the jobs. */
 export const getScript: string = `${prelude}

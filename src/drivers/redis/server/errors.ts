@@ -50,6 +50,7 @@ type ErrorTest = (error: unknown) => boolean
 
 export const isMissingScript: ErrorTest = saying(/^NOSCRIPT\b/)
 export const isFull: ErrorTest = saying(/^OOM\b/)
+export const isCrossSlot: ErrorTest = saying(/^(ERR )?CROSSSLOT\b/)
 export const isDenied: ErrorTest = saying(/^NOPERM\b/)
 export const isDemoted: ErrorTest = saying(/^(READONLY|REDIRECT|MASTERDOWN)\b|^UNBLOCKED force/)
 /** A server of a cluster has done nothing, because another one has the slot. */

@@ -2,7 +2,7 @@
  * The rules of `JobWrite` that do not depend on an engine: whether a write applies, and which hints follow from it.
  */
 import type { JobMove, JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
-import type { JobHint } from '../../../ports/jobs/job-store.ts'
+import type { JobHint, Locked } from '../../../ports/jobs/job-store.ts'
 import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 
 /** What the conditions of a write look at. */
@@ -58,7 +58,7 @@ export function outcomeOf(
 /** The hints that these writes can cause. With their answers, fewer of them are spurious. */
 export function possibleHints(
   writes: readonly JobWrite[],
-  written?: readonly WriteResult[],
+  written?: readonly (WriteResult | Locked)[],
 ): Set<JobHint> {
   const hints = new Set<JobHint>()
   for (const [index, { lease, move, status, progress }] of writes.entries()) {

@@ -4,7 +4,7 @@ import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
 import { adding } from './add.ts'
 import { sqliteJobSchema } from './tables.ts'
-import { surveying, taking, tending } from './take.ts'
+import { surveying, taking, maintaining } from './take.ts'
 import { writing } from './write.ts'
 
 const database = loadSqlite().open(':memory:')
@@ -26,7 +26,7 @@ const moves = ['renew', 'release', 'wake', 'promote', 'end', 'reported', 'retry'
 it.each([
   ['adding', adding('s', [{ ...added, entry }], 'm')],
   ['debouncing', adding('s', [{ ...added, debounce: { key: 'k', delayMaxMs: 1 } }], 'm')],
-  ['tending', tending('s')],
+  ['maintaining', maintaining('s')],
   ['a round-robin take', taking('s', { ...lease, limit: 10, after: '' })],
   ['a take of shares', taking('s', { ...lease, gate: 0, rateMs: 1, shares: [] })],
   ['a survey', surveying('s', { after: '', groupsMax: 10, waitingMax: 10 })],

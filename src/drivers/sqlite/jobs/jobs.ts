@@ -4,7 +4,13 @@
 
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Exchange, ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
-import type { JobHint, JobKind, JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
+import type {
+  JobBatchStore,
+  JobHint,
+  JobKind,
+  JobPage,
+  JobStore,
+} from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import type { SqlFile, SqlRow, SqlValue } from '../../../runtime/sql.ts'
@@ -16,6 +22,7 @@ import {
   pageStart,
   storedJobOf,
 } from '../../shared/jobs/job-rows.ts'
+import { byName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanced, nowToReaders } from '../counter.ts'
@@ -26,7 +33,7 @@ import { adding } from './add.ts'
 import { addingIn } from './add-in.ts'
 import { inSequence, nothing, type Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
-import { surveying, taking, tending } from './take.ts'
+import { maintaining, surveying, taking } from './take.ts'
 import { writing } from './write.ts'
 
 const DECLARE = `
@@ -67,14 +74,12 @@ export function sqliteJobs(
   const nextMark = marks(runtime.random.id('job-marks'))
 
   async function change<Answer>(
-    name: string,
     plan: Plan<Answer>,
-    hints: Iterable<JobHint>,
+    hints: readonly string[],
     durability = options.durability,
   ): Promise<Answer> {
     const statements = [advanced(reading()), ...plan.statements]
-    const topics = [...hints].map((hint) => topic(name, hint))
-    const { results } = await file.run({ statements, durability, hints: topics })
+    const { results } = await file.run({ statements, durability, hints })
     return plan.answer(results.slice(1))
   }
 
@@ -83,12 +88,35 @@ export function sqliteJobs(
     return (await file.run({ statements, mode: 'read' })).results[0]?.rows ?? []
   }
 
+  // The file has one lock, so no item is locked alone.
+  const batch: JobBatchStore = {
+    async add(jobs) {
+      const { names, groups, inOrder } = byName(jobs)
+      const plans = names.map((name, at) => adding(scope(name), groups[at] ?? [], nextMark()))
+      const hints = names.map((name) => topic(name, 'ready'))
+      return inOrder(await change(inSequence(plans), hints))
+    },
+    exchange(requests) {
+      const plans = requests.map(({ name, exchange }) =>
+        exchanging(scope(name), exchange, nextMark),
+      )
+      const hints = requests.flatMap(({ name, exchange }) =>
+        [...possibleHints(exchange.writes)].map((hint) => topic(name, hint)),
+      )
+      // A power cut ends the leases of this machine anyway.
+      const isOnlyLeases = requests.every(({ exchange }) =>
+        exchange.writes.every(({ move }) => move?.to === 'renew'),
+      )
+      return change(inSequence(plans), hints, isOnlyLeases ? 'relaxed' : undefined)
+    },
+  }
+
   return {
     pollMs: 5_000,
     async declare(name, kind) {
       await tables()
       const parameters = [scope(name), namespace, name, kind]
-      return (await change(name, single(DECLARE, parameters), []))?.kind as JobKind
+      return (await change(single(DECLARE, parameters), []))?.kind as JobKind
     },
     async names() {
       if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
@@ -100,21 +128,14 @@ export function sqliteJobs(
       }))
     },
     async pause(name, isPaused) {
-      await change(name, single(PAUSE, [scope(name), Number(isPaused)]), ['ready'])
+      await change(single(PAUSE, [scope(name), Number(isPaused)]), [topic(name, 'ready')])
     },
-    add: (name, jobs) => change(name, adding(scope(name), jobs, nextMark()), ['ready']),
+    ...withSingleName(batch),
     database,
     addIn: (name, job) => addingIn(scope(name), job, reading().wallMs),
     notify(name) {
       const batch = { statements: [{ sql: 'SELECT 1' }], hints: [topic(name, 'ready')] }
       file.run({ ...batch, durability: 'relaxed' }).catch(() => {}) // workers poll, too
-    },
-    exchange(name, exchange) {
-      const { writes } = exchange
-      // A power cut ends the leases of this machine anyway.
-      const isOnlyLeases = writes.every(({ move }) => move?.to === 'renew')
-      const plan = exchanging(scope(name), exchange, nextMark)
-      return change(name, plan, possibleHints(writes), isOnlyLeases ? 'relaxed' : undefined)
     },
     get: async (name, ids) => (await read(GET, scope(name), JSON.stringify(ids))).map(storedJobOf),
     journal: async (name, id, after, limit) =>
@@ -155,15 +176,15 @@ function exchanging(
   const { writes, tends, take, survey } = exchange
   const plan = inSequence([
     inSequence(writes.map((write) => writing(scope, write, nextMark()))),
-    tends ? tending(scope) : nothing,
+    tends ? maintaining(scope) : nothing,
     take === undefined ? nothing : taking(scope, take),
     survey === undefined ? nothing : surveying(scope, survey),
   ])
   return {
     statements: plan.statements,
     answer(results) {
-      const [written, tended, taken = [], surveyed] = plan.answer(results)
-      return { written, unreported: [], ...tended, taken, surveyed }
+      const [written, maintained, leased, surveyed] = plan.answer(results)
+      return { written, unreported: [], taken: [], ...maintained, ...leased, surveyed }
     },
   }
 }

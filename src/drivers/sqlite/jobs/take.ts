@@ -8,9 +8,10 @@ import {
   type Survey,
   type SurveyResult,
   type Take,
+  takeLengthMax,
   tendedMax,
 } from '../../../ports/jobs/job-exchange.ts'
-import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 import { jobColumns, storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import { now } from '../counter.ts'
@@ -22,7 +23,7 @@ const promote = (state: string): string => `
   UPDATE holdfast_job SET state = 'waiting', lease = NULL, debounce = NULL,
     status = iif(pinned, status, 'waiting'), changed = iif(pinned, changed, ${now})
   WHERE ${dueIn(state)}`
-const TEND = [
+const MAINTENANCE = [
   `UPDATE holdfast_job SET due = ${now} + ${reportWithinMs} WHERE ${dueIn('reporting')} RETURNING ${jobColumns}`,
   promote('delayed'),
   promote('running'),
@@ -36,15 +37,18 @@ const TEND = [
     .join(' UNION ALL ')})`,
 ]
 
-export function tending(scope: string): Plan<Pick<ExchangeResult, 'unreported' | 'nextInMs'>> {
+export function maintaining(
+  scope: string,
+): Plan<Pick<ExchangeResult, 'unreported' | 'nextInMs' | 'hasMoreDue'>> {
   return {
-    statements: TEND.map((sql) => ({ sql, parameters: [scope] })),
+    statements: MAINTENANCE.map((sql) => ({ sql, parameters: [scope] })),
     answer(results) {
       const next = results.at(-1)?.rows[0]
       const dueMs = Number(next?.due ?? neverMs)
       return {
         unreported: results[0]?.rows.map(storedJobOf) ?? [],
         nextInMs: dueMs >= neverMs ? undefined : Math.max(0, dueMs - Number(next?.now)),
+        hasMoreDue: Number(results[1]?.changes) === tendedMax,
       }
     },
   }
@@ -65,22 +69,25 @@ const GROUPS = `
     SELECT * FROM (SELECT * FROM later UNION ALL SELECT * FROM earlier) WHERE grp IS NOT NULL AND place <= ?3)`
 
 /**
- * Leases up to ?3 of the jobs that `shares` offer. ?4 is the lease, ?5 its duration, and ?6 says whether it pins. Without the
- * `IN`, SQLite scans the whole table for the join.
+ * Leases up to ?3 of the jobs that `shares` offer. ?4 is the lease, ?5 its duration, ?6 says whether it pins, and ?7 is
+ * `countedAttemptsMax`. The mark is twice the job's place, plus one if its attempt was not counted. Without the `IN`, SQLite
+ * scans the whole table for the join.
  */
 const lease = (shares: string, condition: string): string => `
   WITH RECURSIVE ${shares},
   offered AS MATERIALIZED (
-    SELECT job.seq, shares.place, shares.count,
+    SELECT job.seq, shares.place, shares.count, length(CAST(job.input AS BLOB)) AS size,
       row_number() OVER (PARTITION BY shares.place ORDER BY job.priority DESC, job.seq) AS turn
     FROM shares CROSS JOIN holdfast_job job WHERE job.seq IN (
       SELECT seq FROM ${WAITING} AND grp = shares.grp ORDER BY priority DESC, seq LIMIT (SELECT coalesce(max(count), 0) FROM shares))),
   picked AS MATERIALIZED (
-    SELECT seq AS picked, turn * 1000 + place AS place FROM offered WHERE turn <= count ORDER BY turn, place LIMIT ?3 + 0)
-  UPDATE holdfast_job SET state = 'running', lease = ?4, due = ${now} + ?5, attempt = attempt + 1, mark = place,
+    SELECT seq AS picked, turn * 1000 + place AS place, sum(size) OVER (ORDER BY turn, place) - size AS ahead
+    FROM offered WHERE turn <= count ORDER BY turn, offered.place LIMIT ?3 + 0)
+  UPDATE holdfast_job SET state = 'running', lease = ?4, due = ${now} + ?5,
+    attempt = attempt + (attempt < ?7), mark = place * 2 + (attempt >= ?7),
     started = coalesce(started, ${now}), status = iif(pinned, status, 'running'), changed = iif(pinned, changed, ${now}),
     pinned = pinned OR ?6
-  FROM picked WHERE seq IN (SELECT picked FROM picked) AND seq = picked AND ${condition}
+  FROM picked WHERE seq IN (SELECT picked FROM picked) AND seq = picked AND ahead < ${takeLengthMax} AND ${condition}
   RETURNING ${jobColumns}, mark`
 
 const ROUND_ROBIN = lease(
@@ -100,12 +107,20 @@ const RATES = `
   INSERT OR REPLACE INTO holdfast_job_rate (scope, grp, rate, expires)
   SELECT ?1, value ->> 0, value ->> 2, ${now} + ?3 FROM json_each(?2) WHERE value ->> 2 IS NOT NULL AND ${passed('?4')}`
 
-export function taking(scope: string, take: Take): Plan<readonly StoredJob[]> {
-  const terms = [take.lease, take.ttlMs, Number(take.pins)]
-  const answer = (results: readonly SqlResult[]): readonly StoredJob[] =>
-    (results.at(-1)?.rows ?? [])
-      .toSorted((a, b) => Number(a.mark) - Number(b.mark))
-      .map(storedJobOf)
+type TakeResult = Pick<ExchangeResult, 'taken' | 'isTruncated'>
+
+function takeResultOf(results: readonly SqlResult[]): TakeResult {
+  const taken = (results.at(-1)?.rows ?? [])
+    .toSorted((a, b) => Number(a.mark) - Number(b.mark))
+    .map((row) => storedJobOf({ ...row, attempt: Number(row.attempt) + (Number(row.mark) % 2) }))
+  // A character has up to three bytes.
+  const bytesMax = 3 * taken.reduce((sum, { input }) => sum + input.length, 0)
+  return { taken, isTruncated: bytesMax >= takeLengthMax }
+}
+
+export function taking(scope: string, take: Take): Plan<TakeResult> {
+  const terms = [take.lease, take.ttlMs, Number(take.pins), take.countedAttemptsMax ?? neverMs]
+  const answer = takeResultOf
   if (!('shares' in take)) {
     const parameters = [scope, take.after, take.limit, ...terms]
     return { statements: [{ sql: ROUND_ROBIN, parameters }], answer }

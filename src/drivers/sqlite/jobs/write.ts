@@ -70,6 +70,12 @@ const APPEND = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
   SELECT seq, entries - ?5 + one.key + 1, one.value ->> 1, one.value ->> 0
   FROM holdfast_job CROSS JOIN json_each(?4) one WHERE ${MARKED}`
+/** The journal is keyed by `seq`, so it moves first. */
+const REQUEUE = [
+  `UPDATE holdfast_job_entry SET job = (SELECT max(seq) + 1 FROM holdfast_job)
+    WHERE job = (SELECT seq FROM holdfast_job WHERE ${MARKED})`,
+  `UPDATE holdfast_job SET seq = (SELECT max(seq) + 1 FROM holdfast_job) WHERE ${MARKED}`,
+]
 
 export function writing(scope: string, write: JobWrite, mark: string): Plan<WriteResult> {
   const { id, move, entries = [] } = write
@@ -90,6 +96,8 @@ export function writing(scope: string, write: JobWrite, mark: string): Plan<Writ
     const pairs = JSON.stringify(entries.map(({ value, key }) => [value, key]))
     statements.push({ sql: APPEND, parameters: [scope, id, mark, pairs, entries.length] })
   }
+  if (move?.to === 'release' && move.requeue)
+    statements.push(...REQUEUE.map((text) => ({ sql: text, parameters: [scope, id, mark] })))
   return {
     statements,
     answer([changed, explained]) {

@@ -10,13 +10,15 @@ async function workers({ deploy, pass }, count, handler) {
       job(own, 'mail').consume((input) => handler(input, number)),
     )
     const store = await node.port('jobs')
-    const { exchange } = store
-    store.exchange = async (...values) => {
+    const { exchange } = store.batch
+    store.batch.exchange = async (...values) => {
       seen.exchanges += 1
       if (number > 0) await pass(2)
       return exchange(...values)
     }
   }
+  await pass(10)
+  seen.exchanges = 0
   return seen
 }
 

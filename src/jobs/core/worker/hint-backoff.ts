@@ -9,13 +9,13 @@ const waitMsPerMiss = 10
 const waitMsMax = 250
 
 export interface HintBackoff {
-  heard(): void
+  onHint(): void
   /** Monotonic; infinite without a hint. */
   dueAtMs(): number
   /** Whether there is a hint to follow now. It then counts as followed. */
   follow(nowMs: number): boolean
-  /** After every search for jobs, whatever its reason. */
-  searched(hasFound: boolean): void
+  /** After every fetch, whatever its reason. */
+  onFetched(hasFound: boolean): void
 }
 
 export function hintBackoff({ clock, random }: Runtime): HintBackoff {
@@ -24,7 +24,7 @@ export function hintBackoff({ clock, random }: Runtime): HintBackoff {
   let misses = 0
   let notBeforeMs = 0
   return {
-    heard() {
+    onHint() {
       isPending = true
     },
     dueAtMs: () => (isPending ? notBeforeMs : Number.POSITIVE_INFINITY),
@@ -34,7 +34,7 @@ export function hintBackoff({ clock, random }: Runtime): HintBackoff {
       isFollowing = true
       return true
     },
-    searched(hasFound) {
+    onFetched(hasFound) {
       if (hasFound) {
         misses = 0
         notBeforeMs = 0

@@ -13,6 +13,14 @@ export interface Admission {
   readonly isExhausted: boolean
   /** When a rate limit that holds a job back allows the next start. */
   readonly retryInMs: number
+  /** The states of the rate limits if only so many jobs of each group have started. */
+  ratesAfter(started: ReadonlyMap<string, number>): RateStates
+}
+
+export interface RateStates {
+  readonly rate: string | undefined
+  /** Of the groups that had a share. */
+  readonly groups: ReadonlyMap<string, string | undefined>
 }
 
 export const isLimited = ({ permits, rate, groups }: SharedOptions): boolean =>
@@ -53,7 +61,15 @@ export function admit(
   })
   const isExhausted = whole.starts === 0
   const retryInMs = Math.min(...(isExhausted ? [whole] : rooms).map(({ nextInMs }) => nextInMs))
-  return { shares, rate: whole.after(total), isExhausted, retryInMs }
+  const ratesAfter = (started: ReadonlyMap<string, number>): RateStates => ({
+    rate: whole.after([...started.values()].reduce((sum, count) => sum + count, 0)),
+    groups: new Map(
+      survey.groups.flatMap(({ group }, index) =>
+        counts[index] === 0 ? [] : [[group, rooms[index]?.after(started.get(group) ?? 0)]],
+      ),
+    ),
+  })
+  return { shares, rate: whole.after(total), isExhausted, retryInMs, ratesAfter }
 }
 
 interface Room {

@@ -1,151 +1,180 @@
 /**
- * A worker: from `start()` until `stop()` it exchanges with the store, one round trip at a time. Each carries the results,
- * steps and heartbeats that have piled up, and brings as many jobs as slots are free.
+ * A worker of one name. From `start()` until `stop()` it gives the dispatcher its requests: the writes of its leased jobs, and
+ * what its fetch planner wants.
  */
+import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
 import { outcomeOf } from '../../../errors.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { Part } from '../../../ports/node.ts'
+import { backoffMs } from '../../../runtime/backoff.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
-import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
-import { notifier } from '../../../runtime/notifier.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import type { JobCore, WorkerOptions } from '../core-contract.ts'
-import { HeldJobs } from './held-jobs.ts'
-import { seeker } from './seeker.ts'
+import { storeClientOf } from '../store/store-client.ts'
+import { dispatcherOf } from './dispatcher.ts'
+import { type FetchRequest, fetchPlanner } from './fetch-planner.ts'
+import { LeasedJobs, type OutgoingWrites } from './leased-jobs.ts'
+import { jobsOfLostTake } from './lost-take.ts'
+
+interface RunningWorker {
+  readonly leased: LeasedJobs
+  /** Takes no more jobs. Resolves when it holds none, and has no request in flight. */
+  drain(): Promise<void>
+  close(reason: Error): void
+}
 
 /** How long the last writes may take when the worker stops. What they miss is taken over after `ttlMs`. */
-const lastAnswersMs = 2_000
-/** Leases are checked at most this often, however many signals and cancellations there are. */
-const checkEveryMs = 20
+const lastWritesMs = 2_000
 
 export function jobWorker(core: JobCore, options: WorkerOptions): Part {
   const { node, name, kind } = core.options
-  const { runtime, observer } = node
-  const { timers, clock } = runtime
-  const { concurrency, ttlMs } = options
+  const { timers } = node.runtime
+  const { concurrency } = options
   const task = `the worker of ${core.subject}`
-  const life = lifecycle(task, { drain, close })
-  const wake = notifier(timers)
-  const held = new HeldJobs(core, options, wake.notify)
-  const search = seeker(core.options, ttlMs, () => core.internals.current()?.pollMs ?? 1_000)
-  const cleanups: (() => void)[] = []
-  let looping: Promise<void> | undefined
-  let checkAtMs = Number.POSITIVE_INFINITY
-  let checkedAtMs = Number.NEGATIVE_INFINITY
-  /** A take whose answer was lost. */
-  let unanswered: { readonly lease: string; readonly sentAtMs: number } | undefined
-
-  function heard(hint: 'ready' | 'interrupted', stir = search.stir): void {
-    if (hint === 'interrupted') checkAtMs = Math.min(checkAtMs, checkedAtMs + checkEveryMs)
-    else stir()
-    wake.notify()
-  }
-
-  async function exchange(store: JobStore): Promise<void> {
-    if (unanswered !== undefined) {
-      for (const job of await leasedUnder(store, name, unanswered.lease))
-        held.add(job, unanswered.sentAtMs)
-      unanswered = undefined
-    }
-    const { writes, freed, answered } = held.outgoing()
-    const slots = concurrency - held.size + freed
-    const asked = life.stopping.aborted ? {} : search.ask(slots, freed > 0)
-    const sentAtMs = clock.monotonicMs()
-    const answer = await store.exchange(name, { writes, ...asked }).catch((error: unknown) => {
-      // Those jobs would lose an attempt without having run. A workflow only waits for the lease to expire.
-      if (asked.take && kind === 'job' && outcomeOf(error) === 'unknown')
-        unanswered = { lease: asked.take.lease, sentAtMs }
-      search.stir()
-      throw error
-    })
-    answered(answer.written, sentAtMs)
-    search.heard(asked, answer)
-    if (writes.some(({ move }) => move?.to === 'release')) search.stir()
-    for (const job of answer.taken) held.add(job, sentAtMs)
-    for (const child of answer.unreported)
-      runtime.tasks.spawn(task, () => core.internals.report(child))
-  }
-
-  async function loop(): Promise<void> {
-    const { signal, stopping } = life
-    const failures = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
-    const backoff = { baseMs: 50, capMs: Math.min(5_000, ttlMs / 6), jitter: 'equal' } as const
-    const retry = { outage: failures, signal, backoff, stream: 'job-worker' }
-    const store = await core.open()
-    for (const hint of ['ready', 'interrupted'] as const)
-      cleanups.push(store.watch(name, hint, () => heard(hint, search.hinted)))
-    while (!signal.aborted && !(stopping.aborted && held.isIdle)) {
-      wake.clear()
-      const nowMs = clock.monotonicMs()
-      // Without hints, a poll is the only way to learn of a cancellation.
-      if (nowMs >= Math.min(checkAtMs, checkedAtMs + Math.max(store.pollMs, 1_000))) {
-        ;[checkAtMs, checkedAtMs] = [Number.POSITIVE_INFINITY, nowMs]
-        held.checkAll()
-      }
-      const askAtMs = stopping.aborted ? nowMs + 1_000 : search.dueAtMs(concurrency - held.size)
-      if (held.hasWrites || askAtMs <= nowMs)
-        await retryUntilDone(runtime, retry, () => exchange(store))
-      else await wake.wait({ timeoutMs: Math.min(askAtMs, checkAtMs) - nowMs })
-      // The handlers that can end in this turn do so first, and their results travel together.
-      await new Promise<void>((resolve) => timers.defer(resolve))
-    }
-  }
-
-  async function drain(drainMs: number, why: Error): Promise<void> {
-    if (looping === undefined) return
-    held.drain()
-    wake.notify()
-    await settledWithin(timers, drainMs, looping)
-    held.giveBack(why)
-    await settledWithin(timers, lastAnswersMs, looping)
-  }
-
-  async function close(why: Error): Promise<void> {
-    held.close(why)
-    wake.notify()
-    for (const cleanup of cleanups.splice(0)) cleanup()
-    await options.close?.()
-  }
+  let running: RunningWorker | undefined
+  let unpublish: (() => void) | undefined
+  const life = lifecycle(task, {
+    async drain(drainMs, reason) {
+      if (running === undefined) return
+      const drained = running.drain()
+      await settledWithin(timers, drainMs, drained)
+      running.leased.releaseAll(reason)
+      await settledWithin(timers, lastWritesMs, drained)
+    },
+    async close(reason) {
+      running?.close(reason)
+      unpublish?.()
+      await options.close?.()
+    },
+  })
 
   return {
     role: kind === 'job' ? 'source' : 'worker',
     ...life.running,
     async start() {
-      await Promise.all([core.open(), options.open?.()])
-      if (life.stopping.aborted || looping !== undefined) return
-      const snapshot = () => ({ kind, name, inFlight: held.size, concurrency })
-      cleanups.push(
-        core.internals.localHints.add(heard),
-        observer.snapshot(`job-workers/${name}`, snapshot),
-      )
-      const running = withoutContext(timers, loop).catch((error: unknown) => {
-        if (!life.stopping.aborted) throw error
+      const [store] = await Promise.all([core.open(), options.open?.()])
+      await withoutContext(timers, async () => {
+        if (life.stopping.aborted || running !== undefined) return
+        running = runWorker(core, options, store, { task, signal: life.signal })
+        const { leased } = running
+        const snapshot = () => ({ kind, name, inFlight: leased.slotsInUse, concurrency })
+        unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
       })
-      looping = running
-      runtime.tasks.spawn(task, () => running)
     },
   }
 }
 
-async function leasedUnder(
+function runWorker(
+  core: JobCore,
+  options: WorkerOptions,
   store: JobStore,
-  name: string,
-  lease: string,
-): Promise<readonly StoredJob[]> {
-  const found: StoredJob[] = []
-  const page = {
-    status: 'running',
-    fromMs: 0,
-    toMs: neverMs,
-    isNewestFirst: false,
-    limit: 200,
-  } as const
-  for (let listing = await store.list(name, page); ; ) {
-    found.push(...listing.jobs.filter((job) => job.lease === lease))
-    if (listing.next === undefined) return found
-    listing = await store.list(name, { ...page, after: listing.next })
+  { task, signal }: { readonly task: string; readonly signal: AbortSignal },
+): RunningWorker {
+  const { node, name, kind } = core.options
+  const { runtime } = node
+  const { concurrency, ttlMs } = options
+  const client = storeClientOf(node, store, name)
+  const health = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
+  const backoff = { baseMs: 50, capMs: Math.min(5_000, ttlMs / 6), jitter: 'equal' } as const
+  const planner = fetchPlanner(core.options, options, store)
+  const leased = new LeasedJobs(core, options, {
+    ...{ store, client, signal, onChange },
+    onNotStarted: planner.onNotStarted,
+    onReleased: planner.markJobsAvailable,
+  })
+  let sent: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
+  let failures = 0
+  let retryAtMs = 0
+  /** It takes nothing while it looks for the jobs of a take whose response was lost. */
+  let isRecovering = false
+  let onDrained: (() => void) | undefined
+
+  const mayFetch = (): boolean =>
+    onDrained === undefined && !isRecovering && !planner.waitsForStarts(leased.starting)
+
+  function onChange(): void {
+    membership.wake()
+    if (onDrained && leased.isIdle && !isRecovering && !membership.isInFlight()) onDrained()
+  }
+
+  async function recover(lease: string, sentAtMs: number): Promise<void> {
+    isRecovering = true
+    const lost = { lease, sentAtMs, outage: health, backoff, signal }
+    for (const job of await jobsOfLostTake(core, store, options, lost)) leased.add(job, sentAtMs)
+    isRecovering = false
+    onChange()
+  }
+
+  const dispatch = dispatcherOf(runtime, client)
+  const membership = dispatch({
+    name,
+    isFailing: () => failures >= 2,
+    watch: health.watch,
+    dueAtMs() {
+      if (leased.hasWrites) return retryAtMs
+      if (onDrained !== undefined || isRecovering) return Number.POSITIVE_INFINITY
+      return Math.max(retryAtMs, planner.dueAtMs(mayFetch() ? concurrency - leased.slotsInUse : 0))
+    },
+    nextRequest(nowMs) {
+      const outgoing = leased.outgoing()
+      const freeSlots = mayFetch() ? concurrency - leased.slotsInUse + outgoing.freedSlots : 0
+      const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
+      sent = { outgoing, fetch }
+      return { writes: outgoing.writes, ...fetch }
+    },
+    onResponse(response, sentAtMs) {
+      failures = 0
+      health.recovered()
+      planner.onResponse(sent.fetch, response)
+      sent.outgoing.onResponse(response.written)
+      for (const job of response.taken) leased.add(job, sentAtMs)
+      for (const child of response.unreported)
+        runtime.tasks.spawn(task, () => core.internals.report(child))
+      if (onDrained) onChange()
+    },
+    onError(error, sentAtMs) {
+      const { outgoing, fetch } = sent
+      planner.markJobsAvailable()
+      if (isRefusedValue(error) && outgoing.writes.length > 0) return outgoing.sendSeparately()
+      failures += 1
+      const retryMs = backoffMs(backoff, runtime.random, 'job-worker', failures)
+      retryAtMs = runtime.clock.monotonicMs() + retryMs
+      health.failed(error, { retryMs: Math.round(retryMs) })
+      const { take } = fetch
+      // A workflow only waits for the lease to expire: listing its running runs would read all that sleep.
+      if (take && kind === 'job' && outcomeOf(error) === 'unknown')
+        runtime.tasks.spawn(task, () => recover(take.lease, sentAtMs))
+      else if (onDrained) onChange()
+    },
+  })
+
+  const onReady = (mark: () => void) => (): void => {
+    mark()
+    membership.wake()
+  }
+  const onLocalReady = onReady(planner.markJobsAvailable)
+  const subscriptions = [
+    store.watch(name, 'ready', onReady(planner.onNotification)),
+    store.watch(name, 'interrupted', () => leased.probeSoon()),
+    core.internals.localHints.add((hint) =>
+      hint === 'ready' ? onLocalReady() : leased.probeSoon(),
+    ),
+  ]
+
+  return {
+    leased,
+    drain: () =>
+      new Promise((resolve) => {
+        onDrained = resolve
+        leased.drain()
+        onChange()
+      }),
+    close(reason) {
+      membership.leave()
+      leased.close(reason)
+      for (const unsubscribe of subscriptions) unsubscribe()
+    },
   }
 }

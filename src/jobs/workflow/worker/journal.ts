@@ -2,8 +2,11 @@
  * Keeps a `History` equal to the stored journal while a worker holds the run. An entry reaches the history only after the store
  * has it, and at the position that the store gave it.
  */
+import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
 import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { ClaimWrite } from '../../core/core-contract.ts'
+import { storableRefusal } from '../../core/store/refusal.ts'
+import { jobErrorOf } from '../../core/values.ts'
 import type { Entry } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { persistently, type Site } from './site.ts'
@@ -18,13 +21,17 @@ export class UnreadableRun extends Error {
   hadStarted = false
 }
 
+/** The store has refused an entry, and nothing can stand in for it. */
+export class RefusedEntry extends Error {}
+
 export class Journal {
   /** For the next write. */
   status: ClaimWrite['status']
   progress: string | undefined
   readonly #site: Site
   readonly #history: History
-  #unstored: { readonly stored: JournalEntry; readonly entry: Entry }[] = []
+  #unstored: { readonly stored: JournalEntry; readonly entry: Entry; readonly isStandIn?: true }[] =
+    []
   /** The count of leases is set back by the first result, so it counts crashes without progress. */
   #isCountingCrashes: boolean
 
@@ -70,10 +77,10 @@ export class Journal {
   }
 
   /** @returns the number of entries written. */
-  async #write(): Promise<number> {
+  async #write(countMax = entriesMax): Promise<number> {
     const history = this.#history
     let count = 0
-    for (let length = 0; count < this.#unstored.length && count < entriesMax; count++) {
+    for (let length = 0; count < this.#unstored.length && count < countMax; count++) {
       length += this.#unstored[count]?.stored.value.length ?? 0
       if (length > lengthMax && count > 0) break
     }
@@ -87,10 +94,42 @@ export class Journal {
     }
     this.status = undefined
     this.progress = undefined
+    let entries: number
+    try {
+      entries = (await this.#site.claim.write(write)).entries
+    } catch (error) {
+      if (!isRefusedValue(error)) throw error
+      this.status ??= write.status
+      this.#unstored.unshift(...batch)
+      return this.#writeAfterRefusal(error, count, write.progress)
+    }
     if (isProgress) this.#isCountingCrashes = false
-    const { entries } = await this.#site.claim.write(write)
     if (entries !== history.length + count) await this.read()
     else for (const { stored, entry } of batch) history.append(stored, entry)
     return count
   }
+
+  /** Narrows a refused write down. Refused progress is dropped, and a refused result or error is replaced by the server's reason. */
+  async #writeAfterRefusal(cause: unknown, count: number, progress?: string): Promise<number> {
+    if (progress !== undefined) return count === 0 ? 0 : this.#write(count)
+    if (count > 1) return this.#write(Math.ceil(count / 2))
+    const { core, about } = this.#site
+    const [first] = this.#unstored
+    const entry = first && !first.isStandIn ? standInFor(first.entry, cause) : undefined
+    if (entry === undefined)
+      throw new RefusedEntry(storableRefusal('an entry of its journal', cause).message, { cause })
+    const stored = core.values.entry(about.id, 'a journal entry', entry)
+    this.#unstored[0] = { stored, entry, isStandIn: true }
+    return this.#write(1)
+  }
+}
+
+function standInFor(entry: Entry, cause: unknown): Entry | undefined {
+  if (entry.type === 'ended' && entry.result !== undefined) {
+    const { result: _, ...rest } = entry
+    const error = jobErrorOf(storableRefusal('the result of a step that has run', cause))
+    return { ...rest, status: 'failed', error }
+  }
+  if (!('error' in entry) || entry.error === undefined) return undefined
+  return { ...entry, error: jobErrorOf(storableRefusal('an error', cause), entry.error.outcome) }
 }

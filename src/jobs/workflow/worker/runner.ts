@@ -9,10 +9,11 @@ import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobCore } from '../../core/core-contract.ts'
 import { jobErrorOf } from '../../core/values.ts'
+import { isolationAfter } from '../../core/worker/crash-isolation.ts'
 import { History } from '../replay/history.ts'
 import { type Execution, startExecution } from './execution.ts'
 import { type Exit, leave } from './exits.ts'
-import { Journal, UnreadableRun } from './journal.ts'
+import { Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import { keptExecutions } from './kept-executions.ts'
 import { Segment } from './segment.ts'
 import type { Definition, Site } from './site.ts'
@@ -20,11 +21,14 @@ import { transactionSteps } from './transaction-steps.ts'
 
 export interface Runner {
   work(claim: Claim): Promise<void>
+  isolationMs(claim: Claim): number
   close(): void
 }
 
 /** Above the limit for one step, so that a run is parked at its step if there is one. */
 const crashesWithoutProgressMax = 15
+/** A graceful stop that interrupts a step counts too, so the first few are no reason to slow a run down. */
+const crashesBeforeIsolation = 4
 /** How long a run that this process cannot execute is left to others. */
 const passOnMs = 5_000
 const reportEveryMs = 60_000
@@ -46,7 +50,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
   async function passOn(
     claim: Claim,
     cause: string,
-    attempt: number,
+    hadStarted: boolean,
     report: () => void,
   ): Promise<void> {
     const nowMs = runtime.clock.monotonicMs()
@@ -55,7 +59,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
       report()
     }
     observer.count('workflowsPassedOn', { name: workflow, cause })
-    await claim.release(passOnMs, { attempt })
+    await (hadStarted ? claim.release(passOnMs, { attempt: 1 }) : claim.putBack(passOnMs))
   }
 
   async function execute(site: Site): Promise<void> {
@@ -81,13 +85,13 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
 
   return {
     async work(claim) {
-      const { id, attempt } = claim.job
+      const { id } = claim.job
       const about = { workflow, id }
       const { version = 1 } = claim.meta
       const definition = definitions.get(version)
       if (definition === undefined) {
         const report = (): void => observer.event('workflowVersionMissing', { ...about, version })
-        return passOn(claim, `version ${version}`, attempt - 1, report)
+        return passOn(claim, `version ${version}`, false, report)
       }
       const site: Site = { ...shared, claim, definition, about }
       const options = causedBy(claim.meta, 'consumer', { ...about, version })
@@ -95,12 +99,15 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
         await observer.span(`run ${workflow}`, options, () => execute(site))
       } catch (error) {
         if (claim.stopped !== undefined) return
+        if (error instanceof RefusedEntry) return parkAfterRefusal(site, error)
         if (!(error instanceof UnreadableRun)) throw error
         const fields = { ...about, ...errorFields(error.cause) }
         const report = (): void => observer.event('workflowUnreadable', fields)
-        await passOn(claim, 'unreadable', error.hadStarted ? 1 : attempt - 1, report)
+        await passOn(claim, 'unreadable', error.hadStarted, report)
       }
     },
+    isolationMs: ({ job: { attempt } }) =>
+      attempt > crashesBeforeIsolation ? isolationAfter(attempt - 1) : 0,
     close() {
       shared.deadlines.close()
       kept.clear()
@@ -123,6 +130,15 @@ async function staysParked(site: Site, history: History, journal: Journal): Prom
     } else return false
     await journal.read()
   }
+}
+
+/** The run cannot record what it does, as with a step's name that the database cannot encode, so going on would repeat it. */
+async function parkAfterRefusal(site: Site, { message: reason }: RefusedEntry): Promise<void> {
+  const history = new History(site.claim.job.id, site.core.values)
+  const journal = new Journal(site, history)
+  const exit: Exit = { kind: 'park', parking: { cause: 'failed', keys: [], reason } }
+  do await journal.read()
+  while (!(await leave(site, history, exit, true)))
 }
 
 /** If the schema has changed under a run that has done work, that work cannot be compensated without the function. */

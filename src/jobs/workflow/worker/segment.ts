@@ -3,9 +3,11 @@
  * workflow function catch up, and starts what the function has asked for. The function is never told of a suspension or a cancel:
  * its promises just do not settle.
  */
+import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
 import { errorText } from '../../../errors/describe-error.ts'
 import { CancelledError } from '../../../errors.ts'
 import type { JobError } from '../../core/contract.ts'
+import { storableRefusal } from '../../core/store/refusal.ts'
 import { jobErrorOf, type StoredEnd } from '../../core/values.ts'
 import type { History } from '../replay/history.ts'
 import type { Call } from '../replay/replay.ts'
@@ -14,7 +16,7 @@ import { Activities } from './activities.ts'
 import { Compensations } from './compensations.ts'
 import { type Execution, startExecution } from './execution.ts'
 import { type Exit, exitAtReturn, leave } from './exits.ts'
-import { type Journal, UnreadableRun } from './journal.ts'
+import { type Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import { keysMax, type Parking, Planner } from './planner.ts'
 import type { Site } from './site.ts'
 
@@ -69,7 +71,7 @@ export class Segment {
         if (claim.stopped !== undefined) return undefined
         const exit = await this.#advance()
         if (exit === undefined) continue
-        if (await leave(this.#site, this.#history, exit, this.#isInDoubt)) {
+        if (await this.#leave(exit)) {
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
         }
         await this.#journal.read()
@@ -81,6 +83,20 @@ export class Segment {
     } finally {
       claim.onChange(undefined)
       this.#execution.wake = undefined
+    }
+  }
+
+  /** A result or next input that the store refuses fails the run, as one that cannot be encoded does. */
+  async #leave(exit: Exit): Promise<boolean> {
+    try {
+      return await leave(this.#site, this.#history, exit, this.#isInDoubt)
+    } catch (cause) {
+      if (!isRefusedValue(cause)) throw cause
+      const isOwn = exit.kind === 'continue' || (exit.kind === 'end' && exit.end === this.#result)
+      const thrown = storableRefusal(isOwn ? 'the result of the run' : 'its new state', cause)
+      if (!isOwn) throw new RefusedEntry(thrown.message, { cause })
+      this.#failure = { thrown }
+      return false
     }
   }
 

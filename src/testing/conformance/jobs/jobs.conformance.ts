@@ -6,6 +6,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
+import { batchCases } from './batches.conformance.ts'
 import { ended, idsOf, jobCase } from './job-fixture.ts'
 import { addCases, writeCases } from './writes.conformance.ts'
 
@@ -237,6 +238,7 @@ const readCases: readonly ConformanceCase<JobStore>[] = [
 export const jobStoreCases: readonly ConformanceCase<JobStore>[] = [
   ...addCases,
   ...writeCases,
+  ...batchCases,
   ...takeCases,
   ...readCases,
 ]

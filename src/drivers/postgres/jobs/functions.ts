@@ -1,14 +1,13 @@
 /**
- * An exchange as one call of a function: writes, what is due, a take and a survey. Only writes and the gate wait for a row's
- * lock; writes arrive in the order of their ids, so exchanges do not deadlock.
+ * The functions of the first schema that work on one name, and that an exchange still calls: writes of any kind, maintenance,
+ * the search for groups, and the survey.
  */
 import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
-import { nowMs, planned } from './tables.ts'
 
 /** Returns `[outcome, state, status, entries]` for each write. `states` are those in which it is possible. */
-const writeFunction = `
+export const writeFunction: string = `
 create or replace function holdfast_job_write(p_scope text, p_writes json, p_now bigint) returns json
 language plpgsql as $write$
 declare
@@ -86,46 +85,12 @@ begin
 end $write$;
 `
 
-const isEnd = "w.move = 'end'"
-
-/**
- * Steps, heartbeats and results of a worker, for different jobs, in one statement. Returns `[place, state, status, entries]` for
- * those that were applied. The others are left to `holdfast_job_write`.
- */
-const advanceFunction = `
-create or replace function holdfast_job_advance(p_scope text, p_writes json, p_now bigint) returns json
-language plpgsql as $advance$
-declare
-  v_answers json;
-begin
-  with applied as (
-    update holdfast_job j set
-      state = case when ${isEnd} then case when child then 'reporting' else 'ended' end else state end,
-      status = coalesce(w.ending, status), changed = case when ${isEnd} then p_now else changed end,
-      due = coalesce(p_now + case when ${isEnd} and child then ${reportWithinMs} else w.ms end, due),
-      retain = case when ${isEnd} then w.ms end, lease = case when ${isEnd} then null else j.lease end,
-      entries = j.entries + coalesce(json_array_length(w.entries), 0), attempt = coalesce(w.attempt, j.attempt),
-      receipt = coalesce(w.receipt, j.receipt), progress = coalesce(w.progress, j.progress), result = w.result
-    from rows from (json_to_recordset(p_writes) as (
-      id text, lease text, receipt text, seen int, entries json, progress text, attempt int, move text, ms bigint, ending text,
-      result text)) with ordinality as w
-    where j.key = p_scope || w.id and j.lease = w.lease and (w.receipt = j.receipt) is not true and (w.seen <> j.entries) is not true
-    returning w.ordinality as place, j.seq, j.state, j.status, j.entries, w.entries as appended),
-  appended as (
-    insert into holdfast_job_entry (job, position, name, value)
-    select seq, entries - json_array_length(appended) + e.place, seq || ':' || (one ->> 1), one ->> 0
-    from applied, json_array_elements(appended) with ordinality as e (one, place))
-  select json_agg(json_build_array(place, state, status, entries) order by place) into v_answers from applied;
-  return v_answers;
-end $advance$;
-`
-
 const dueIn = (state: string): string => `key = any(array(
   select key from holdfast_job where scope || state = p_scope || ${state} and due <= p_now
   order by due limit ${tendedMax} for no key update skip locked))`
 
 /** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
-const tendFunction = `
+export const maintenanceFunction: string = `
 create or replace function holdfast_job_tend(p_scope text, p_now bigint) returns json
 language plpgsql as $tend$
 declare
@@ -160,12 +125,12 @@ begin
 end $tend$;
 `
 
-const waiting = "holdfast_job where state = 'waiting' and scope || grp"
+export const waiting = "holdfast_job where state = 'waiting' and scope || grp"
 const firstGroup = (from: string, to: string): string =>
   `select grp into v_group from ${waiting} ${from} and scope || grp ${to} order by scope || grp limit 1;`
 
 /** Skips through the index of waiting jobs. A scope ends with ":", which ";" follows. */
-const groupsFunction = `
+export const groupsFunction: string = `
 create or replace function holdfast_job_groups(p_scope text, p_after text, p_count int) returns text[]
 language plpgsql as $groups$
 declare
@@ -189,55 +154,7 @@ begin
 end $groups$;
 `
 
-const takeFunction = `
-create or replace function holdfast_job_take(p_scope text, p_take json, p_now bigint) returns json
-language plpgsql as $take$
-declare
-  v_groups text[];
-  v_counts int[];
-  v_keys text[];
-  v_limit int := p_take ->> 'limit';
-  v_lease text := p_take ->> 'lease';
-  v_due bigint := p_now + (p_take ->> 'ttlMs')::bigint;
-  v_pins boolean := p_take ->> 'pins';
-  v_taken json;
-begin
-  if v_limit is not null then
-    if exists (select from holdfast_job_name where scope = p_scope and paused) then return null; end if;
-    v_groups := holdfast_job_groups(p_scope, p_take ->> 'after', v_limit);
-    if cardinality(v_groups) = 0 then return null; end if;
-    for place in 1..cardinality(v_groups) loop
-      v_counts[place] := (v_limit - place + cardinality(v_groups)) / cardinality(v_groups);
-    end loop;
-  else
-    update holdfast_job_name set gate = gate + 1, rate = p_take ->> 'rate'
-    where scope = p_scope and gate = (p_take ->> 'gate')::bigint and not paused;
-    if not found then return null; end if;
-    with shares as (
-      select * from rows from (json_to_recordset(p_take -> 'shares') as ("group" text, count int, rate text)) with ordinality),
-    rates as (
-      insert into holdfast_job_rate (name, scope, rate, expires)
-      select p_scope || "group", p_scope, rate, p_now + (p_take ->> 'rateMs')::bigint from shares where rate is not null
-      on conflict (name) do update set rate = excluded.rate, expires = excluded.expires)
-    select array_agg("group" order by ordinality), array_agg(count order by ordinality) into v_groups, v_counts from shares;
-  end if;
-  select array_agg(key order by turn, place) into v_keys from (
-    select key, place, row_number() over (partition by place order by priority desc, seq) as turn
-    from unnest(v_groups, v_counts) with ordinality as share (name, count, place), lateral (
-      select key, seq, priority from ${waiting} = p_scope || share.name
-      order by priority desc, seq limit share.count for no key update skip locked) job) offered;
-  if v_keys is null then return null; end if;
-  with leased as (
-    update holdfast_job set state = 'running', lease = v_lease, due = v_due, attempt = attempt + 1, started = coalesce(started, p_now),
-      status = case when pinned then status else 'running' end, changed = case when pinned then changed else p_now end,
-      pinned = pinned or v_pins
-    where key = any(v_keys) returning array_position(v_keys, key) as place, ${jobColumns})
-  select json_agg(leased order by place) into v_taken from leased;
-  return v_taken;
-end $take$;
-`
-
-const surveyFunction = `
+export const surveyFunction: string = `
 create or replace function holdfast_job_survey(p_scope text, p_survey json, p_now bigint) returns json
 language plpgsql as $survey$
 declare
@@ -257,32 +174,4 @@ begin
         coalesce(busy.running, 0), (select rate from holdfast_job_rate r where r.name = p_scope || one.name)) order by place), '[]'))
     from unnest(v_groups) with ordinality as one (name, place) left join busy on busy.grp = one.name);
 end $survey$;
-`
-
-export const exchangeFunctions: string = `${writeFunction}${advanceFunction}${tendFunction}${groupsFunction}${takeFunction}${surveyFunction}
-create or replace function holdfast_job_exchange(
-  p_scope text, p_writes json, p_ordinary int, p_tends boolean, p_take json, p_survey json) returns text
-language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $exchange$
-declare
-  v_now bigint := ${nowMs};
-  v_advanced json;
-  v_written json;
-  v_tended json;
-  v_taken json;
-  v_surveyed json;
-begin
-  if p_ordinary > 0 then
-    v_advanced := holdfast_job_advance(p_scope, p_writes, v_now);
-    if json_array_length(v_advanced) = p_ordinary then p_writes := null;
-    else
-      select json_agg(one order by place) into p_writes from json_array_elements(p_writes) with ordinality as w (one, place)
-      where place not in (select (done ->> 0)::bigint from json_array_elements(v_advanced) as done);
-    end if;
-  end if;
-  if p_writes is not null then v_written := holdfast_job_write(p_scope, p_writes, v_now); end if;
-  if p_tends then v_tended := holdfast_job_tend(p_scope, v_now); end if;
-  if p_take is not null then v_taken := holdfast_job_take(p_scope, p_take, v_now); end if;
-  if p_survey is not null then v_surveyed := holdfast_job_survey(p_scope, p_survey, v_now); end if;
-  return json_build_array(v_now, v_advanced, v_written, v_tended, v_taken, v_surveyed)::text;
-end $exchange$;
 `

@@ -1,31 +1,35 @@
 /**
  * A job under lease: its writes that wait for the store, and the reasons why its work must stop.
  */
+import { errorFields } from '../../../errors/describe-error.ts'
 import { CancelledError, LeaseLostError } from '../../../errors.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import { lengthOfWrite, requestLengthMax } from '../batches.ts'
 import type { Claim, ClaimWrite, ClaimWriteResult, JobCore } from '../core-contract.ts'
 import { retainMsOf } from '../options.ts'
+import { requestLengthMax } from '../store/lock-waits.ts'
+import { lengthOfWrite } from '../store/store-client.ts'
 import { type JobMeta, metaOf, type StoredEnd } from '../values.ts'
 
 interface Pending {
   readonly write: ClaimWrite & Pick<JobWrite, 'move'>
+  /** It was part of a write that the server refused, so it is not merged again. */
+  isSuspect?: true
   resolve(written: ClaimWriteResult): void
   reject(error: unknown): void
 }
 
-export interface Holder {
+export interface LeaseHolder {
   readonly core: JobCore
-  /** The job has something to write. */
-  wants(job: HeldJob): void
+  onWriteQueued(job: LeasedJob): void
   /** Stops the job if its lease has run out. */
-  check(job: HeldJob): void
+  checkExpiry(job: LeasedJob): void
+  onNotStarted(job: StoredJob): void
   /** The lease has ended, or the store has given it away. */
-  left(job: HeldJob): void
+  onLeaseEnded(job: LeasedJob): void
 }
 
-export class HeldJob implements Claim {
+export class LeasedJob implements Claim {
   readonly job: StoredJob
   readonly meta: JobMeta
   stopped: Error | undefined
@@ -36,12 +40,14 @@ export class HeldJob implements Claim {
   #sent: { readonly write: JobWrite; readonly parts: readonly Pending[] } | undefined
   #pending: Pending[] = []
   #serial = 0
+  /** The length of the journal by a heartbeat. It may include the write in flight, so it counts only after that. */
+  #entriesByHeartbeat = 0
   #progress: string | undefined
   #abort: AbortController | undefined
   #listener: (() => void) | undefined
-  readonly #holder: Holder
+  readonly #holder: LeaseHolder
 
-  constructor(holder: Holder, job: StoredJob) {
+  constructor(holder: LeaseHolder, job: StoredJob) {
     this.#holder = holder
     this.job = job
     this.meta = metaOf(job.meta)
@@ -58,7 +64,7 @@ export class HeldJob implements Claim {
   }
 
   isHeld(): boolean {
-    this.#holder.check(this)
+    this.#holder.checkExpiry(this)
     return this.stopped === undefined
   }
 
@@ -70,12 +76,19 @@ export class HeldJob implements Claim {
     return new Promise((resolve, reject) => {
       if (this.isGone) return reject(this.stopped ?? this.#lostError('it has been given back'))
       this.#pending.push({ write, resolve, reject })
-      this.#holder.wants(this)
+      this.#holder.onWriteQueued(this)
     })
   }
 
-  release(inMs: number, write?: ClaimWrite): Promise<ClaimWriteResult> {
-    return this.write({ ...write, move: { to: 'release', inMs: Math.max(0, Math.ceil(inMs)) } })
+  release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult> {
+    const move = { to: 'release', inMs: Math.max(0, Math.ceil(inMs)), requeue } as const
+    return this.write({ ...write, move })
+  }
+
+  async putBack(inMs: number): Promise<void> {
+    this.#holder.onNotStarted(this.job)
+    const isJob = this.#holder.core.options.kind === 'job'
+    await this.release(inMs, { attempt: this.job.attempt - 1 }, isJob && inMs > 0)
   }
 
   async end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult> {
@@ -97,7 +110,7 @@ export class HeldJob implements Claim {
     this.#listener?.()
   }
 
-  lapse(): void {
+  expire(): void {
     this.stop(this.#lostError('the worker missed its heartbeat or lost its connection'))
   }
 
@@ -132,25 +145,58 @@ export class HeldJob implements Claim {
     return this.#sent.write
   }
 
-  /** @param write a renewal, or what `nextWrite` gave. */
-  answered(write: JobWrite, written: WriteResult): void {
-    if (this.isGone) return
-    if (written.outcome === 'absent' || written.outcome === 'refused') {
-      this.abandon(this.#refusal(written))
+  /** @param result of what `nextWrite` gave. */
+  onWritten(result: WriteResult): void {
+    if (this.#sent === undefined) return
+    if (result.outcome === 'absent' || result.outcome === 'refused') {
+      this.abandon(this.#refusal(result))
       return
     }
-    const parts = write === this.#sent?.write ? this.#sent.parts : []
-    const outcome = written.outcome === 'behind' ? 'behind' : 'applied'
-    const isNews = written.entries !== this.entries
-    this.entries = written.entries
-    if (parts.length > 0) this.#sent = undefined
-    if (parts.length > 0 && outcome === 'applied') this.#applied(write, written.status)
+    const { write, parts } = this.#sent
+    const outcome = result.outcome === 'behind' ? 'behind' : 'applied'
+    const before = this.entries
+    this.#sent = undefined
+    this.entries = write.clears
+      ? result.entries
+      : Math.max(result.entries, this.#entriesByHeartbeat)
+    if (outcome === 'applied') this.#applied(write, result.status)
     let later = write.entries?.length ?? 0
     for (const part of parts) {
       later -= part.write.entries?.length ?? 0
-      part.resolve({ outcome, entries: written.entries - later })
+      part.resolve({ outcome, entries: result.entries - later })
     }
-    if (isNews && !this.isGone) this.#listener?.()
+    if (this.entries !== before && !this.isGone) this.#listener?.()
+  }
+
+  /** The server has refused a value of what `nextWrite` gave. Merged writes are sent again one by one. */
+  onValueRefused(error: unknown): void {
+    const parts = this.#sent?.parts ?? []
+    this.#sent = undefined
+    if (parts.length > 1) {
+      this.#pending.unshift(...parts.map((part) => ({ ...part, isSuspect: true as const })))
+      return
+    }
+    const { node, kind, name } = this.#holder.core.options
+    for (const { reject } of parts) {
+      node.observer.event('jobWriteRefused', { kind, name, id: this.job.id, ...errorFields(error) })
+      reject(error)
+    }
+  }
+
+  /** @returns whether the lease is still held. */
+  onHeartbeat(result: WriteResult): boolean {
+    if (this.isGone) return false
+    if (result.outcome === 'absent' || result.outcome === 'refused') {
+      // The write in flight may be what has ended the lease. Its own result will tell.
+      if (this.#sent?.write.move === undefined) this.abandon(this.#refusal(result))
+      return false
+    }
+    this.#entriesByHeartbeat = Math.max(this.#entriesByHeartbeat, result.entries)
+    if (this.#sent === undefined && result.entries > this.entries) {
+      this.entries = result.entries
+      this.#listener?.()
+    }
+    return true
   }
 
   #applied({ progress, move }: JobWrite, status: StoredJob['status']): void {
@@ -172,7 +218,7 @@ export class HeldJob implements Claim {
     this.#pending = []
     if (this.isGone) return
     this.isGone = true
-    this.#holder.left(this)
+    this.#holder.onLeaseEnded(this)
   }
 
   #refusal(written: WriteResult): Error {
@@ -198,9 +244,12 @@ export class HeldJob implements Claim {
 /** How many of the first writes can travel as one. */
 function mergeable(pending: readonly Pending[]): number {
   let length = 0
-  for (const [index, { write }] of pending.entries()) {
+  for (const [index, { write, isSuspect }] of pending.entries()) {
     const isPlain =
-      write.seen === undefined && !write.clears && write.entries?.[0]?.key === undefined
+      !isSuspect &&
+      write.seen === undefined &&
+      !write.clears &&
+      write.entries?.[0]?.key === undefined
     if (!isPlain || length >= requestLengthMax) return Math.max(1, index)
     if (write.move !== undefined) return index + 1
     length += lengthOfWrite(write)

@@ -1,0 +1,250 @@
+/**
+ * The exchanges of many names as one call: writes, maintenance, takes and surveys. What most calls need is one statement for all
+ * names, so a further name costs a few index lookups.
+ */
+import { reportWithinMs, takeLengthMax } from '../../../ports/jobs/job-exchange.ts'
+import { waiting } from './functions.ts'
+import { lockTimeouts, nowMs, planned } from './tables.ts'
+
+const isEnd = "w.move = 'end'"
+const givenWrites = (columns: string): string =>
+  `rows from (json_to_recordset(p_writes) as (route text, scope text, id text, lease text${columns})) with ordinality as w`
+
+/** One write of any kind. A job that goes to the back of its group gets a new `seq`, which is also the key of its journal. */
+const writeOneFunction = `
+create or replace function holdfast_job_write_one(p_write json, p_place bigint, p_now bigint) returns json
+language plpgsql as $one$
+declare
+  v_result json := holdfast_job_write(p_write ->> 'scope', json_build_array(p_write), p_now) -> 0;
+  v_key text;
+  v_old bigint;
+  v_new bigint;
+begin
+  if p_write ->> 'requeue' is not null and v_result ->> 0 = 'applied' then
+    v_key := (p_write ->> 'scope') || (p_write ->> 'id');
+    select seq into v_old from holdfast_job where key = v_key;
+    update holdfast_job set seq = nextval('holdfast_job_seq') where key = v_key returning seq into v_new;
+    update holdfast_job_entry set job = v_new, name = v_new || substr(name, strpos(name, ':')) where job = v_old;
+  end if;
+  return json_build_array(p_place, v_result -> 0, v_result -> 1, v_result -> 2, v_result -> 3);
+end $one$;
+`
+
+/**
+ * Returns `[place, outcome, state, status, entries]` for each write. The routes `probe` and `bulk` have a statement for all their
+ * writes: steps, renewals and results under a lease that holds. The rest go one by one. If the batch meets a locked row, it is
+ * rolled back, and each write is tried by itself.
+ */
+const writeBatchFunction = `
+create or replace function holdfast_job_write_batch(
+  p_writes json, p_count int, p_routes text, p_waits boolean, p_now bigint) returns json
+language plpgsql set lock_timeout = ${lockTimeouts.row} as $write$
+declare
+  v_results json[];
+  v_places bigint[];
+  v_locked text[] := '{}';
+  one record;
+begin
+  if p_waits then perform set_config('lock_timeout', ${lockTimeouts.rowAlone}, true); end if;
+  begin
+    if strpos(p_routes, 'bulk') > 0 then
+      with applied as (
+        update holdfast_job j set
+          state = case when ${isEnd} then case when child then 'reporting' else 'ended' end else state end,
+          status = coalesce(w.ending, status), changed = case when ${isEnd} then p_now else changed end,
+          due = coalesce(p_now + case when ${isEnd} and child then ${reportWithinMs} else w.ms end, due),
+          retain = case when ${isEnd} then w.ms end, lease = case when ${isEnd} then null else j.lease end,
+          entries = j.entries + coalesce(json_array_length(w.entries), 0), attempt = coalesce(w.attempt, j.attempt),
+          receipt = coalesce(w.receipt, j.receipt), progress = coalesce(w.progress, j.progress), result = w.result
+        from ${givenWrites(', receipt text, seen int, entries json, progress text, attempt int, move text, ms bigint, ending text, result text')}
+        where w.route = 'bulk' and j.key = w.scope || w.id and j.lease = w.lease
+          and (w.receipt = j.receipt) is not true and (w.seen <> j.entries) is not true
+        returning w.ordinality as place, j.seq, j.state, j.status, j.entries, w.entries as appended),
+      appended as (
+        insert into holdfast_job_entry (job, position, name, value)
+        select seq, entries - json_array_length(appended) + e.place, seq || ':' || (e.entry ->> 1), e.entry ->> 0
+        from applied, json_array_elements(appended) with ordinality as e (entry, place))
+      select array_agg(json_build_array(place, 'applied', state, status, entries)), array_agg(place)
+      into v_results, v_places from applied;
+    end if;
+    if strpos(p_routes, 'probe') > 0 then
+      select v_results || array_agg(json_build_array(w.ordinality, 'applied', state, status, entries)), v_places || array_agg(w.ordinality)
+      into v_results, v_places
+      from ${givenWrites('')}, lateral (
+        select state, status, entries from holdfast_job j where j.key = w.scope || w.id and j.lease = w.lease limit 1) job
+      where w.route = 'probe';
+    end if;
+    if cardinality(v_places) is distinct from p_count then
+      for one in select * from json_array_elements(p_writes) with ordinality as w (write, place) where (place = any(v_places)) is not true loop
+        v_results := v_results || holdfast_job_write_one(one.write, one.place, p_now);
+      end loop;
+    end if;
+    return array_to_json(v_results);
+  exception when lock_not_available or deadlock_detected then
+    perform set_config('lock_timeout', ${lockTimeouts.none}, true);
+  end;
+  v_results := '{}';
+  for one in select *, (write ->> 'scope') || (write ->> 'id') as key from json_array_elements(p_writes) with ordinality as w (write, place) loop
+    begin
+      if one.key <> all(v_locked) then
+        v_results := v_results || holdfast_job_write_one(one.write, one.place, p_now);
+        continue;
+      end if;
+    exception when lock_not_available or deadlock_detected then
+      v_locked := v_locked || one.key;
+    end;
+    v_results := v_results || json_build_array(one.place, 'locked');
+  end loop;
+  return array_to_json(v_results);
+end $write$;
+`
+
+const firstDue = (state: string): string =>
+  `(select due from holdfast_job where scope || state = name.scope || '${state}' order by due limit 1)`
+
+/** After this time, the names that have not had their turn are left for the next call. */
+const maintenanceMs = 100
+
+/** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */
+const maintainFunction = `
+create or replace function holdfast_job_maintain(p_scopes text[], p_now bigint) returns json
+language plpgsql set lock_timeout = ${lockTimeouts.row} as $maintain$
+declare
+  v_results json[] := '{}';
+  v_done json;
+  v_more boolean;
+  one record;
+begin
+  for one in
+    select name.scope, least(${['delayed', 'running', 'reporting', 'ended'].map(firstDue).join(',\n      ')}) as due,
+      (select expires from holdfast_job_rate r where r.scope = name.scope order by expires limit 1) as expires
+    from unnest(p_scopes) as name (scope)
+  loop
+    v_done := null;
+    v_more := false;
+    if least(one.due, one.expires) <= p_now then
+      if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
+        begin
+          v_done := holdfast_job_tend(one.scope, p_now);
+          one.due := v_done ->> 1;
+        exception when lock_not_available or deadlock_detected then null;
+        end;
+      end if;
+      if one.due <= p_now then
+        perform from holdfast_job where scope || state = one.scope || 'delayed' and due <= p_now limit 1 for no key update skip locked;
+        v_more := found;
+      end if;
+    end if;
+    v_results := v_results || json_build_array(one.due, v_done -> 0, v_more);
+  end loop;
+  return array_to_json(v_results);
+end $maintain$;
+`
+
+/**
+ * Turns takes under limits into shares, for those whose gate has not moved. A gate that is locked is about to move, so no take
+ * waits for it.
+ */
+const admitFunction = `
+create or replace function holdfast_job_admit(p_takes json, p_now bigint) returns bigint[]
+language plpgsql as $admit$
+declare
+  v_admitted bigint[] := '{}';
+  t record;
+begin
+  for t in select * from rows from (json_to_recordset(p_takes) as (scope text, gate bigint, rate text, rates json, "rateMs" bigint))
+    with ordinality where gate is not null
+  loop
+    update holdfast_job_name set gate = gate + 1, rate = t.rate where scope = (
+      select scope from holdfast_job_name where scope = t.scope and gate = t.gate and not paused for no key update skip locked);
+    continue when not found;
+    v_admitted := v_admitted || t.ordinality;
+    continue when t.rates is null;
+    insert into holdfast_job_rate (name, scope, rate, expires)
+    select t.scope || (one ->> 0), t.scope, one ->> 1, p_now + t."rateMs" from json_array_elements(t.rates) as one
+    on conflict (name) do update set rate = excluded.rate, expires = excluded.expires;
+  end loop;
+  return v_admitted;
+end $admit$;
+`
+
+/**
+ * Returns the leased jobs in their order, each as its take's place and its fields, and how long all offered inputs are. If the
+ * last group with waiting jobs is the empty one, it is the only one.
+ */
+const leaseFunction = `
+create or replace function holdfast_job_lease(p_takes json, p_admitted bigint[], p_now bigint) returns json
+language plpgsql as $lease$
+declare
+  v_result json;
+begin
+  with offered as (
+    select t.ordinality as take, t.lease, t.ttl, t.pins, t.counted, job.*, share.place
+    from rows from (json_to_recordset(p_takes) as (
+        scope text, lease text, ttl bigint, pins boolean, counted int, most int, after text, groups text[], counts int[]))
+      with ordinality as t,
+      lateral (
+        select case
+          when t.most is null then case when t.ordinality = any(p_admitted) then t.groups end
+          else (
+            select case
+              when (select paused from holdfast_job_name n where n.scope = t.scope) then null
+              when grp = '' then array[''] else holdfast_job_groups(t.scope, t.after, t.most) end
+            from (select grp from ${waiting} >= t.scope and scope || grp < left(t.scope, -1) || ';'
+              order by scope || grp desc limit 1) last)
+          end as groups offset 0) found_in,
+      unnest(found_in.groups) with ordinality as share (name, place),
+      lateral (
+        select *, row_number() over () as turn from (
+          select key, attempt, octet_length(input) as size from ${waiting} = t.scope || share.name order by priority desc, seq
+          limit coalesce(t.counts[share.place], (t.most - share.place + cardinality(found_in.groups)) / cardinality(found_in.groups))
+          for no key update skip locked) head) job),
+  ranked as (
+    select *, row_number() over turns as rank, sum(size) over turns as total from offered window turns as (order by turn, take, place)),
+  leased as (
+    update holdfast_job j set state = 'running', lease = o.lease, due = p_now + o.ttl, started = coalesce(started, p_now),
+      attempt = case when j.attempt >= o.counted then j.attempt else j.attempt + 1 end,
+      status = case when pinned then status else 'running' end, changed = case when pinned then changed else p_now end,
+      pinned = pinned or o.pins
+    from ranked o where j.key = o.key and o.total - o.size < ${takeLengthMax}
+    returning o.rank, json_build_array(
+      o.take, id, status, input, meta, grp, priority, o.attempt + 1, entries, progress, created, started, changed, due, o.total) as job)
+  select json_agg(job order by rank) into v_result from leased;
+  return v_result;
+end $lease$;
+`
+
+const exchangeBatchFunction = `
+create or replace function holdfast_job_exchange_batch(
+  p_writes json, p_count int, p_routes text, p_waits boolean, p_maintained text[], p_takes json, p_gated boolean, p_surveys json)
+returns text language plpgsql ${planned} set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.table} as $exchange$
+declare
+  v_now bigint;
+  v_written json;
+  v_maintained json;
+  v_taken json;
+  v_surveyed json;
+begin
+  if p_routes <> 'probe' or p_maintained is not null or p_takes is not null then lock table holdfast_job in row exclusive mode; end if;
+  v_now := ${nowMs};
+  if p_writes is not null then v_written := holdfast_job_write_batch(p_writes, p_count, p_routes, p_waits, v_now); end if;
+  if p_maintained is not null then v_maintained := holdfast_job_maintain(p_maintained, v_now); end if;
+  if p_takes is not null then
+    v_taken := holdfast_job_lease(p_takes, case when p_gated then holdfast_job_admit(p_takes, v_now) end, v_now);
+  end if;
+  if p_surveys is not null then
+    select json_agg(holdfast_job_survey(one ->> 'scope', one, v_now) order by place) into v_surveyed
+    from json_array_elements(p_surveys) with ordinality as survey (one, place);
+  end if;
+  return json_build_array(v_now, v_written, v_maintained, v_taken, v_surveyed)::text;
+end $exchange$;
+`
+
+export const exchangeFunctions: string = [
+  writeOneFunction,
+  writeBatchFunction,
+  maintainFunction,
+  admitFunction,
+  leaseFunction,
+  exchangeBatchFunction,
+].join('')

@@ -1,0 +1,195 @@
+/**
+ * The arguments and results of the scripts for jobs.
+ */
+import type {
+  Exchange,
+  ExchangeResult,
+  JobWrite,
+  SurveyResult,
+  WriteResult,
+} from '../../../ports/jobs/job-exchange.ts'
+import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
+import {
+  type JobState,
+  neverMs,
+  type StoredJob,
+  type StoredStatus,
+} from '../../../ports/jobs/stored-job.ts'
+import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+
+/** Makes a large text an argument of its own. @returns its index in ARGV. */
+export type AddArgument = (text: string) => number
+
+/** An absent value of Lua, by client and protocol. */
+type Absent = null | false | undefined
+
+export type JobReply = readonly [
+  id: string,
+  row: string,
+  input: string,
+  meta: string,
+  progress?: string | Absent,
+  result?: string | Absent,
+  uncountedAttempt?: number,
+]
+
+export function addRequestOf(
+  channel: string,
+  jobs: readonly NewJob[],
+  argument: AddArgument,
+): unknown {
+  const tuples = jobs.map(
+    ({ id, input, meta, group, priority, delayMs, hasParent, debounce, entry }) => {
+      const index = argument(input)
+      argument(meta)
+      if (entry !== undefined) argument(entry.value)
+      const [key, delayMaxMs] = [debounce?.key ?? '', debounce?.delayMaxMs ?? 0]
+      return [
+        id,
+        group,
+        priority,
+        delayMs,
+        hasParent,
+        key,
+        delayMaxMs,
+        entry !== undefined,
+        entry?.key ?? '',
+        index,
+      ]
+    },
+  )
+  return [channel, tuples]
+}
+
+export type AddReply = readonly (readonly [
+  place: number,
+  id: string,
+  input?: string,
+  meta?: string,
+])[]
+
+export function addResultsOf(count: number, others: AddReply): AddResult[] {
+  const results: AddResult[] = Array(count).fill({ outcome: 'added' })
+  for (const [place, id, input, meta = ''] of others) {
+    results[place - 1] =
+      input === undefined ? { outcome: 'debounced', id } : { outcome: 'exists', input, meta }
+  }
+  return results
+}
+
+export function exchangeRequestOf(
+  channel: string,
+  { writes, tends, take, survey }: Exchange,
+  argument: AddArgument,
+): unknown {
+  if (writes.length === 0) return { tends, take, survey }
+  return { channel, writes: writes.map((write) => writeOf(write, argument)), tends, take, survey }
+}
+
+function writeOf(write: JobWrite, argument: AddArgument): object {
+  const { id, lease, receipt, seen, clears, attempt, entries, progress, move } = write
+  const end = move?.to === 'end' ? move : undefined
+  return {
+    id,
+    lease,
+    receipt,
+    seen,
+    clears,
+    attempt,
+    pin: write.status,
+    from: write.from?.join(),
+    states: stateListFor(write),
+    key: repeatKeyOf(write),
+    progress: progress === undefined ? undefined : argument(progress),
+    entries: entries?.length
+      ? entries.map(({ value, key = '' }) => [argument(value), key])
+      : undefined,
+    move: move?.to,
+    ms: move && 'inMs' in move ? move.inMs : undefined,
+    probe: move?.to === 'renew' ? move.isProbe : undefined,
+    requeue: move?.to === 'release' ? move.requeue : undefined,
+    ending: end?.status,
+    result: end && argument(end.result),
+  }
+}
+
+export type ExchangeReply = readonly [
+  written: string,
+  taken: readonly JobReply[],
+  isTruncated: number,
+  maintenance:
+    | readonly [unreported: readonly JobReply[], nextDue: string, hasMoreDue: number]
+    | Absent,
+  survey: string | Absent,
+]
+
+export function exchangeResultOf(reply: ExchangeReply, nowMs: number): ExchangeResult {
+  const [written, taken, isTruncated, maintenance, survey] = reply
+  const nextMs = maintenance ? Number(maintenance[1]) : neverMs
+  return {
+    written: written === '' ? [] : written.split(',').map(writeResultOf),
+    taken: taken.map(jobOf),
+    isTruncated: isTruncated === 1,
+    unreported: maintenance ? maintenance[0].map(jobOf) : [],
+    nextInMs: nextMs >= neverMs ? undefined : Math.max(0, nextMs - nowMs),
+    hasMoreDue: maintenance ? maintenance[2] === 1 : false,
+    surveyed: survey ? surveyResultOf(survey, nowMs) : undefined,
+  }
+}
+
+function surveyResultOf(text: string, nowMs: number): SurveyResult {
+  type Group = readonly [group: string, waiting: number, running: number, rate: string]
+  const [gate, running, rate, found]: [string, number, string, Group[] | object] = JSON.parse(text)
+  // cjson writes an empty array as an object.
+  const groups = (Array.isArray(found) ? found : []).map(([group, waiting, busy, own]: Group) => ({
+    group,
+    waiting,
+    running: busy,
+    rate: own || undefined,
+  }))
+  return { gate: Number(gate), nowMs, running, rate: rate || undefined, groups }
+}
+
+function writeResultOf(text: string): WriteResult {
+  const [outcome, state, status, entries] = text.split(' ')
+  return (
+    outcome === 'absent' ? { outcome } : { outcome, state, status, entries: Number(entries) }
+  ) as WriteResult
+}
+
+/** The first fields of a job's `r`, in the order of `rowFields` in `prelude.ts`. */
+type Row = readonly [
+  state: JobState,
+  status: StoredStatus,
+  group: string,
+  priority: number,
+  attempt: number,
+  lease: string,
+  entries: number,
+  created: string,
+  started: string,
+  changed: string,
+  due: string,
+]
+
+export function jobOf([id, text, input, meta, progress, result, attempt]: JobReply): StoredJob {
+  const row: Row = JSON.parse(text)
+  return {
+    id,
+    state: row[0],
+    status: row[1],
+    input,
+    meta,
+    group: row[2],
+    priority: row[3],
+    attempt: attempt ?? row[4],
+    lease: row[5] || undefined,
+    entries: row[6],
+    progress: typeof progress === 'string' ? progress : undefined,
+    result: typeof result === 'string' ? result : undefined,
+    createdAtMs: Number(row[7]),
+    startedAtMs: row[8] === '' ? undefined : Number(row[8]),
+    changedAtMs: Number(row[9]),
+    dueAtMs: Number(row[10]),
+  }
+}

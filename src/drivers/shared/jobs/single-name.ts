@@ -1,0 +1,70 @@
+/**
+ * Between the calls for one name and those for many.
+ */
+import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type {
+  BatchExchangeResult,
+  JobBatchStore,
+  JobStore,
+  Locked,
+  NamedJob,
+  NewJob,
+} from '../../../ports/jobs/job-store.ts'
+
+const waitsForLocks = true
+
+export function withSingleName(batch: JobBatchStore): Pick<JobStore, 'add' | 'exchange' | 'batch'> {
+  return {
+    batch,
+    async add(name, jobs) {
+      const named = jobs.map((job) => ({ name, job }))
+      return allApplied(await batch.add(named, { waitsForLocks }))
+    },
+    async exchange(name, exchange) {
+      const [result] = await batch.exchange([{ name, exchange }], { waitsForLocks })
+      if (result instanceof Error) throw result
+      const { written, ...rest } = result as BatchExchangeResult
+      return { ...rest, written: allApplied(written, rest.taken.length > 0) }
+    },
+  }
+}
+
+function allApplied<Result extends { readonly outcome: string }>(
+  results: readonly (Result | Locked | Error)[],
+  hasOtherEffects = false,
+): readonly Result[] {
+  const error = results.find((one) => one instanceof Error)
+  if (error !== undefined) throw error
+  const locked = (results as readonly Result[]).filter(({ outcome }) => outcome === 'locked').length
+  if (locked === 0) return results as readonly Result[]
+  const message = `another transaction holds the rows of ${locked} of ${results.length} jobs`
+  const isPartial = hasOtherEffects || locked < results.length
+  throw isPartial ? new OutcomeUnknownError(message) : new UnavailableError(message)
+}
+
+export interface JobsByName {
+  readonly names: readonly string[]
+  /** The jobs of each name. */
+  readonly groups: readonly (readonly NewJob[])[]
+  /** From the results of each name to those of the jobs as they were given. */
+  inOrder<Result>(results: readonly (readonly Result[] | Error)[]): readonly (Result | Error)[]
+}
+
+export function byName(jobs: readonly NamedJob[]): JobsByName {
+  const indexes = new Map<string, number>()
+  const groups: NewJob[][] = []
+  const positions = jobs.map(({ name, job }) => {
+    const index = indexes.get(name) ?? groups.push([]) - 1
+    indexes.set(name, index)
+    return [index, (groups[index] as NewJob[]).push(job) - 1] as const
+  })
+  return {
+    names: [...indexes.keys()],
+    groups,
+    inOrder: <Result>(results: readonly (readonly Result[] | Error)[]) =>
+      positions.map(([index, position]) => {
+        const ofName = results[index]
+        return ofName instanceof Error ? ofName : (ofName?.[position] as Result)
+      }),
+  }
+}

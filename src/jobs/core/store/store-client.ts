@@ -1,0 +1,142 @@
+/**
+ * The calls that all names of a node share on one store: begins, writes and heartbeats of one turn of the event loop are one
+ * round trip each. On a store without `batch`, each name has a client of its own.
+ */
+import { splitOnRefusal, turnBatch } from '../../../drivers/shared/turn-batch.ts'
+import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
+import type {
+  AddResult,
+  BatchOptions,
+  JobBatchStore,
+  JobStore,
+  Locked,
+  NamedExchange,
+  NamedJob,
+} from '../../../ports/jobs/job-store.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { type IsolatedBatch, isolatedBatch, locked } from './lock-waits.ts'
+
+export interface NamedWrite {
+  readonly name: string
+  readonly write: JobWrite
+}
+
+export interface StoreClient {
+  readonly batch: JobBatchStore
+  add(job: NamedJob): Promise<AddResult>
+  /** One batch is in flight at a time, so the signals of a run are stored in the order of the calls. */
+  readonly writes: IsolatedBatch<NamedWrite, WriteResult>
+  /** Renewals wait behind no other call. */
+  renew(renewal: NamedWrite): Promise<WriteResult | Locked | Error>
+}
+
+export const writesMax = 200
+
+export const lengthOfWrite = ({ entries, move, progress }: Omit<JobWrite, 'id'>): number =>
+  (entries?.reduce((sum, { value }) => sum + value.length, 0) ?? 0) +
+  (move?.to === 'end' ? move.result.length : 0) +
+  (progress?.length ?? 0)
+
+const clients = new WeakMap<HoldfastNode, Map<string, StoreClient>>()
+
+/** @param store the node's port `jobs`. */
+export function storeClientOf(node: HoldfastNode, store: JobStore, name: string): StoreClient {
+  const ofNode = clients.get(node) ?? new Map<string, StoreClient>()
+  const key = store.batch === undefined ? name : ''
+  const client = ofNode.get(key) ?? storeClient(node, store.batch ?? batchOfOneName(store, name))
+  clients.set(node, ofNode.set(key, client))
+  return client
+}
+
+function batchOfOneName(store: JobStore, name: string): JobBatchStore {
+  return {
+    add: (jobs) =>
+      store.add(
+        name,
+        jobs.map(({ job }) => job),
+      ),
+    exchange: async ([request]) => [
+      await store.exchange(name, (request as NamedExchange).exchange),
+    ],
+  }
+}
+
+function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
+  const adds = (): IsolatedBatch<NamedJob, AddResult> =>
+    isolatedBatch<NamedJob, AddResult>(node, {
+      sizeMax: 500,
+      keyOf: ({ name, job: { id, debounce } }) =>
+        debounce === undefined ? `${name}\0i${id}` : `${name}\0d${debounce.key}`,
+      areKeysUnique: true,
+      lengthOf: ({ job }) => job.input.length + (job.entry?.value.length ?? 0),
+      describe: ({ name, job }) => ({ name, id: job.id }),
+      send: (jobs, options) =>
+        jobs.some(({ job }) => job.debounce !== undefined)
+          ? addWithDebounce(batch, jobs, options)
+          : batch.add(jobs, options),
+    })
+  // A store that is full refuses new work, but accepts the children that old work needs in order to end.
+  const [newWork, children] = [adds(), adds()]
+  return {
+    batch,
+    add: (named) => (named.job.hasParent ? children : newWork).send(named),
+    writes: isolatedBatch<NamedWrite, WriteResult>(node, {
+      sizeMax: writesMax,
+      keyOf: ({ name, write }) => `${name}\0${write.id}`,
+      areKeysUnique: false,
+      lengthOf: ({ write }) => lengthOfWrite(write),
+      describe: ({ name, write }) => ({ name, id: write.id }),
+      send: (writes, options) => sendWrites(batch, writes, options),
+    }),
+    renew: turnBatch({
+      defer: node.runtime.timers.defer,
+      sizeMax: writesMax,
+      inFlightMax: 1,
+      ask: splitOnRefusal((writes) => sendWrites(batch, writes, { isHeartbeat: true })),
+    }),
+  }
+}
+
+async function sendWrites(
+  batch: JobBatchStore,
+  items: readonly NamedWrite[],
+  options: BatchOptions,
+): Promise<readonly (WriteResult | Locked | Error)[]> {
+  const byName = new Map<string, { readonly index: number; readonly writes: JobWrite[] }>()
+  const positions = items.map(({ name, write }) => {
+    const ofName = byName.get(name) ?? { index: byName.size, writes: [] }
+    byName.set(name, ofName)
+    return [ofName.index, ofName.writes.push(write) - 1] as const
+  })
+  const requests = [...byName].map(([name, { writes }]) => ({ name, exchange: { writes } }))
+  const results = await batch.exchange(requests, options)
+  return positions.map(([index, position]) => {
+    const result = results[index]
+    return result instanceof Error ? result : (result?.written[position] as WriteResult | Locked)
+  })
+}
+
+/**
+ * A debounced job is batched by its key, so two things can happen that a store does not expect. Its id may repeat in the batch,
+ * and the repeat is then sent afterwards. And a later job may name the id of the job whose input it replaces.
+ */
+async function addWithDebounce(
+  batch: JobBatchStore,
+  jobs: readonly NamedJob[],
+  options: BatchOptions,
+): Promise<readonly (AddResult | Locked | Error)[]> {
+  const ids = new Set<string>()
+  const distinct = jobs.filter(({ name, job }) => ids.size < ids.add(`${name}\0${job.id}`).size)
+  const results = await batch.add(distinct, options)
+  const replaced = new Map<string, AddResult>()
+  let next = 0
+  return jobs.map((named) => {
+    if (named !== distinct[next]) return locked
+    const result = results[next++] as AddResult | Locked | Error
+    if (result instanceof Error) return result
+    const { name, job } = named
+    if (result.outcome === 'debounced')
+      replaced.set(`${name}\0${result.id}`, { outcome: 'exists', input: job.input, meta: job.meta })
+    return (result.outcome === 'exists' && replaced.get(`${name}\0${job.id}`)) || result
+  })
+}

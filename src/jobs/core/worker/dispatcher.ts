@@ -1,0 +1,165 @@
+/**
+ * Sends the exchanges of all workers of a node together. A worker is in at most one round trip, which carries its results and
+ * brings as many jobs as it has free slots. So batches grow with the load, and nothing is prefetched.
+ */
+import { splitOnRefusal } from '../../../drivers/shared/turn-batch.ts'
+import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job-store.ts'
+import { type Deadline, deadlineOf, deadlines } from '../../../runtime/lifecycle/deadlines.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { requestLengthMax } from '../store/lock-waits.ts'
+import { lengthOfWrite, type StoreClient } from '../store/store-client.ts'
+
+export interface Participant {
+  readonly name: string
+  /** Its exchanges keep failing. It is sent alone, in case it is the cause. */
+  isFailing(): boolean
+  /** Monotonic: when it has a request. */
+  dueAtMs(): number
+  nextRequest(nowMs: number): Exchange
+  /** Reports a round trip that gets no response. */
+  watch(roundTrip: Promise<unknown>): void
+  onResponse(response: BatchExchangeResult, sentAtMs: number): void
+  onError(error: unknown, sentAtMs: number): void
+}
+
+export interface Membership {
+  /** `dueAtMs` may have changed. */
+  wake(): void
+  isInFlight(): boolean
+  leave(): void
+}
+
+export type Dispatcher = (participant: Participant) => Membership
+
+interface Member {
+  readonly participant: Participant
+  readonly deadline: Deadline
+  state: 'idle' | 'in-flight' | 'left'
+}
+
+/** With two, client and server work at the same time, and one slow round trip does not stop the other names. */
+const inFlightMax = 2
+const sizeMax = { names: 200, writes: 500 } as const
+/** A member always has a timer, which keeps the process alive. */
+const sleepMaxMs = 60_000
+
+const dispatchers = new WeakMap<StoreClient, Dispatcher>()
+
+export function dispatcherOf(runtime: Runtime, client: StoreClient): Dispatcher {
+  const found = dispatchers.get(client) ?? dispatcher(runtime, client)
+  dispatchers.set(client, found)
+  return found
+}
+
+function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatcher {
+  const defer = timers.deferIsolated ?? timers.defer
+  const timeouts = deadlines(clock, timers, { keepsAlive: true })
+  const exchange = splitOnRefusal<NamedExchange, BatchExchangeResult | Error>((requests) =>
+    batch.exchange(requests),
+  )
+  const awake = new Set<Member>()
+  let members = 0
+  let inFlight = 0
+  let isDeferred = false
+
+  function wake(member: Member): void {
+    if (member.state !== 'idle') return
+    awake.add(member)
+    flushSoon()
+  }
+
+  /** The handlers that can end in this turn do so first, and their results travel together. */
+  function flushSoon(): void {
+    if (isDeferred || inFlight === inFlightMax) return
+    isDeferred = true
+    defer(flush)
+  }
+
+  function flush(): void {
+    isDeferred = false
+    const nowMs = clock.monotonicMs()
+    while (inFlight < inFlightMax) {
+      const requests = nextBatch(nowMs)
+      if (requests.size === 0) return
+      void send(requests, nowMs)
+    }
+  }
+
+  function nextBatch(nowMs: number): Map<Member, NamedExchange> {
+    const requests = new Map<Member, NamedExchange>()
+    const names = new Set<string>()
+    let [writes, length] = [0, 0]
+    for (const member of awake) {
+      const { participant, deadline } = member
+      const { name } = participant
+      const dueAtMs = participant.dueAtMs()
+      if (dueAtMs > nowMs) {
+        awake.delete(member)
+        deadline.atMs = Math.min(dueAtMs, nowMs + sleepMaxMs)
+        timeouts.add(deadline)
+        continue
+      }
+      const isAlone = participant.isFailing()
+      if (names.has(name) || (isAlone && names.size > 0)) continue
+      const request = participant.nextRequest(nowMs)
+      awake.delete(member)
+      member.state = 'in-flight'
+      names.add(name)
+      requests.set(member, { name, exchange: request })
+      writes += request.writes.length
+      for (const write of request.writes) length += lengthOfWrite(write)
+      const isFull = names.size === sizeMax.names || writes >= sizeMax.writes
+      if (isAlone || isFull || length >= requestLengthMax) break
+    }
+    return requests
+  }
+
+  async function send(requests: Map<Member, NamedExchange>, sentAtMs: number): Promise<void> {
+    inFlight += 1
+    const sent = [...requests.keys()]
+    const roundTrip = exchange([...requests.values()])
+    sent[0]?.participant.watch(roundTrip)
+    /** Their share of the bytes went to others, so they come first next time. */
+    const starved: Member[] = []
+    for (const [index, result] of (await roundTrip).entries()) {
+      const member = sent[index] as Member
+      const outcome = result instanceof Promise ? await result.catch(asError) : result
+      if (member.state === 'left') continue
+      member.state = 'idle'
+      if (outcome instanceof Error) member.participant.onError(outcome, sentAtMs)
+      else member.participant.onResponse(outcome, sentAtMs)
+      if (!(outcome instanceof Error) && outcome.isTruncated && outcome.taken.length === 0)
+        starved.push(member)
+    }
+    inFlight -= 1
+    if (starved.length > 0) for (const member of sent) awake.delete(member)
+    for (const member of starved) wake(member)
+    for (const member of sent) wake(member)
+    if (awake.size > 0) flushSoon()
+  }
+
+  return (participant) => {
+    const deadline = deadlineOf(0, (nowMs) => {
+      deadline.atMs = nowMs + sleepMaxMs
+      wake(member)
+    })
+    const member: Member = { participant, deadline, state: 'idle' }
+    members += 1
+    wake(member)
+    return {
+      wake: () => wake(member),
+      isInFlight: () => member.state === 'in-flight',
+      leave() {
+        if (member.state === 'left') return
+        member.state = 'left'
+        awake.delete(member)
+        timeouts.remove(deadline)
+        if (--members === 0) timeouts.close()
+      },
+    }
+  }
+}
+
+const asError = (cause: unknown): Error =>
+  cause instanceof Error ? cause : new Error('the store has failed', { cause })

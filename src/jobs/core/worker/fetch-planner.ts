@@ -1,0 +1,131 @@
+/**
+ * Decides what a worker asks the store for, and when: maintenance of due jobs, and a round-robin take or one under limits. It
+ * keeps the worker's position among the groups.
+ */
+import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult, JobStore } from '../../../ports/jobs/job-store.ts'
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { CoreOptions, WorkerOptions } from '../core-contract.ts'
+import { hintBackoff } from './hint-backoff.ts'
+import { blockedPollMs, type LeaseTerms, limitPlanner } from './limit-planner.ts'
+import { isLimited } from './limits.ts'
+
+export type FetchRequest = Omit<Exchange, 'writes'>
+
+export interface FetchPlanner {
+  markJobsAvailable(): void
+  /** The same, by a hint of the store, which the other workers get too. */
+  onNotification(): void
+  /** A job of the last take was given back without a start, so it does not count against a rate limit. */
+  onNotStarted(job: StoredJob): void
+  /** Whether the next take must wait until so many leased jobs have started or have been given back. */
+  waitsForStarts(starting: number): boolean
+  /** Monotonic: when the store should be asked even if there is nothing to write. */
+  dueAtMs(freeSlots: number): number
+  /** @param releasesLeases the exchange ends leases, which may admit other jobs. */
+  nextRequest(freeSlots: number, releasesLeases: boolean, nowMs: number): FetchRequest
+  onResponse(request: FetchRequest, response: BatchExchangeResult): void
+}
+
+/** Due jobs are looked for at most this often, unless there are more than one call can handle. */
+const maintenanceEveryMs = 20
+/** While a backlog of due jobs is being made visible, some groups cannot be seen yet, so takes are this far apart. */
+const takeDuringBacklogMs = 1_000
+const takeMax = 500
+
+/** Periodic work is due at multiples of its interval, so that all names of a node share one round trip. */
+export const nextMultiple = (afterMs: number, intervalMs: number): number =>
+  (Math.floor(afterMs / intervalMs) + 1) * intervalMs
+
+export function fetchPlanner(
+  options: CoreOptions,
+  worker: WorkerOptions,
+  store: Pick<JobStore, 'pollMs'>,
+): FetchPlanner {
+  const { runtime } = options.node
+  const { clock } = runtime
+  const nextLease = leaseTerms(options, worker)
+  const limits = isLimited(options) ? limitPlanner(options, nextLease) : undefined
+  const hints = hintBackoff(runtime)
+  let after = ''
+  let takeAtMs = 0
+  let tookAtMs = Number.NEGATIVE_INFINITY
+  let maintainAtMs = 0
+  let maintainedAtMs = Number.NEGATIVE_INFINITY
+  let hasMoreDue = false
+  /** Lower after a take of large inputs, so that the store does not look at many jobs to lease a few. */
+  let limitMax = takeMax
+  let isMarkedSinceRequest = false
+
+  function markJobsAvailable(): void {
+    isMarkedSinceRequest = true
+    takeAtMs = 0
+    maintainAtMs = Math.min(maintainAtMs, maintainedAtMs + maintenanceEveryMs)
+  }
+
+  return {
+    markJobsAvailable,
+    onNotification: hints.onHint,
+    onNotStarted: (job) => limits?.onNotStarted(job),
+    waitsForStarts: (starting) =>
+      starting > 0 && limits?.hasRate === true && clock.monotonicMs() < tookAtMs + blockedPollMs,
+    dueAtMs(freeSlots) {
+      if (hasMoreDue) return 0
+      const atMs = Math.min(maintainAtMs, hints.dueAtMs())
+      if (freeSlots > 0) return Math.min(takeAtMs, atMs)
+      return Math.max(atMs, maintainedAtMs + blockedPollMs)
+    },
+    nextRequest(freeSlots, releasesLeases, nowMs) {
+      if (hints.follow(nowMs)) markJobsAvailable()
+      const tends = hasMoreDue || nowMs >= maintainAtMs
+      if (tends) {
+        maintainedAtMs = nowMs
+        maintainAtMs = nextMultiple(nowMs, Math.min(store.pollMs, worker.ttlMs))
+      }
+      if (freeSlots <= 0 || (hasMoreDue && nowMs < tookAtMs + takeDuringBacklogMs)) {
+        if (tends || releasesLeases) takeAtMs = 0
+        return { tends }
+      }
+      if (!tends && !releasesLeases && nowMs < takeAtMs) return {}
+      isMarkedSinceRequest = false
+      const limit = Math.min(freeSlots, limitMax)
+      const request = limits?.nextRequest(after, limit) ?? {
+        take: { ...nextLease(), limit, after },
+      }
+      if (request.take !== undefined) tookAtMs = nowMs
+      return { tends, ...request }
+    },
+    onResponse(request, response) {
+      const { tends, take, survey } = request
+      const { taken, nextInMs } = response
+      const nowMs = clock.monotonicMs()
+      if (tends) hasMoreDue = response.hasMoreDue === true
+      if (nextInMs !== undefined) {
+        const earliestMs = maintainedAtMs + maintenanceEveryMs
+        maintainAtMs = Math.min(maintainAtMs, Math.max(nowMs + nextInMs, earliestMs))
+      }
+      if (take === undefined && survey === undefined) return
+      hints.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
+      after = taken.at(-1)?.group ?? after
+      if (taken.length > 0 || response.isTruncated)
+        limitMax = response.isTruncated ? 2 * taken.length + 1 : Math.min(takeMax, 2 * limitMax)
+      let pauseMs = limits?.onResponse(request, response) ?? Number.POSITIVE_INFINITY
+      // Each group offers an equal part, so a take from several can be short although more jobs wait.
+      if (take !== undefined && 'limit' in take) {
+        if (taken.length === take.limit || taken.some(({ group }) => group !== after)) pauseMs = 0
+      }
+      takeAtMs = isMarkedSinceRequest || response.isTruncated ? 0 : nowMs + pauseMs
+    },
+  }
+}
+
+function leaseTerms(
+  { node, kind }: CoreOptions,
+  { ttlMs, attemptsMax }: WorkerOptions,
+): () => LeaseTerms {
+  const prefix = node.runtime.random.id('job-lease').slice(0, 20)
+  const pins = kind === 'workflow'
+  const countedAttemptsMax = attemptsMax === undefined ? undefined : attemptsMax - 1
+  let count = 0
+  return () => ({ lease: `${prefix}.${(count++).toString(36)}`, ttlMs, pins, countedAttemptsMax })
+}

@@ -1,0 +1,173 @@
+/**
+ * Renews the leases of one worker, and notices when one has expired. It also probes them, which tells a handler of a
+ * cancellation or a signal.
+ */
+import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import { leaseDriftMargin } from '../../../ports/lease-store.ts'
+import {
+  type Deadline,
+  type Deadlines,
+  deadlineOf,
+  deadlines,
+} from '../../../runtime/lifecycle/deadlines.ts'
+import { type Outage, outage } from '../../../runtime/lifecycle/outage.ts'
+import type { JobCore } from '../core-contract.ts'
+import { isLocked } from '../store/lock-waits.ts'
+import type { StoreClient } from '../store/store-client.ts'
+import { nextMultiple } from './fetch-planner.ts'
+import type { LeasedJob } from './leased-job.ts'
+
+export interface HeartbeatOptions {
+  readonly store: Pick<JobStore, 'pollMs'>
+  readonly client: StoreClient
+  readonly ttlMs: number
+  readonly signal: AbortSignal
+  onExpired(job: LeasedJob): void
+}
+
+interface Lease {
+  /** The next renewal, and while that is in flight, the time at which the lease may be given away. */
+  readonly deadline: Deadline
+  validUntilMs: number
+  /** How often its row was locked. */
+  lockedCount: number
+  /** `stale`: the probe in flight may have missed a change. */
+  probe: 'none' | 'in-flight' | 'stale'
+}
+
+/** Leases are probed at most this often, however many signals and cancellations there are. */
+const probeEveryMs = 20
+
+export class Heartbeats {
+  readonly #core: JobCore
+  readonly #options: HeartbeatOptions
+  readonly #leases = new Map<LeasedJob, Lease>()
+  readonly #deadlines: Deadlines
+  readonly #outage: Outage
+  readonly #nextProbe = deadlineOf(Number.POSITIVE_INFINITY, (nowMs) => this.#probeAll(nowMs))
+  #probedAtMs = Number.NEGATIVE_INFINITY
+  #hintedAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(core: JobCore, options: HeartbeatOptions) {
+    const { node, kind, name } = core.options
+    const { signal } = options
+    const task = `the heartbeat of ${core.subject}`
+    this.#core = core
+    this.#options = options
+    this.#deadlines = deadlines(node.runtime.clock, node.runtime.timers)
+    this.#outage = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
+  }
+
+  /** @param sentAtMs when the take was sent. */
+  add(job: LeasedJob, sentAtMs: number): void {
+    const deadline = deadlineOf(0, (nowMs) => this.#onDue(job, lease, nowMs))
+    const lease: Lease = { deadline, validUntilMs: 0, probe: 'none', lockedCount: 0 }
+    this.#leases.set(job, lease)
+    this.#extend(lease, sentAtMs)
+    if (this.#hintedAtMs >= sentAtMs) this.probeSoon()
+    else if (this.#nextProbe.before === undefined) this.#planProbe(sentAtMs)
+  }
+
+  remove(job: LeasedJob): void {
+    const lease = this.#leases.get(job)
+    if (lease !== undefined) this.#deadlines.remove(lease.deadline)
+    this.#leases.delete(job)
+  }
+
+  /** After a pause of the process, the timer may not have fired yet. */
+  checkExpiry(job: LeasedJob): void {
+    const lease = this.#leases.get(job)
+    const nowMs = this.#nowMs()
+    if (lease !== undefined && nowMs >= lease.validUntilMs) this.#onDue(job, lease, nowMs)
+  }
+
+  /** Another process has changed a running job, perhaps one whose take is still in flight. */
+  probeSoon(): void {
+    this.#hintedAtMs = this.#nowMs()
+    if (this.#leases.size === 0) return
+    this.#nextProbe.atMs = Math.min(this.#nextProbe.atMs, this.#probedAtMs + probeEveryMs)
+    this.#deadlines.add(this.#nextProbe)
+  }
+
+  close(): void {
+    this.#deadlines.close()
+  }
+
+  #nowMs(): number {
+    return this.#core.options.node.runtime.clock.monotonicMs()
+  }
+
+  /** After about a third of the lease, at a time that many leases share. */
+  #extend(lease: Lease, sentAtMs: number): void {
+    const { ttlMs } = this.#options
+    lease.validUntilMs = sentAtMs + ttlMs * (1 - leaseDriftMargin)
+    lease.deadline.atMs = nextMultiple(sentAtMs + ttlMs / 4, ttlMs / 12)
+    this.#deadlines.add(lease.deadline)
+  }
+
+  /** Without hints, a periodic probe is the only way to learn of a cancellation. */
+  #planProbe(nowMs: number): void {
+    this.#nextProbe.atMs = nextMultiple(nowMs, Math.max(this.#options.store.pollMs, 1_000))
+    this.#deadlines.add(this.#nextProbe)
+  }
+
+  #onDue(job: LeasedJob, lease: Lease, nowMs: number): void {
+    if (job.stopped === undefined && nowMs < lease.validUntilMs) {
+      lease.deadline.atMs = lease.validUntilMs
+      void this.#renew(job, lease, nowMs)
+      return
+    }
+    this.remove(job)
+    if (job.stopped === undefined) this.#options.onExpired(job)
+  }
+
+  async #renew(job: LeasedJob, lease: Lease, sentAtMs: number): Promise<void> {
+    const isRenewed = await this.#send(job, lease, false)
+    if (!this.#leases.has(job)) return
+    if (isRenewed) return this.#extend(lease, sentAtMs)
+    const retryAtMs = nextMultiple(this.#nowMs(), Math.min(500, this.#options.ttlMs / 12))
+    lease.deadline.atMs = Math.min(lease.validUntilMs, retryAtMs)
+    this.#deadlines.add(lease.deadline)
+  }
+
+  #probeAll(nowMs: number): void {
+    this.#probedAtMs = nowMs
+    if (this.#leases.size > 0) this.#planProbe(nowMs)
+    else {
+      this.#nextProbe.atMs = Number.POSITIVE_INFINITY
+      this.#deadlines.remove(this.#nextProbe)
+    }
+    for (const [job, lease] of this.#leases) {
+      if (lease.probe !== 'none') lease.probe = 'stale'
+      else if (job.stopped === undefined) void this.#probe(job, lease)
+    }
+  }
+
+  async #probe(job: LeasedJob, lease: Lease): Promise<void> {
+    lease.probe = 'in-flight'
+    await this.#send(job, lease, true)
+    if ((lease as Lease).probe === 'stale') this.probeSoon()
+    lease.probe = 'none'
+  }
+
+  /** Never rejects. @returns whether the store has confirmed the lease. */
+  async #send(job: LeasedJob, lease: Lease, isProbe: boolean): Promise<boolean> {
+    const { node, name } = this.#core.options
+    const { id } = job.job
+    const write = {
+      id,
+      lease: job.job.lease,
+      move: { to: 'renew', inMs: this.#options.ttlMs, isProbe },
+    } as const
+    try {
+      const result = await this.#outage.watch(this.#options.client.renew({ name, write }))
+      if (result instanceof Error) throw result
+      this.#outage.recovered()
+      if (!isLocked(result)) return job.onHeartbeat(result)
+      if (++lease.lockedCount === 3) node.observer.event('jobRowLocked', { name, id })
+    } catch (error) {
+      this.#outage.failed(error)
+    }
+    return false
+  }
+}

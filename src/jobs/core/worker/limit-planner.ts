@@ -1,0 +1,146 @@
+/**
+ * Takes under permits and rate limits: a survey of the store, and then the shares that the limits admit. An old survey never admits
+ * too much, because the store refuses the take if another worker has taken jobs since.
+ */
+import type { Exchange, Share, SurveyResult, TakeShares } from '../../../ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult } from '../../../ports/jobs/job-store.ts'
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { CoreOptions } from '../core-contract.ts'
+import { type Admission, admit, type RateStates, rateLifeMs } from './limits.ts'
+
+export type LeaseTerms = Pick<TakeShares, 'lease' | 'ttlMs' | 'pins' | 'countedAttemptsMax'>
+type Request = Pick<Exchange, 'take' | 'survey'>
+
+export interface LimitPlanner {
+  readonly hasRate: boolean
+  nextRequest(after: string, freeSlots: number): Request
+  /** @returns the pause before the next request. */
+  onResponse(request: Request, response: BatchExchangeResult): number
+  onNotStarted(job: StoredJob): void
+}
+
+/** No hint tells of a permit that a stopping or crashed process has freed. */
+export const blockedPollMs = 1_000
+/** Groups that are at their limit are skipped page by page, until one can start a job or the scan is complete. */
+const scanPage = 200
+const surveyFreshMs = 100
+
+interface Scan {
+  readonly seen: Set<string>
+  readonly after: string
+  readonly retryInMs: number
+}
+
+/** The last take, while no other has followed it. Its rate limits can still be corrected. */
+interface LastTake {
+  readonly lease: string
+  readonly admission: Admission
+  readonly started: Map<string, number>
+  needsRefund: boolean
+}
+
+export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms): LimitPlanner {
+  const { clock, random } = options.node.runtime
+  const hasRate = options.rate !== undefined || options.groups?.rate !== undefined
+  const rateMs = rateLifeMs(options.groups)
+  let latest: { readonly survey: SurveyResult; readonly atMs: number } | undefined
+  /** The latest survey was asked for in order to take jobs. It is used however long a busy event loop delays that. */
+  let isTakeNext = false
+  let admission: Admission | undefined
+  let lastTake: LastTake | undefined
+  let scan: Scan | undefined
+  let conflicts = 0
+
+  const admitNow = (survey: SurveyResult, atMs: number, slots: number): Admission =>
+    admit(options, survey, survey.nowMs + Math.floor(clock.monotonicMs() - atMs), slots)
+
+  function nextRequest(after: string, freeSlots: number): Request {
+    const known = latest
+    const refund = lastTake?.needsRefund
+      ? lastTake.admission.ratesAfter(lastTake.started)
+      : undefined
+    latest = lastTake = undefined
+    const survey = {
+      after: scan?.after ?? after,
+      groupsMax: scan === undefined ? freeSlots : scanPage,
+      waitingMax: freeSlots,
+    }
+    if (known === undefined) return { survey }
+    const isStale = !isTakeNext && clock.monotonicMs() - known.atMs > surveyFreshMs
+    if (isStale && refund === undefined) return { survey }
+    admission = admitNow(withRates(known.survey, refund), known.atMs, freeSlots)
+    if (admission.shares.length === 0 && refund === undefined) return { survey }
+    scan = undefined
+    const shares = [...admission.shares, ...refundShares(admission.shares, refund)]
+    const most = Math.max(1, ...shares.map(({ count }) => count))
+    const last = shares.findLast(({ count }) => count === most)?.group ?? after
+    const take = { ...nextLease(), gate: known.survey.gate, shares, rate: admission.rate, rateMs }
+    return { take, survey: { ...survey, after: last, groupsMax: freeSlots } }
+  }
+
+  function onResponse({ take, survey }: Request, response: BatchExchangeResult): number {
+    const { surveyed, taken } = response
+    isTakeNext = false
+    if (take !== undefined) conflicts = taken.length === 0 ? conflicts + 1 : 0
+    if (surveyed === undefined) {
+      scan = undefined
+      return Number.POSITIVE_INFINITY
+    }
+    latest = { survey: surveyed, atMs: clock.monotonicMs() }
+    const isLastTake = take !== undefined && 'gate' in take && surveyed.gate === take.gate + 1
+    // With nothing taken, it may be another worker that has moved the gate.
+    if (hasRate && isLastTake && admission !== undefined && taken.length > 0) {
+      const started = new Map<string, number>()
+      for (const { group } of taken) started.set(group, (started.get(group) ?? 0) + 1)
+      const needsRefund = take.shares.some(({ group, count }) => count > (started.get(group) ?? 0))
+      lastTake = { lease: take.lease, admission, started, needsRefund }
+      if (needsRefund) return 0
+    }
+    const last = surveyed.groups.at(-1)
+    if (last === undefined) {
+      scan = undefined
+      return Number.POSITIVE_INFINITY
+    }
+    const { shares, isExhausted, retryInMs } = admitNow(surveyed, latest.atMs, 1)
+    isTakeNext = take === undefined && shares.length > 0
+    if (shares.length > 0)
+      return conflicts < 2 ? 0 : Math.min(50, 2 ** conflicts) * random.fraction('job-gate')
+    const { seen, retryInMs: earlierMs } = scan ?? { seen: new Set<string>(), retryInMs }
+    const soonestMs = Math.min(earlierMs, retryInMs)
+    const isComplete =
+      surveyed.groups.length < (survey?.groupsMax ?? 0) ||
+      surveyed.groups.some(({ group }) => seen.has(group))
+    for (const { group } of surveyed.groups) seen.add(group)
+    scan = isExhausted || isComplete ? undefined : { seen, after: last.group, retryInMs: soonestMs }
+    return scan === undefined ? Math.min(blockedPollMs, soonestMs) : 0
+  }
+
+  return {
+    hasRate,
+    nextRequest,
+    onResponse,
+    onNotStarted({ lease, group }) {
+      if (lastTake === undefined || lastTake.lease !== lease) return
+      lastTake.started.set(group, (lastTake.started.get(group) ?? 1) - 1)
+      lastTake.needsRefund = true
+    },
+  }
+}
+
+function withRates(survey: SurveyResult, rates: RateStates | undefined): SurveyResult {
+  if (rates === undefined) return survey
+  const groups = survey.groups.map((one) => ({
+    ...one,
+    rate: rates.groups.get(one.group) ?? one.rate,
+  }))
+  return { ...survey, rate: rates.rate, groups }
+}
+
+/** Empty shares, which store the corrected rates of the groups that get no jobs now. */
+function refundShares(shares: readonly Share[], rates: RateStates | undefined): readonly Share[] {
+  if (rates === undefined) return []
+  const served = new Set(shares.map(({ group }) => group))
+  return [...rates.groups].flatMap(([group, rate]) =>
+    rate === undefined || served.has(group) ? [] : [{ group, count: 0, rate }],
+  )
+}

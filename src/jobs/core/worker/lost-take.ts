@@ -1,0 +1,53 @@
+/**
+ * Finds the jobs of a take whose response was lost, so that they neither wait for their lease to expire nor lose an attempt.
+ */
+import type { JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { type RetryOptions, retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import type { JobCore, WorkerOptions } from '../core-contract.ts'
+
+export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
+  readonly lease: string
+  readonly sentAtMs: number
+}
+
+/** Never rejects. It gives up when the worker has stopped, or when the lease has expired. */
+export async function jobsOfLostTake(
+  core: JobCore,
+  store: JobStore,
+  { ttlMs, attemptsMax = Number.POSITIVE_INFINITY }: WorkerOptions,
+  { lease, sentAtMs, ...retry }: LostTake,
+): Promise<readonly StoredJob[]> {
+  const { node, name } = core.options
+  const { runtime } = node
+  const found: StoredJob[] = []
+  let page: JobPage = {
+    status: 'running',
+    fromMs: 0,
+    toMs: neverMs,
+    isNewestFirst: true,
+    limit: 50,
+  }
+  const list = () =>
+    runtime.clock.monotonicMs() - sentAtMs < ttlMs
+      ? store.list(name, page)
+      : Promise.resolve(undefined)
+  for (;;) {
+    // Each failure has been reported as an outage.
+    const listing = await retryUntilDone(runtime, { ...retry, stream: 'job-worker' }, list).catch(
+      () => undefined,
+    )
+    if (listing === undefined) return []
+    found.push(...listing.jobs.filter((job) => job.lease === lease))
+    if (listing.next === undefined) return found.map((job) => asTaken(job, attemptsMax - 1))
+    page = { ...page, after: listing.next }
+  }
+}
+
+/** A take does not count a last attempt. Where it cannot be told whether it has counted, the job has one attempt fewer. */
+function asTaken(job: StoredJob, countedAttemptsMax: number): StoredJob {
+  const { attempt, startedAtMs, changedAtMs } = job
+  const isFirstLease = attempt === 1 && startedAtMs === changedAtMs
+  const isCounted = attempt < countedAttemptsMax || (attempt === countedAttemptsMax && isFirstLease)
+  return isCounted ? job : { ...job, attempt: attempt + 1 }
+}

@@ -1,0 +1,158 @@
+/**
+ * Conformance of a `JobStore` that has `batch`: calls for several names, and the optional fields of an exchange. A store without
+ * `batch` may ignore those fields, so it passes these cases.
+ */
+import { type Exchange, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult, JobBatchStore, JobStore } from '../../../ports/jobs/job-store.ts'
+import { check, checkEqual } from '../assertions.ts'
+import type { ConformanceCase } from '../conformance.ts'
+import { ended, idsOf, type JobFixture, jobCase } from './job-fixture.ts'
+
+const terms = { lease: 'L', ttlMs: 60_000, pins: false, after: '' }
+const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+
+const batchCase = (
+  name: string,
+  run: (fixture: JobFixture, batch: JobBatchStore) => Promise<void>,
+): ConformanceCase<JobStore> =>
+  jobCase(name, async (fixture) => fixture.store.batch && run(fixture, fixture.store.batch))
+
+async function exchangeAll(
+  batch: JobBatchStore,
+  requests: readonly (readonly [name: string, exchange: Partial<Exchange>])[],
+): Promise<readonly BatchExchangeResult[]> {
+  const results = await batch.exchange(
+    requests.map(([name, exchange]) => ({ name, exchange: { writes: [], ...exchange } })),
+  )
+  for (const result of results) if (result instanceof Error) throw result
+  return results as readonly BatchExchangeResult[]
+}
+
+export const batchCases: readonly ConformanceCase<JobStore>[] = [
+  batchCase('keeps the names of one call apart', async ({ store, name, unique }, batch) => {
+    const [other, paused] = [unique('jobs'), unique('jobs')]
+    for (const one of [other, paused]) await store.declare(one, 'job')
+    await store.pause(paused, true)
+    const job = (of: string, id: string) => ({ name: of, job: { ...plain, id, input: of } })
+    await batch.add([job(other, 'b')])
+    checkEqual(
+      await batch.add([job(name, 'b'), job(other, 'b'), job(paused, 'b'), job(name, 'a')]),
+      [
+        { outcome: 'added' },
+        { outcome: 'exists', input: other, meta: '{}' },
+        { outcome: 'added' },
+        { outcome: 'added' },
+      ],
+      'the results of adding',
+    )
+    const take = { ...terms, limit: 5 }
+    const taken = await exchangeAll(batch, [
+      [paused, { take }],
+      [other, { take: { ...take, lease: 'M', ttlMs: 30_000 }, tends: true }],
+      [name, { take }],
+    ])
+    checkEqual(
+      taken.map((one) => one.taken.map(({ id, input, lease }) => [id, input, lease])),
+      [
+        [],
+        [['b', other, 'M']],
+        [
+          ['b', name, 'L'],
+          ['a', name, 'L'],
+        ],
+      ],
+      'the jobs of each name',
+    )
+    const end = (id: string) => ({ id, lease: 'L', move: ended() })
+    const survey = { after: '', groupsMax: 5, waitingMax: 5 }
+    const [ofOther, ofName] = await exchangeAll(batch, [
+      [other, { writes: [end('b'), end('a')], tends: true, survey }],
+      [name, { writes: [end('b'), end('a')], survey }],
+    ])
+    checkEqual(
+      [ofOther, ofName].map((one) => [
+        one?.written.map(({ outcome }) => outcome),
+        one?.surveyed?.running,
+      ]),
+      [
+        [['refused', 'absent'], 1],
+        [['applied', 'applied'], 0],
+      ],
+      'the writes and surveys of each name',
+    )
+    check((ofOther?.nextInMs ?? Number.NaN) <= 30_000, 'the next due time is that of its name')
+  }),
+  batchCase('stops a take at its limit in bytes', async ({ name, add }, batch) => {
+    const input = 'x'.repeat(takeLengthMax / 4)
+    for (const id of 'abcde') await add({ id, input })
+    const take = async () =>
+      (await exchangeAll(batch, [[name, { take: { ...terms, limit: 9 } }]]))[0]
+    const [first, second] = [await take(), await take()]
+    checkEqual(
+      [first, second].map((one) => [idsOf(one?.taken ?? []), one?.isTruncated === true]),
+      [
+        [['a', 'b', 'c', 'd'], true],
+        [['e'], false],
+      ],
+      'the takes',
+    )
+  }),
+  batchCase('does not count an attempt beyond countedAttemptsMax', async (fixture, batch) => {
+    const { name, add, get, write } = fixture
+    await add('a')
+    const attempts: (number | undefined)[][] = []
+    for (let round = 0; round < 3; round += 1) {
+      const take = { ...terms, limit: 1, countedAttemptsMax: 1 }
+      const [result] = await exchangeAll(batch, [[name, { take }]])
+      attempts.push([result?.taken[0]?.attempt, (await get('a'))?.attempt])
+      await write({ id: 'a', lease: 'L', move: { to: 'release', inMs: 0 } })
+    }
+    checkEqual(attempts.map(String), ['1,1', '2,1', '2,1'], 'as taken, and as stored')
+  }),
+  batchCase('requeues a job behind those of its priority, with its journal', async (fixture) => {
+    const { store, name, add, held, write, take } = fixture
+    await held({ id: 'a', priority: 1 })
+    await add({ id: 'b', priority: 1 }, 'c')
+    const entries = [{ value: 'one', key: 'k' }]
+    await write({ id: 'a', lease: 'L', entries, move: { to: 'release', inMs: 0, requeue: true } })
+    await add({ id: 'd', priority: 1 })
+    checkEqual(idsOf(await take(9)), ['b', 'a', 'd', 'c'], 'the order')
+    checkEqual(await store.journal(name, 'a', 0, 9), entries, 'the journal')
+    checkEqual((await write({ id: 'a', entries })).outcome, 'repeated', 'a repeated key')
+  }),
+  batchCase('answers a probe as it answers a renewal', async ({ held, write }) => {
+    await held({ id: 'a' })
+    await write({ id: 'a', entries: [{ value: 'signal' }] })
+    const probe = (id: string, lease: string) =>
+      write({ id, lease, move: { to: 'renew', inMs: 60_000, isProbe: true } })
+    const running = { state: 'running', status: 'running', entries: 1 }
+    checkEqual<unknown>(
+      [await probe('a', 'L'), await probe('a', 'M'), await probe('b', 'L')],
+      [
+        { outcome: 'applied', ...running },
+        { outcome: 'refused', ...running },
+        { outcome: 'absent' },
+      ],
+      'the results',
+    )
+  }),
+  batchCase('stores only the rate of an empty share', async ({ name, add }, batch) => {
+    await add('a')
+    const shares = [{ group: '', count: 0, rate: 'r' }]
+    const take = { ...terms, gate: 0, shares, rateMs: 60_000 }
+    const survey = { after: '', groupsMax: 5, waitingMax: 5 }
+    const [result] = await exchangeAll(batch, [[name, { take, survey }]])
+    checkEqual(
+      [result?.taken, result?.surveyed?.gate, result?.surveyed?.groups],
+      [[], 1, [{ group: '', waiting: 1, running: 0, rate: 'r' }]],
+      'the take and the survey',
+    )
+  }),
+  batchCase('says when due jobs are left', async ({ add, tend, passMs }) => {
+    await add(...Array.from({ length: tendedMax }, (_, id) => ({ id: `${id}`, delayMs: 1 })))
+    await add({ id: 'last', delayMs: 1 }, { id: 'later', delayMs: 600_000 })
+    await passMs(20)
+    const left = [await tend(), await tend()].map(({ hasMoreDue }) => hasMoreDue === true)
+    checkEqual(left, [true, false], 'hasMoreDue')
+  }),
+]
