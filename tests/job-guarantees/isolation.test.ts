@@ -1,0 +1,250 @@
+/** One job's trouble stays with that job, and names share round trips. */
+import { job, workflow } from 'holdfast/jobs'
+import { tokenBucket } from 'holdfast/resilience'
+import { describe, expect } from 'vitest'
+import { range } from './helpers.ts'
+import { hang, test } from './virtual-time.ts'
+
+/** Calls `intercept(requests, options, send)` in place of each shared exchange. */
+async function onExchange(node, intercept) {
+  const { batch } = await node.port('jobs')
+  const { exchange } = batch
+  batch.exchange = (requests, options) =>
+    intercept(requests, options ?? {}, () => exchange(requests, options))
+}
+
+/** Restarts a process whenever `define`'s code calls `crash`. */
+function crashLoop({ deploy }, define) {
+  const loop = { crashes: 0 }
+  async function start() {
+    const deployed = deploy((node) =>
+      define(node, async () => {
+        loop.crashes += 1
+        void start()
+        ;(await deployed).kill()
+        return hang()
+      }),
+    )
+  }
+  void start()
+  return loop
+}
+
+describe('a job that kills its process', () => {
+  for (const attemptsMax of [2, 3, 10]) {
+    test(`fails alone among several names, with ${attemptsMax} attempts`, async (fixture) => {
+      const { node, pass } = fixture
+      const ids = range(6).map(String)
+      for (const name of ['a', 'b'])
+        await job(node, name).beginAll(ids.map((id) => ({ input: name + id, id })))
+      const loop = crashLoop(fixture, (own, crash) => {
+        const handler = async (input, { log }) => {
+          if (input.endsWith('1')) await log('started')
+          await pass(input === 'a3' ? 200 : 500)
+          if (input === 'a3') await crash()
+        }
+        for (const name of ['a', 'b'])
+          job(own, name).consume(handler, { concurrency: 6, attemptsMax, ttlMs: 1_000 })
+      })
+      const failed = []
+      for (const name of ['a', 'b']) {
+        for (const id of ids)
+          if ((await job(node, name).wait(id)).status !== 'completed') failed.push(name + id)
+      }
+      expect([failed, loop.crashes]).toEqual([['a3'], attemptsMax])
+      expect((await job(node, 'b').find('0')).attempt).toBe(Math.min(3, attemptsMax))
+    })
+  }
+
+  test('is parked alone if it is a workflow', async (fixture) => {
+    const { node, pass } = fixture
+    const define = (own, crash, options) =>
+      workflow(own, 'w', { ttlMs: 1_000, ...options }, (input, flow) =>
+        flow.step('work', () => (input === 0 ? pass(200).then(crash) : pass(500))),
+      )
+    const runs = define(node, undefined, { concurrency: 0 })
+    await runs.beginAll(range(5).map((input) => ({ input, id: `${input}` })))
+    crashLoop(fixture, define)
+    await pass(120_000)
+    expect(await runs.stats()).toMatchObject({ completed: 4, parked: 1 })
+  })
+
+  test('does not slow the retries after a single crash', async ({ node, deploy, pass }) => {
+    await job(node, 'a').beginAll(range(20).map((input) => ({ input })))
+    const define = (own) => job(own, 'a').consume(hang, { concurrency: 20, ttlMs: 1_000 })
+    const first = await deploy(define)
+    await pass(100)
+    first.kill()
+    await deploy(define)
+    await pass(2_000)
+    expect(await job(node, 'a').stats()).toMatchObject({ running: 20, inFlight: 20 })
+  })
+})
+
+describe('an attempt', () => {
+  test('does not count if the process dies before it has the job', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    const options = { attemptsMax: 1, ttlMs: 1_000 }
+    const first = await deploy((own) => job(own, 'a').consume(() => 'first', options))
+    await onExchange(first.node, async (_requests, _options, send) => {
+      const results = await send()
+      return results[0].taken.length > 0 ? hang() : results
+    })
+    await job(node, 'a').begin(1, { id: 'x' })
+    await pass(100)
+    expect(await job(node, 'a').find('x')).toMatchObject({ status: 'running' })
+    first.kill()
+    await deploy((own) => job(own, 'a').consume((_, { attempt }) => attempt, options))
+    expect(await job(node, 'a').wait('x')).toEqual({ status: 'completed', result: 1 })
+  })
+
+  test('counts if the handler was called', async ({ node, deploy, pass }) => {
+    let calls = 0
+    const define = (own) =>
+      job(own, 'a').consume(() => hang(++calls), { attemptsMax: 1, ttlMs: 1_000 })
+    const first = await deploy(define)
+    await job(node, 'a').begin(1, { id: 'x' })
+    await pass(100)
+    first.kill()
+    await deploy(define)
+    expect([(await job(node, 'a').wait('x')).status, calls]).toEqual(['failed', 1])
+  })
+})
+
+describe('a worker', () => {
+  test('renews its leases while another round trip hangs', async ({
+    node,
+    deploy,
+    pass,
+    events,
+  }) => {
+    const worker = await deploy((own) =>
+      job(own, 'a').consume((ms) => pass(ms), { concurrency: 2, ttlMs: 1_000 }),
+    )
+    await onExchange(worker.node, async (requests, { isHeartbeat }, send) => {
+      if (!isHeartbeat && requests[0].exchange.writes.length > 0) await pass(3_000)
+      return send()
+    })
+    await job(node, 'a').beginAll([10, 5_000].map((input) => ({ input, id: `${input}` })))
+    await job(node, 'a').wait('5000')
+    expect([events('jobLeaseLost'), (await job(node, 'a').find('5000')).attempt]).toEqual([[], 1])
+  })
+
+  test('gives the slot of a cancelled handler away after three seconds', async (fixture) => {
+    const { node, deploy, pass, events, nowMs } = fixture
+    await deploy((own) => job(own, 'a').consume((input) => (input === 'deaf' ? hang() : nowMs())))
+    await job(node, 'a').begin('deaf', { id: 'x' })
+    await pass(100)
+    await job(node, 'a').cancel('x')
+    const cancelledAtMs = nowMs()
+    const { result } = await job(node, 'a').run('next')
+    expect(Math.round((result - cancelledAtMs) / 500) * 500).toBe(3_000)
+    expect(events('jobHandlerAbandoned')).toMatchObject([{ name: 'a', id: 'x' }])
+  })
+
+  test('puts a job that runs later behind the others, and keeps its log', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    const order = []
+    await job(node, 'a').beginAll(['x', 'y', 'z'].map((id) => ({ input: id, id })))
+    await deploy((own) =>
+      job(own, 'a').consume(async (input, { runLater, log }) => {
+        await log('here')
+        await pass(100)
+        return order.push(input) === 1 ? runLater(10) : undefined
+      }),
+    )
+    await job(node, 'a').wait('x')
+    expect([order.join(''), (await job(node, 'a').find('x')).logs.length]).toEqual(['xyzx', 2])
+  })
+
+  test('sees the groups behind a backlog of due jobs', async ({ node, deploy, pass }) => {
+    const order = []
+    await job(node, 'a').beginAll(
+      range(4_000).map(() => ({ input: 'big', group: 'big', delayMs: 1 })),
+    )
+    await pass(10)
+    await job(node, 'a').begin('small', { id: 'x', group: 'small', delayMs: 1 })
+    await pass(10)
+    await deploy((own) => job(own, 'a').consume((input) => void order.push(input)))
+    await job(node, 'a').wait('x')
+    expect(order.indexOf('small')).toBe(1)
+  })
+
+  test('starts jobs under a limit although every round trip is followed by a long pause', async (fixture) => {
+    const { node, deploy, pass } = fixture
+    const worker = await deploy((own) => job(own, 'a', { permits: 5 }).consume(() => 'done'))
+    await onExchange(worker.node, async (_requests, _options, send) => {
+      const results = await send()
+      worker.node.runtime.timers.defer(() => worker.pause(300))
+      return results
+    })
+    await job(node, 'a').begin(1, { id: 'x' })
+    await pass(10_000)
+    expect(await job(node, 'a').find('x')).toMatchObject({ result: 'done' })
+  })
+
+  const rate = tokenBucket({ count: 1, everyMs: 10_000 })
+  for (const [title, limits] of Object.entries({
+    rate: { rate },
+    'groups.rate': { groups: { rate } },
+  })) {
+    test(`does not spend ${title} on jobs of a version that it lacks`, async (fixture) => {
+      const { node, deploy, pass } = fixture
+      const newer = job(node, 'a', { version: 2, upgrade: { 1: (input) => input } })
+      await newer.beginAll(range(10).map((input) => ({ input })))
+      const started = []
+      const { app } = await deploy((own) => {
+        job(own, 'a', limits).consume((input) => void started.push(input), { concurrency: 4 })
+        return job(own, 'a', limits)
+      })
+      await app.beginAll(['first', 'second'].map((input) => ({ input })))
+      await pass(900)
+      expect(started).toEqual(['first'])
+      await pass(8_000)
+      expect(started).toEqual(['first'])
+      await pass(2_500)
+      expect(started).toEqual(['first', 'second'])
+    })
+  }
+})
+
+describe('names', () => {
+  const consumeAll = (count) => (own) =>
+    range(count).map((at) => job(own, `name-${at}`).consume(() => {}))
+
+  test('share their polls', async ({ deploy, pass }) => {
+    const polls = []
+    for (const count of [1, 100]) {
+      const { node } = await deploy(consumeAll(count))
+      await pass(1_000)
+      let calls = 0
+      await onExchange(node, (_requests, _options, send) => ++calls && send())
+      await pass(20_000)
+      polls.push(calls)
+      await node.stop()
+    }
+    expect(polls).toEqual([4, 4])
+  })
+
+  test('go on while the exchanges of one of them fail', async ({ node, deploy, events }) => {
+    const worker = await deploy(consumeAll(3))
+    await onExchange(worker.node, async (requests, _options, send) => {
+      if (requests.some(({ name }) => name === 'name-1')) throw new Error('a damaged page')
+      return send()
+    })
+    const ends = range(3).map((at) =>
+      job(worker.node, `name-${at}`)
+        .run(at)
+        .catch(() => {}),
+    )
+    expect([await ends[0], await ends[2]]).toMatchObject(Array(2).fill({ status: 'completed' }))
+    expect(await job(node, 'name-1').stats()).toMatchObject({ waiting: 1 })
+    expect(events('backgroundFailed').map(({ name }) => name)).toContain('name-1')
+  })
+})
