@@ -1,129 +1,199 @@
 /**
- * An exchange as one call of a procedure, and one transaction.
+ * The exchanges of many names as arguments of `holdfast_job_exchange_batch`, and its rows as results.
  */
-import {
-  type Exchange,
-  type ExchangeResult,
-  reportWithinMs,
-  type SurveyResult,
+import type {
+  Exchange,
+  JobWrite,
+  SurveyResult,
+  WriteResult,
 } from '../../../ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult, Locked } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import { jobColumns, storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
-import type { MariadbValue } from '../client.ts'
-import { type Definition, longText, nowUs, procedure, signalReset } from '../procedure.ts'
+import { storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import type { MariadbStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
-import { idText, jsonRows, scopeText } from './tables.ts'
-import { waitingJobs } from './take.ts'
-import { writesJson, writtenOf } from './write.ts'
+import { callProcedure, isLockTimeout } from './call.ts'
 
-const surveyed = jsonRows('found_groups', { grp: idText })
-
-const marked = (state: string, dueInMs: string): string =>
-  `select ${jobColumns} from holdfast_job force index (holdfast_job_due)
-    where scope = in_scope and state = '${state}' and due = t + ${dueInMs} and mark = t_us`
-const terms = 'in_scope, t, t_us, in_lease, in_ttl_ms, in_pins'
-
-/**
- * Its selects: one row about the call; with `in_tends`, the jobs to report; with `in_lease`, the jobs that were taken. A
- * survey adds the name, the running jobs by group, and one select for each group.
- */
-export const exchangeProcedure: Definition = procedure({
-  name: 'holdfast_job_exchange',
-  parameters: `in_scope ${scopeText}, in_writes ${longText}, in_tends boolean,
-    in_lease ${idText}, in_ttl_ms bigint, in_pins boolean, in_after ${idText}, in_limit int,
-    in_gate bigint, in_rate ${longText}, in_shares ${longText}, in_rate_ms bigint,
-    in_survey_after ${idText}, in_groups_max int, in_waiting_max int`,
-  loops: [surveyed.columns],
-  locals: `
-  declare t_us bigint default ${nowUs};
-  declare t bigint default t_us div 1000;
-  declare next_due bigint;
-  declare is_paused boolean;
-  declare group_count, waiting int;
-  declare written text character set ascii default '';
-  declare found_groups ${longText};`,
-  body: `
-  select paused into is_paused from holdfast_job_name where scope = in_scope;
-  if is_paused is null then ${signalReset} end if;
-  if in_writes is not null then call holdfast_job_write(in_scope, t, in_writes, written); end if;
-  if in_tends then call holdfast_job_tend(in_scope, t, t_us, next_due); end if;
-  if in_shares is not null then
-    call holdfast_job_take_shares(${terms}, in_gate, in_rate, in_shares, in_rate_ms);
-  elseif in_lease is not null and not is_paused then
-    call holdfast_job_take(${terms}, in_after, in_limit, found_groups);
-  end if;`,
-  answer: `
-  select written, t, next_due, found_groups, is_paused;
-  if in_tends then ${marked('reporting', String(reportWithinMs))}; end if;
-  if in_lease is not null then ${marked('running', 'in_ttl_ms')} and lease = in_lease order by negated, seq; end if;
-  if in_groups_max is not null and not is_paused then
-    select gate, rate from holdfast_job_name where scope = in_scope;
-    select grp, count(*) as running from holdfast_job where scope = in_scope and state = 'running' group by grp;
-    call holdfast_job_groups(in_scope, in_survey_after, in_groups_max, found_groups, group_count);
-    for one in (${surveyed.query}) do
-      select count(*) into waiting from (select 1 from ${waitingJobs} and grp = one.grp limit in_waiting_max) as counted;
-      select one.grp as grp, waiting, (select rate from holdfast_job_rate where scope = in_scope and grp = one.grp) as rate;
-    end for;
-  end if;`,
-})
-
-/** The arguments after the scope. */
-export function exchangeValues({ writes, tends, take, survey }: Exchange): MariadbValue[] {
-  const roundRobin = take !== undefined && !('shares' in take) ? take : undefined
-  const gated = take !== undefined && 'shares' in take ? take : undefined
-  const shares = gated?.shares.map(({ group, count, rate }) => ({ grp: group, share: count, rate }))
-  return [
-    ...[writes.length > 0 ? writesJson(writes) : null, Number(tends === true)],
-    ...[
-      take?.lease,
-      take?.ttlMs,
-      Number(take?.pins === true),
-      roundRobin?.after,
-      roundRobin?.limit,
-    ],
-    ...[gated?.gate, gated?.rate, shares && JSON.stringify(shares), gated?.rateMs],
-    ...[survey?.after, survey?.groupsMax, survey?.waitingMax],
-  ].map((value) => value ?? null)
+export interface ScopedExchange {
+  readonly scope: string
+  readonly exchange: Exchange
 }
 
-export function exchangedOf({ tends, take, survey }: Exchange, selects: Rows[]): ExchangeResult {
-  const [call = {}] = selects.shift() ?? []
-  const unreported = tends ? (selects.shift() ?? []).map(storedJobOf) : []
-  const taken = take ? (selects.shift() ?? []).map(storedJobOf) : []
-  const groups =
-    take !== undefined && 'shares' in take
-      ? take.shares.map(({ group }) => group)
-      : (JSON.parse(String(call.found_groups ?? '[]')) as { grp: string }[]).map(({ grp }) => grp)
-  const [nowMs, dueMs] = [Number(call.t), Number(call.next_due ?? neverMs)]
+/** When maintenance that has timed out is tried again. */
+const maintenanceRetryMs = 1_000
+
+/** A lock timeout rolls the call back. It is then repeated without waiting, and at last without maintenance. */
+export async function exchangeBatch(
+  statements: MariadbStatements,
+  requests: readonly ScopedExchange[],
+  waits: boolean,
+): Promise<readonly BatchExchangeResult[]> {
+  try {
+    return await callExchange(statements, requests, waits)
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error
+    if (waits) return exchangeBatch(statements, requests, false)
+    // Promoting a debounced job can meet a gap lock, which a transaction of release 0.3 may hold.
+    if (!requests.some(({ exchange }) => exchange.tends)) throw error
+    const rest = requests.map((one) => ({ ...one, exchange: { ...one.exchange, tends: false } }))
+    return (await callExchange(statements, rest, false)).map((result, index) =>
+      requests[index]?.exchange.tends ? { ...result, nextInMs: maintenanceRetryMs } : result,
+    )
+  }
+}
+
+const compare = (a: string, b: string): number => Number(a > b) - Number(a < b)
+
+async function callExchange(
+  statements: MariadbStatements,
+  given: readonly ScopedExchange[],
+  waits: boolean,
+): Promise<readonly BatchExchangeResult[]> {
+  const requests = given.map(({ scope, exchange }, index) => {
+    const writes = exchange.writes.map((write, place) => ({ write, place }))
+    if (waits) writes.sort((a, b) => compare(a.write.id, b.write.id))
+    return { scope, exchange, index, writes }
+  })
+  if (waits) requests.sort((a, b) => compare(a.scope, b.scope))
+  const rows = await callProcedure(statements, 'holdfast_job_exchange_batch', [
+    writesJson(requests),
+    JSON.stringify(requests.map(requestFields)),
+    jsonOrNull(requests.flatMap(surveyFields)),
+    Number(waits),
+  ])
+
+  const [call = {}] = rows
+  const nowMs = Number(call.t)
+  const outcomes = String(call.written).split(';').values()
+  const summaries = JSON.parse(`[${call.results}]`) as Summary[]
+  const jobs = new Map<number, StoredJob>()
+  const surveys = requests.map((): Rows[number][] => [])
+  for (const row of rows) {
+    if (row.part === 'job') jobs.set(Number(row.seq), storedJobOf(row))
+    else if (row.part !== 'call') surveys[Number(row.request)]?.push(row)
+  }
+  const results: BatchExchangeResult[] = []
+  for (const [position, { exchange, index, writes }] of requests.entries()) {
+    const written: (WriteResult | Locked)[] = []
+    for (const { place } of writes) written[place] = writeResultOf(outcomes.next().value)
+    const [dueMs, hasMoreDue, isTruncated, ...seqs] = summaries[position] as Summary
+    results[index] = {
+      written,
+      ...jobsOf(exchange, seqs, jobs),
+      nextInMs: dueMs >= neverMs ? undefined : Math.max(0, dueMs - nowMs),
+      ...(hasMoreDue === 1 && { hasMoreDue: true }),
+      ...(isTruncated === 1 && { isTruncated: true }),
+      surveyed: surveyResultOf(surveys[position] ?? [], nowMs),
+    }
+  }
+  return results
+}
+
+type Summary = [dueMs: number, hasMoreDue: number, isTruncated: number, ...seqs: number[]]
+
+const jsonOrNull = (list: readonly object[]): string | null =>
+  list.length > 0 ? JSON.stringify(list) : null
+
+function writesJson(
+  requests: readonly { scope: string; writes: readonly { write: JobWrite }[] }[],
+): string | null {
+  const list: object[] = []
+  for (const { scope, writes } of requests) {
+    const numbers = new Map<string, number>()
+    for (const { write } of writes) {
+      const job = numbers.get(write.id) ?? list.length
+      numbers.set(write.id, job)
+      list.push(writeFields(scope, job, write))
+    }
+  }
+  return jsonOrNull(list)
+}
+
+function writeFields(scope: string, job: number, write: JobWrite): object {
+  const { id, lease, receipt, seen, progress, attempt, move, entries = [] } = write
+  const end = move?.to === 'end' ? move : undefined
   return {
-    written: writtenOf(String(call.written)),
-    unreported,
-    nextInMs: dueMs >= neverMs ? undefined : Math.max(0, dueMs - nowMs),
-    taken: inTurns(taken, groups),
-    surveyed: survey && Number(call.is_paused) === 0 ? surveyedOf(selects, nowMs) : undefined,
+    ...{ scope, id, job, lease, receipt, repeat_key: repeatKeyOf(write), seen, progress, attempt },
+    ...{ statuses: write.from?.join(), states: stateListFor(write), pin: write.status },
+    ...{ clears: Number(write.clears === true), appended: entries.length },
+    entries: entries.length > 0 ? JSON.stringify(entries) : undefined,
+    move: move?.to === 'renew' && move.isProbe ? 'probe' : (move?.to ?? 'none'),
+    ms: move !== undefined && 'inMs' in move ? Math.ceil(move.inMs) : undefined,
+    requeues: move?.to === 'release' && move.requeue ? 1 : undefined,
+    ...{ end_status: end?.status, result: end?.result },
+  }
+}
+
+function requestFields({ scope, exchange: { tends, take } }: ScopedExchange): object {
+  const request = { scope, maintains: Number(tends === true) }
+  if (take === undefined) return request
+  const { lease, ttlMs, pins, countedAttemptsMax } = take
+  const terms = { lease, ttl_ms: ttlMs, pins: Number(pins), counted_max: countedAttemptsMax }
+  if (!('shares' in take))
+    return { ...request, ...terms, after_group: take.after, take_max: take.limit }
+  const shares = take.shares.map(({ group, count, rate }) => ({ grp: group, share: count, rate }))
+  return {
+    ...{ ...request, ...terms, gate: take.gate, rate: take.rate, rate_ms: take.rateMs },
+    shares: JSON.stringify(shares),
+    take_max: shares.reduce((sum, { share }) => sum + share, 0),
+  }
+}
+
+function surveyFields({ scope, exchange: { survey } }: ScopedExchange, request: number): object[] {
+  if (survey === undefined) return []
+  const { after, groupsMax, waitingMax } = survey
+  return [{ request, scope, after_group: after, groups_max: groupsMax, waiting_max: waitingMax }]
+}
+
+function writeResultOf(text = ''): WriteResult | Locked {
+  const [outcome, state, status, entries] = text.split(' ')
+  if (outcome === 'absent' || outcome === 'locked') return { outcome }
+  return { outcome, state, status, entries: Number(entries) } as WriteResult
+}
+
+/** The rows were read after the commit, so a job may have been cancelled or deleted since. */
+function jobsOf(
+  { take }: Exchange,
+  seqs: readonly number[],
+  jobs: ReadonlyMap<number, StoredJob>,
+): Pick<BatchExchangeResult, 'taken' | 'unreported'> {
+  const found = seqs.flatMap((seq) => {
+    const job = jobs.get(Math.abs(seq))
+    if (job === undefined) return []
+    return seq < 0 ? { ...job, attempt: job.attempt + 1 } : job
+  })
+  return {
+    taken: inTurns(found.filter(({ lease }) => take !== undefined && lease === take.lease)),
+    unreported: found.filter(({ state }) => state === 'reporting'),
   }
 }
 
 /** The first job of every group, then the second of every group, and so on. */
-function inTurns(jobs: readonly StoredJob[], groups: readonly string[]): readonly StoredJob[] {
-  if (groups.length <= 1) return jobs
-  const nextPlace = new Map(groups.map((group, place) => [group, place]))
+function inTurns(jobs: readonly StoredJob[]): readonly StoredJob[] {
+  const groups = new Set(jobs.map(({ group }) => group))
+  if (groups.size <= 1) return jobs
+  const nextPlace = new Map([...groups].map((group, place) => [group, place]))
   const placed = jobs.map((job) => {
     const place = nextPlace.get(job.group) ?? 0
-    nextPlace.set(job.group, place + groups.length)
+    nextPlace.set(job.group, place + groups.size)
     return { job, place }
   })
   return placed.sort((a, b) => a.place - b.place).map(({ job }) => job)
 }
 
-function surveyedOf([[name = {}] = [], busy = [], ...groups]: Rows[], nowMs: number): SurveyResult {
-  const running = new Map(busy.map((row) => [row.grp, Number(row.running)]))
+/** A name that is paused has no row `gate`. */
+function surveyResultOf(rows: Rows, nowMs: number): SurveyResult | undefined {
+  const parts = (wanted: string): Rows => rows.filter(({ part }) => part === wanted)
+  const [name] = parts('gate')
+  if (name === undefined) return undefined
+  const running = new Map(parts('running').map((row) => [row.grp, Number(row.running)]))
   return {
     gate: Number(name.gate),
     nowMs,
     running: [...running.values()].reduce((sum, count) => sum + count, 0),
     rate: textOrAbsent(name.rate),
-    groups: groups.flat().map((row) => ({
+    groups: parts('group').map((row) => ({
       group: String(row.grp),
       waiting: Number(row.waiting),
       running: running.get(row.grp) ?? 0,

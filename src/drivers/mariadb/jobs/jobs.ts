@@ -5,31 +5,28 @@
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import type {
-  AddResult,
+  JobBatchStore,
   JobHint,
   JobKind,
   JobPage,
   JobStore,
 } from '../../../ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
-import {
-  countsOf,
-  entryOf,
-  jobColumns,
-  listingOf,
-  pageStart,
-  storedJobOf,
-} from '../../shared/jobs/job-rows.ts'
+import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
+import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MariadbConnection } from '../client.ts'
 import { isReset } from '../procedure.ts'
 import type { Rows } from '../server/mysql2.ts'
-import { addingIn, jobsJson, type NotAdded } from './add.ts'
-import { exchangedOf, exchangeValues } from './exchange.ts'
+import { addInTransaction, batchAdd } from './add.ts'
+import { callProcedure } from './call.ts'
+import { exchangeBatch } from './exchange.ts'
+import { exactDue, storedJobColumns } from './procedures/leases.ts'
 import { mysqlJobSchemas } from './schema.ts'
-import { isRetained, nowMs } from './tables.ts'
+import { isRetained, nowMs } from './sql.ts'
 
 type Row = Rows[number]
 
@@ -39,21 +36,29 @@ const journalStatement = `select name, value from holdfast_job_entry
   where job = (select seq from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
   order by position limit ?`
 
+/** A text that may be empty. MariaDB's mode `EMPTY_STRING_IS_NULL` turns such a value, and the literal, into null. */
+const maybeEmpty = 'coalesce(?, space(0))'
+
 /** The servers use no index for a comparison of rows, so it is written out. */
 function listStatement({ isNewestFirst, group }: JobPage): string {
   const [beyond, within, order] = isNewestFirst ? ['<', '>=', ' desc'] : ['>', '<=', '']
-  return `select ${jobColumns} from holdfast_job force index (holdfast_job_listed)
-    where scope = ? and status = ? and ${isRetained} ${group === undefined ? '' : 'and grp = ?'}
-      and (changed ${beyond} ? or (changed = ? and id ${beyond} ?)) and changed ${within} ?
+  return `select ${storedJobColumns} from holdfast_job force index (holdfast_job_listed)
+    where scope = ? and status = ? and ${isRetained} ${group === undefined ? '' : `and grp = ${maybeEmpty}`}
+      and (changed ${beyond} ? or (changed = ? and id ${beyond} ${maybeEmpty})) and changed ${within} ?
     order by changed${order}, id${order} limit ?`
 }
 
 const statusesStatement =
   'select status, count(*) as count from holdfast_job where scope = ? group by status'
-const loadStatement = `select count(*) as ready, ${nowMs} - min(due) as oldest,
-    (select count(*) from holdfast_job where scope = ? and state = 'running' and due > ${nowMs}) as leased,
+const runningJobs =
+  "holdfast_job force index (holdfast_job_due) where scope = ? and state = 'running'"
+const loadStatement = `select queued + running - leased as ready, leased,
+    ${nowMs} - least(coalesce(queued_since, ${neverMs}), coalesce(first_expiry, ${neverMs})) as oldest,
     (select paused from holdfast_job_name where scope = ?) as paused
-  from holdfast_job where scope = ? and state in ('delayed', 'waiting', 'running') and due <= ${nowMs}`
+  from (select count(*) as queued, min(due) as queued_since from holdfast_job
+      where scope = ? and state in ('delayed', 'waiting') and due <= ${nowMs}) as queue,
+    (select count(*) as running, count(if(${exactDue} > ${nowMs}, 1, null)) as leased, min(${exactDue}) as first_expiry
+      from ${runningJobs}) as leases`
 
 export function mariadbJobs(
   connection: MariadbConnection,
@@ -77,6 +82,43 @@ export function mariadbJobs(
     return row.kind
   }
 
+  async function get(name: string, ids: readonly string[]): Promise<readonly StoredJob[]> {
+    const values = [scope(name), JSON.stringify([...new Set(ids)])]
+    return (await callProcedure(connection, 'holdfast_job_read', values)).map(storedJobOf)
+  }
+
+  /** After the tables were emptied. */
+  async function declareMissing(names: readonly string[]): Promise<void> {
+    const stored = await connection.query<Row>(namesStatement, [namespace])
+    for (const name of names.filter((one) => !stored.some((row) => row.name === one))) {
+      connection.reportReset(`the jobs "${name}"`)
+      await declare(name, kinds.get(name) ?? 'job', null)
+    }
+  }
+
+  const addAll = batchAdd(connection, scope)
+  const batch: JobBatchStore = {
+    async add(jobs, options) {
+      const results = await addAll(jobs, options)
+      for (const name of new Set(jobs.map((one) => one.name))) hint(name, 'ready')
+      return results
+    },
+    async exchange(requests, { isHeartbeat = false, waitsForLocks = false } = {}) {
+      const scoped = requests.map(({ name, exchange }) => ({ scope: scope(name), exchange }))
+      const call = () =>
+        exchangeBatch(isHeartbeat ? connection.urgent : connection, scoped, waitsForLocks)
+      const results = await call().catch(async (error: unknown) => {
+        if (!isReset(error)) throw error
+        await declareMissing(requests.map(({ name }) => name))
+        return call()
+      })
+      for (const [index, { name, exchange }] of requests.entries())
+        for (const which of possibleHints(exchange.writes, results[index]?.written))
+          hint(name, which)
+      return results
+    },
+  }
+
   return {
     pollMs: 250,
     declare: (name, kind) => declare(name, kind, null),
@@ -94,39 +136,15 @@ export function mariadbJobs(
       await declare(name, kinds.get(name) ?? 'job', Number(isPaused))
       hint(name, 'ready')
     },
-    async add(name, jobs) {
-      const selects = await connection.call('holdfast_job_add', [scope(name), jobsJson(jobs)])
-      const added = jobs.map((): AddResult => ({ outcome: 'added' }))
-      for (const { n, ...other } of selects.flat() as NotAdded[]) added[n - 1] = other
-      hint(name, 'ready')
-      return added
-    },
+    ...withSingleName(batch),
     database,
-    // Negative, unlike the marks of an exchange.
     addIn: (name, job) =>
-      addingIn(
-        scope(name),
-        job,
-        -1 - Number.parseInt(runtime.random.id('job-mark').slice(0, 12), 16),
-      ),
+      addInTransaction({
+        ...{ scope: scope(name), job, token: runtime.random.id('job-mark') },
+        readCommitted: async () => (await get(name, [job.id]))[0],
+      }),
     notify: (name) => hint(name, 'ready'),
-    async exchange(name, exchange) {
-      const values = [scope(name), ...exchangeValues(exchange)]
-      const call = () => connection.urgent.call('holdfast_job_exchange', values)
-      const selects = await call().catch(async (error: unknown) => {
-        if (!isReset(error)) throw error
-        connection.reportReset(`the jobs "${name}"`)
-        await declare(name, kinds.get(name) ?? 'job', null)
-        return call()
-      })
-      for (const which of possibleHints(exchange.writes)) hint(name, which)
-      return exchangedOf(exchange, selects as Rows[])
-    },
-    async get(name, ids) {
-      const values = [scope(name), JSON.stringify([...new Set(ids)])]
-      const [rows = []] = await connection.call('holdfast_job_get', values)
-      return (rows as Rows).map(storedJobOf)
-    },
+    get,
     async journal(name, id, after, limit) {
       const values = [scope(name), id, after, String(limit)]
       return (await connection.query<Row>(journalStatement, values)).map(entryOf)

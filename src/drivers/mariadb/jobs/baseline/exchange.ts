@@ -1,11 +1,19 @@
 /**
- * The procedures with which a worker finds and leases jobs. Groups are found by skipping through the index of waiting
- * jobs, so the cost does not grow with the backlog. Workers skip the rows that others have locked.
+ * Frozen: the procedures of a worker, as release 0.3 created them. Processes of 0.3 call these
+ * procedures on the same rows. The text must keep its digest in `tests/migrations/released.json`.
  */
-import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { type Definition, innerProcedure, longText } from '../procedure.ts'
-import { deleteJob, idText, jsonRows, scopeText, wordText } from './tables.ts'
+
+import { neverMs } from '../../../../ports/jobs/stored-job.ts'
+import {
+  type Definition,
+  innerProcedure,
+  longText,
+  nowUs,
+  procedure,
+  signalReset,
+} from '../../procedure.ts'
+import { idText, jsonRows, scopeText, wordText } from '../sql.ts'
+import { deleteJob, jobColumns, reportWithinMs, tendedMax } from './tables.ts'
 
 export const waitingJobs =
   "holdfast_job force index (holdfast_job_ready) where scope = in_scope and state = 'waiting'"
@@ -142,3 +150,54 @@ export const takeProcedures: readonly Definition[] = [
   roundRobin,
   takeShares,
 ]
+
+const surveyed = jsonRows('found_groups', { grp: idText })
+
+const marked = (state: string, dueInMs: string): string =>
+  `select ${jobColumns} from holdfast_job force index (holdfast_job_due)
+    where scope = in_scope and state = '${state}' and due = t + ${dueInMs} and mark = t_us`
+const termValues = 'in_scope, t, t_us, in_lease, in_ttl_ms, in_pins'
+
+/**
+ * Its selects: one row about the call; with `in_tends`, the jobs to report; with `in_lease`, the jobs that were taken. A
+ * survey adds the name, the running jobs by group, and one select for each group.
+ */
+export const exchangeProcedure: Definition = procedure({
+  name: 'holdfast_job_exchange',
+  parameters: `in_scope ${scopeText}, in_writes ${longText}, in_tends boolean,
+    in_lease ${idText}, in_ttl_ms bigint, in_pins boolean, in_after ${idText}, in_limit int,
+    in_gate bigint, in_rate ${longText}, in_shares ${longText}, in_rate_ms bigint,
+    in_survey_after ${idText}, in_groups_max int, in_waiting_max int`,
+  loops: [surveyed.columns],
+  locals: `
+  declare t_us bigint default ${nowUs};
+  declare t bigint default t_us div 1000;
+  declare next_due bigint;
+  declare is_paused boolean;
+  declare group_count, waiting int;
+  declare written text character set ascii default '';
+  declare found_groups ${longText};`,
+  body: `
+  select paused into is_paused from holdfast_job_name where scope = in_scope;
+  if is_paused is null then ${signalReset} end if;
+  if in_writes is not null then call holdfast_job_write(in_scope, t, in_writes, written); end if;
+  if in_tends then call holdfast_job_tend(in_scope, t, t_us, next_due); end if;
+  if in_shares is not null then
+    call holdfast_job_take_shares(${termValues}, in_gate, in_rate, in_shares, in_rate_ms);
+  elseif in_lease is not null and not is_paused then
+    call holdfast_job_take(${termValues}, in_after, in_limit, found_groups);
+  end if;`,
+  answer: `
+  select written, t, next_due, found_groups, is_paused;
+  if in_tends then ${marked('reporting', String(reportWithinMs))}; end if;
+  if in_lease is not null then ${marked('running', 'in_ttl_ms')} and lease = in_lease order by negated, seq; end if;
+  if in_groups_max is not null and not is_paused then
+    select gate, rate from holdfast_job_name where scope = in_scope;
+    select grp, count(*) as running from holdfast_job where scope = in_scope and state = 'running' group by grp;
+    call holdfast_job_groups(in_scope, in_survey_after, in_groups_max, found_groups, group_count);
+    for one in (${surveyed.query}) do
+      select count(*) into waiting from (select 1 from ${waitingJobs} and grp = one.grp limit in_waiting_max) as counted;
+      select one.grp as grp, waiting, (select rate from holdfast_job_rate where scope = in_scope and grp = one.grp) as rate;
+    end for;
+  end if;`,
+})

@@ -1,15 +1,69 @@
 /**
- * The procedure that applies the writes of an exchange. `shared/jobs/write-rules.ts` has the same conditions in TypeScript.
+ * Frozen: the procedures that add and change jobs, as release 0.3 created them. Processes of 0.3 call these
+ * procedures on the same rows. The text must keep its digest in `tests/migrations/released.json`.
  */
-import {
-  type JobWrite,
-  reportWithinMs,
-  type WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { repeatKeyOf, statesFor } from '../../shared/jobs/write-rules.ts'
-import { type Definition, innerProcedure, longText } from '../procedure.ts'
-import { deleteJob, entryKeyText, idText, jsonRows, scopeText, wordText } from './tables.ts'
+
+import { neverMs } from '../../../../ports/jobs/stored-job.ts'
+import { type Definition, innerProcedure, longText, procedure } from '../../procedure.ts'
+import { entryKeyText, idText, jsonRows, nowMs, scopeText, wordText } from '../sql.ts'
+import { deleteJob, reportWithinMs } from './tables.ts'
+
+const insertInto = `holdfast_job (scope, id, input, meta, grp, priority, negated, debounce, latest,
+    state, status, created, changed, due, child, entries, mark)`
+
+const jobs = jsonRows('in_jobs', {
+  ...{ id: idText, input: longText, meta: longText, grp: idText, priority: 'int' },
+  ...{ delay: 'bigint', child: 'int', debounce: idText, delay_max: 'bigint' },
+  ...{ entry: longText, entry_key: entryKeyText },
+})
+
+export const addProcedure: Definition = procedure({
+  name: 'holdfast_job_add',
+  parameters: `in_scope ${scopeText}, in_jobs ${longText}`,
+  loops: [jobs.columns],
+  locals: `
+  declare t bigint default ${nowMs};
+  declare other_seq, other_due bigint;
+  declare other_id ${idText};
+  declare is_settled, is_expired boolean;`,
+  body: `
+  for one in (${jobs.query}) do
+    set is_settled = false;
+    while not is_settled do
+      insert ignore into ${insertInto}
+        values (in_scope, one.id, one.input, one.meta, one.grp, one.priority, -one.priority, one.debounce,
+          t + one.delay_max, if(one.delay = 0, 'waiting', 'delayed'), if(one.delay = 0, 'waiting', 'delayed'),
+          t, t, t + one.delay, one.child, one.entry is not null, null);
+      set is_settled = row_count() > 0;
+      if is_settled and one.entry is not null then
+        insert into holdfast_job_entry (job, position, name, value) values (last_insert_id(), 1, one.entry_key, one.entry);
+      elseif not is_settled then
+        set other_id = null, other_seq = null;
+        if one.debounce is not null then
+          select id, due into other_id, other_due from holdfast_job force index (holdfast_job_debounce)
+            where scope = in_scope and debounce = one.debounce for update;
+        end if;
+        if other_id is null then
+          select seq, state = 'ended' and due <= t into other_seq, is_expired from holdfast_job
+            where scope = in_scope and id = one.id for update;
+          if other_seq is not null and is_expired then
+            ${deleteJob('one.id', 'other_seq')}
+          elseif other_seq is not null then
+            select one.n as n, 'exists' as outcome, input, meta from holdfast_job where scope = in_scope and id = one.id;
+            set is_settled = true;
+          end if;
+        elseif other_due <= t then
+          update holdfast_job set debounce = null where scope = in_scope and id = other_id;
+        else
+          update holdfast_job set input = one.input, meta = one.meta, due = least(latest, t + one.delay)
+            where scope = in_scope and id = other_id;
+          select one.n as n, 'debounced' as outcome, other_id as id;
+          set is_settled = true;
+        end if;
+      end if;
+    end while;
+  end for;`,
+})
 
 const writes = jsonRows('in_writes', {
   ...{ id: idText, lease: idText, receipt: idText, repeat_key: entryKeyText, seen: 'int' },
@@ -17,33 +71,6 @@ const writes = jsonRows('in_writes', {
   ...{ progress: longText, attempt: 'int', pin: wordText },
   ...{ move: wordText, ms: 'bigint', end_status: wordText, result: longText },
 })
-
-export const writesJson = (list: readonly JobWrite[]): string =>
-  JSON.stringify(
-    list.map((write) => {
-      const { id, lease, receipt, seen, progress, attempt, move, entries = [] } = write
-      const end = move?.to === 'end' ? move : undefined
-      return {
-        ...{ id, lease, receipt, repeat_key: repeatKeyOf(write), seen, progress, attempt },
-        ...{ statuses: write.from?.join(), states: statesFor(write).join(), pin: write.status },
-        ...{ clears: Number(write.clears === true), appended: entries.length },
-        entries: entries.length > 0 ? JSON.stringify(entries) : undefined,
-        ms: move !== undefined && 'inMs' in move ? Math.ceil(move.inMs) : undefined,
-        ...{ move: move?.to ?? 'none', end_status: end?.status, result: end?.result },
-      }
-    }),
-  )
-
-/** Reads `out_written`: `outcome state status entries;` or `absent;` for each write. */
-export const writtenOf = (text: string): readonly WriteResult[] =>
-  text
-    .split(';')
-    .slice(0, -1)
-    .map((one) => {
-      const [outcome, state, status, entries] = one.split(' ')
-      if (outcome === 'absent') return { outcome }
-      return { outcome, state, status, entries: Number(entries) } as WriteResult
-    })
 
 const apply = `
       set new_state = case one.move

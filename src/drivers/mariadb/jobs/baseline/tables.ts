@@ -1,21 +1,8 @@
 /**
- * Tables of jobs in MariaDB and MySQL. Times are in milliseconds, by the server's clock.
- *
- * The procedures read only with `select`: InnoDB takes shared locks for a subquery of `if` or `set`, which would wait for
- * a user's transaction that adds a job.
+ * Frozen: the tables of jobs as release 0.3 created them. The text must keep its digest in `tests/migrations/released.json`.
  */
-import { longText, nowUs, textOf } from '../procedure.ts'
-
-export const nowMs: string = `(${nowUs} div 1000)`
-/** A job whose retention is over is absent, although its row may still be there. */
-export const isRetained: string = `(state <> 'ended' or due > ${nowMs})`
-
-export const scopeText: string = textOf(310)
-/** An id, a group, a debounce key, a lease or a receipt. */
-export const idText: string = textOf(200)
-export const entryKeyText: string = textOf(400)
-/** A state or a status, or a list of them. */
-export const wordText = 'varchar(100) character set ascii collate ascii_bin'
+import { longText, textOf } from '../../procedure.ts'
+import { entryKeyText, idText, scopeText, wordText } from '../sql.ts'
 
 export const jobTables: readonly string[] = [
   `create table if not exists holdfast_job_name (
@@ -84,14 +71,8 @@ export const deleteJob = (id: string, seq: string): string =>
   `delete from holdfast_job where scope = in_scope and id = ${id};
   delete from holdfast_job_entry where job = ${seq};`
 
-type Fields = Readonly<Record<string, string>>
-
-/** A `json_table` of an array of objects, in its order, and the matching entry of `loops`. */
-export function jsonRows(json: string, fields: Fields): { query: string; columns: string } {
-  const columns = Object.entries(fields).map(([name, type]) => `${name} ${type}`)
-  const paths = Object.entries(fields).map(([name, type]) => `${name} ${type} path '$.${name}'`)
-  return {
-    query: `select * from json_table(${json}, '$[*]' columns (n for ordinality, ${paths.join(', ')})) as j order by n`,
-    columns: ['n int', ...columns].join(', '),
-  }
-}
+/** The values that the procedures of 0.3 contain. */
+export const jobColumns =
+  'id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result, created, started, changed, due'
+export const reportWithinMs = 10_000
+export const tendedMax = 1_000

@@ -1,0 +1,28 @@
+/**
+ * Calls of the procedures that take a batch as JSON.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError } from '../../../errors.ts'
+import type { MariadbStatements, MariadbValue } from '../client.ts'
+import { errnoOf } from '../server/errors.ts'
+import type { Rows } from '../server/mysql2.ts'
+
+/** The call has waited a second for a row, and was rolled back. */
+export const isLockTimeout = (error: unknown): boolean => errnoOf(error) === 1205
+
+/** MariaDB's errors for JSON that it cannot read, such as half of a surrogate pair. They have no SQLSTATE of their own. */
+const unreadableJson: readonly unknown[] = [4035, 4036, 4037, 4038, 4039, 4040]
+
+/** @returns the rows of all its selects. */
+export async function callProcedure(
+  statements: MariadbStatements,
+  name: string,
+  values: readonly MariadbValue[],
+): Promise<Rows> {
+  try {
+    return (await statements.call(name, values)).flat() as Rows
+  } catch (error) {
+    if (!unreadableJson.includes(errnoOf(error))) throw error
+    throw new InvalidArgumentError(errorMessage(error), { cause: (error as Error).cause })
+  }
+}

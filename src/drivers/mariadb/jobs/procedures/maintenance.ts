@@ -1,0 +1,121 @@
+/**
+ * The procedures that do what is due for one name: reclaim expired leases, hand out unreported children, promote due jobs, and
+ * delete what has expired. Each skips locked rows, spends `io_budget`, and sets `out_is_cut` if it had to leave a row.
+ */
+import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
+import { type Definition, innerProcedure } from '../../procedure.ts'
+import { deleteJob, idText, listText, scopeText, updateJob } from '../sql.ts'
+
+/** Unless the status is pinned, it follows the state. */
+export const moveTo = (state: string): string =>
+  `state = '${state}', status = if(pinned, status, '${state}'), changed = if(pinned, changed, in_now)`
+
+interface Task {
+  readonly name: string
+  /** Declared columns. */
+  readonly columns: string
+  /** A `select` of the rows that are due, earliest first. */
+  readonly query: string
+  /** Statements for the row `one`. */
+  readonly each: string
+  readonly locals?: string
+}
+
+/** It reads one row more than it may change, to learn whether any is left. */
+const task = ({ name, columns, query, each, locals = '' }: Task): Definition =>
+  innerProcedure({
+    name,
+    parameters: `in_scope ${scopeText}, in_now bigint, inout io_budget int, inout out_is_cut boolean, inout out_seqs ${listText}`,
+    loops: [columns],
+    locals: `
+  declare rows_left int default greatest(0, least(io_budget, ${tendedMax}));
+  declare rows_max int default rows_left + 1;${locals}`,
+    body: `
+  for one in (${query} limit rows_max for update skip locked) do
+    if rows_left = 0 then
+      set out_is_cut = true;
+    else
+      set rows_left = rows_left - 1, io_budget = io_budget - 1;${each}
+    end if;
+  end for;`,
+  })
+
+const dueJobs = (state: string): Pick<Task, 'columns' | 'query'> => ({
+  columns: `id ${idText}, seq bigint, lease ${idText}`,
+  query: `select id, seq, lease from holdfast_job force index (holdfast_job_due)
+    where scope = in_scope and state = '${state}' and due <= in_now order by due`,
+})
+const ofJob = 'where scope = in_scope and id = one.id'
+const ofLease = 'where job_scope = in_scope and job_id = one.id'
+
+const reclaimJobs = task({
+  name: 'holdfast_job_reclaim',
+  ...dueJobs('running'),
+  locals: 'declare its_expiry bigint;',
+  each: `
+      select max(expires) into its_expiry from holdfast_job_lease ${ofLease} and job_lease = one.lease for update;
+      if its_expiry > in_now then
+        ${updateJob} set due = its_expiry ${ofJob};
+      else
+        ${updateJob} set ${moveTo('waiting')}, lease = null ${ofJob};
+        if its_expiry is not null then delete from holdfast_job_lease ${ofLease}; end if;
+      end if;`,
+})
+
+/** Reclaims the jobs that have expired by `holdfast_job_lease`, and deletes the rows of leases that have ended otherwise. */
+const reclaimLargeJobs = task({
+  name: 'holdfast_job_reclaim_large',
+  columns: `id ${idText}, lease ${idText}, expires bigint`,
+  query: `select job_id as id, job_lease as lease, expires from holdfast_job_lease force index (holdfast_job_lease_expires)
+    where job_scope = in_scope and expires <= in_now order by expires`,
+  locals: 'declare leased int;',
+  each: `
+      select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease for update skip locked;
+      if leased > 0 then
+        ${updateJob} set ${moveTo('waiting')}, lease = null, due = one.expires ${ofJob};
+      end if;
+      select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease;
+      if leased = 0 then delete from holdfast_job_lease ${ofLease}; end if;`,
+})
+
+/** Appends their `seq` to `out_seqs`. */
+const claimUnreported = task({
+  name: 'holdfast_job_claim_unreported',
+  ...dueJobs('reporting'),
+  each: `
+      ${updateJob} set due = in_now + ${reportWithinMs} ${ofJob};
+      set out_seqs = concat(out_seqs, ',', one.seq);`,
+})
+
+const promoteDue = task({
+  name: 'holdfast_job_promote',
+  ...dueJobs('delayed'),
+  each: `
+      ${updateJob} set ${moveTo('waiting')}, debounce = null ${ofJob};`,
+})
+
+const deleteExpired = task({
+  name: 'holdfast_job_delete_expired',
+  ...dueJobs('ended'),
+  each: `
+      ${deleteJob('in_scope', 'one.id', 'one.seq')}`,
+})
+
+const deleteExpiredRows = (name: string, table: string, key: string): Definition =>
+  task({
+    name,
+    columns: `${key} ${idText}`,
+    query: `select ${key} from ${table} force index (${table}_expires) where scope = in_scope and expires <= in_now`,
+    each: `
+      delete from ${table} where scope = in_scope and ${key} = one.${key};`,
+  })
+
+export const maintenanceProcedures: readonly Definition[] = [
+  reclaimJobs,
+  reclaimLargeJobs,
+  claimUnreported,
+  promoteDue,
+  deleteExpired,
+  deleteExpiredRows('holdfast_job_delete_rates', 'holdfast_job_rate', 'grp'),
+  deleteExpiredRows('holdfast_job_delete_keys', 'holdfast_job_debounce', 'name'),
+]

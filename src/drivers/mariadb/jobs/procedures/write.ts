@@ -1,0 +1,168 @@
+/**
+ * The procedure that applies the writes of a batch. `shared/jobs/write-rules.ts` has the same conditions in TypeScript.
+ */
+import { reportWithinMs } from '../../../../ports/jobs/job-exchange.ts'
+import { neverMs } from '../../../../ports/jobs/stored-job.ts'
+import { type Definition, innerProcedure, longText } from '../../procedure.ts'
+import {
+  deleteJob,
+  entryKeyText,
+  idText,
+  jsonRows,
+  listText,
+  nowMs,
+  scopeText,
+  updateJob,
+  wordText,
+} from '../sql.ts'
+import { isLarge, leaseExpiry, slackMs, storeExpiry } from './leases.ts'
+
+/** `job` is a number that the writes of one job share. */
+const writes = jsonRows('in_writes', {
+  ...{ scope: scopeText, id: idText, job: 'int', lease: idText, receipt: idText },
+  ...{ repeat_key: entryKeyText, seen: 'int', statuses: wordText, states: wordText },
+  ...{ clears: 'int', appended: 'int', entries: longText, progress: longText },
+  ...{ attempt: 'int', pin: wordText, move: wordText, ms: 'bigint', requeues: 'int' },
+  ...{ end_status: wordText, result: longText },
+})
+
+const ofJob = 'where scope = one.scope and id = one.id'
+
+const readJob = `select seq, entries, state, status, lease, receipt, pinned, child, due, latest is not null and started is null
+        into its_seq, its_entries, its_state, its_status, its_lease, its_receipt, is_pinned, is_child, its_due, is_debounced
+        from holdfast_job ${ofJob}`
+
+const storeRenewal = storeExpiry('one.scope', 'one.id', 'one.lease', 'new_expiry')
+
+/**
+ * Without the job's lock, a renewal counts only if the lease is still valid after the renewal is stored: whoever reclaims the
+ * job later finds it.
+ */
+const renew = `
+      set new_expiry = least(${neverMs}, in_now + one.ms), is_large = false;
+      select ${leaseExpiry} into its_expiry from holdfast_job ${ofJob};
+      if not has_lock then
+        if ${nowMs} < coalesce(its_expiry, its_due) then ${storeRenewal} end if;
+        if ${nowMs} >= coalesce(its_expiry, its_due) then set outcome = 'locked'; end if;
+      else
+        if its_due < new_expiry or its_expiry is null then
+          select ${isLarge} into is_large from holdfast_job ${ofJob};
+          ${updateJob}
+            set due = new_expiry + is_large * least(${slackMs.max}, greatest(${slackMs.min}, in_now - started)) ${ofJob};
+        end if;
+        if is_large or its_expiry is not null then ${storeRenewal} end if;
+      end if;`
+
+/** Only an insert draws a number from `auto_increment`. No name has the empty scope. */
+const requeue = `
+        insert into holdfast_job (scope, id, state, status, grp, priority, negated, entries, child, created, changed, due, meta, input)
+          values ('', its_seq, '', '', '', 0, 0, 0, false, 0, 0, 0, '', '');
+        set new_seq = last_insert_id();
+        delete from holdfast_job where scope = '' and id = concat(its_seq);
+        update holdfast_job_entry set job = new_seq where job = its_seq;`
+
+/** Keeps the next job of the key from locking this one. */
+const endDebounce = `
+        set its_key = null;
+        select name into its_key from holdfast_job_debounce force index (holdfast_job_debounce_job)
+          where scope = one.scope and job_id = one.id and due > in_now limit 1 for update skip locked;
+        update holdfast_job_debounce set due = 0 where scope = one.scope and name = its_key;`
+
+const apply = `
+      set new_seq = its_seq, new_state = case one.move
+          when 'release' then if(one.ms = 0, 'waiting', 'delayed')
+          when 'wake' then if(its_state = 'delayed' and is_pinned, 'waiting', its_state)
+          when 'end' then if(is_child, 'reporting', 'ended')
+          when 'reported' then 'ended'
+          when 'retry' then 'waiting'
+          when 'promote' then 'waiting'
+          else its_state end;
+      set new_status = coalesce(one.end_status, one.pin,
+          if(one.move in ('retry', 'promote') or (one.move = 'release' and not is_pinned), new_state, its_status));
+      if one.clears = 1 then
+        delete from holdfast_job_entry where job = its_seq;
+        set its_entries = 0;
+      end if;
+      if one.appended > 0 then
+        set appended_json = one.entries;
+        insert into holdfast_job_entry (job, position, name, value)
+          select its_seq, its_entries + e.n, e.k, e.v from json_table(appended_json, '$[*]' columns (
+            n for ordinality, k ${entryKeyText} path '$.key', v ${longText} path '$.value')) as e;
+        set its_entries = its_entries + one.appended;
+      end if;
+      if one.requeues = 1 then${requeue}
+      end if;
+      if is_debounced and its_state = 'delayed' and new_state <> 'delayed' then${endDebounce}
+      end if;
+      if its_state = 'running' and new_state <> 'running' then
+        if not (one.scope <=> checked_scope) then
+          select one.scope, count(*) into checked_scope, has_lease_rows
+            from (select 1 from holdfast_job_lease where job_scope = one.scope limit 1) as first_row;
+        end if;
+        if has_lease_rows then delete from holdfast_job_lease where job_scope = one.scope and job_id = one.id; end if;
+      end if;
+      ${updateJob} set seq = new_seq, state = new_state, status = new_status, entries = its_entries,
+        changed = if(new_status = its_status, changed, in_now),
+        pinned = one.pin is not null or (is_pinned and one.move <> 'retry'),
+        lease = if(new_state = 'running', lease, null),
+        debounce = if(new_state = 'delayed', debounce, null),
+        receipt = coalesce(one.receipt, receipt),
+        attempt = coalesce(one.attempt, attempt),
+        progress = coalesce(one.progress, if(one.move = 'retry', null, progress)),
+        result = if(one.move in ('end', 'retry'), one.result, result),
+        due = case
+          when one.move = 'release' then least(${neverMs}, in_now + one.ms)
+          when one.move = 'end' then in_now + if(is_child, ${reportWithinMs}, one.ms)
+          when one.move = 'reported' then in_now + retain_ms
+          when new_state <> its_state then in_now
+          else due end,
+        retain_ms = if(one.move = 'end', one.ms, retain_ms)
+        ${ofJob};
+      set its_state = new_state, its_status = new_status;`
+
+/** Appends `outcome state status entries;` to `out_written` for each write. The move `probe` is a renewal that writes nothing. */
+export const writeProcedure: Definition = innerProcedure({
+  name: 'holdfast_job_apply_writes',
+  parameters: `in_now bigint, in_writes ${longText}, in_waits boolean, inout out_written ${listText}`,
+  loops: [writes.columns],
+  locals: `
+  declare its_seq, new_seq, its_due, its_expiry, new_expiry bigint;
+  declare its_entries, repeats int;
+  declare its_state, its_status, new_state, new_status, outcome ${wordText};
+  declare its_lease, its_receipt, its_key ${idText};
+  declare is_pinned, is_child, is_debounced, is_large, has_lock, has_lease_rows boolean;
+  declare checked_scope ${scopeText};
+  declare locked_jobs ${listText} default '';
+  declare appended_json ${longText};`,
+  body: `
+  for one in (${writes.query}) do
+    set its_seq = null, repeats = 0;
+    if one.move <> 'probe' and in_waits then
+      ${readJob} for update;
+    elseif one.move <> 'probe' then
+      ${readJob} for update skip locked;
+    end if;
+    set has_lock = its_seq is not null;
+    if not has_lock then ${readJob}; end if;
+    if one.repeat_key is not null then
+      select count(*) into repeats from holdfast_job_entry where job = its_seq and name = one.repeat_key;
+    end if;
+    set outcome = case
+      when find_in_set(one.job, locked_jobs) > 0 then 'locked'
+      when its_seq is null then 'absent'
+      when not has_lock and one.move not in ('renew', 'probe') then 'locked'
+      when its_state = 'ended' and its_due <= in_now then 'absent'
+      when repeats > 0 or one.receipt = its_receipt then 'repeated'
+      when one.lease is not null and not (one.lease <=> its_lease) then 'refused'
+      when find_in_set(its_status, one.statuses) = 0 or find_in_set(its_state, one.states) = 0 then 'refused'
+      when one.seen <> its_entries then 'behind'
+      else 'applied' end;
+    if outcome = 'applied' and one.move = 'delete' then
+      ${deleteJob('one.scope', 'one.id', 'its_seq')}
+    elseif outcome = 'applied' and one.move = 'renew' then${renew}
+    elseif outcome = 'applied' and one.move <> 'probe' then${apply}
+    end if;
+    if outcome = 'locked' then set locked_jobs = concat(locked_jobs, ',', one.job); end if;
+    set out_written = concat(out_written, concat_ws(' ', outcome, its_state, its_status, its_entries), ';');
+  end for;`,
+})
