@@ -246,7 +246,6 @@ describe('callers:', () => {
   test('a repeat with an input that differs in any way is id-reused', async ({ node }) => {
     const pairs = [
       [{ a: 1 }, { a: 1, b: 2 }],
-      [{ a: 1, b: 2 }, { a: 1 }],
       [[1], [1, 2]],
       [
         [1, 2],
@@ -259,7 +258,7 @@ describe('callers:', () => {
       [new Map([[1, 1]]), new Map([[1, 2]])],
       [new Uint8Array([1]), new Uint8Array([2])],
     ]
-    for (const [first, second] of pairs) {
+    for (const [first, second] of [...pairs, ...pairs.map((pair) => pair.toReversed())]) {
       const { id } = await job(node, 'mail').begin(first)
       await expect(job(node, 'mail').begin(second, { id })).rejects.toMatchObject({
         code: 'id-reused',

@@ -24,6 +24,7 @@ import { epidemics } from './gossip.mjs'
 import { hashTable } from './hash-table.mjs'
 import { once } from './idempotency.mjs'
 import { concurrencyControl } from './isolation.mjs'
+import { jobGuarantees } from './job-guarantees.mjs'
 import { jobs } from './jobs.mjs'
 import { keyspaces } from './keyspaces.mjs'
 import { logCollection } from './log-collection.mjs'
@@ -66,6 +67,7 @@ export const mutants = [
   ...eventSourcing,
   ...jobs,
   ...workflows,
+  ...jobGuarantees,
   ...windows,
   ...hashTable,
   ...rollouts,

@@ -60,6 +60,7 @@ export const trials = {
   clusterState: test('src/drivers/cluster/state-machine/state-machine.test.ts', ''),
   cluster: scenario('src/testing/scenarios/cluster/cluster.sim.test.ts', 'all judges are content'),
   workflow: scenario('src/testing/scenarios/workflow/workflow.sim.test.ts', 'end correctly'),
+  jobGuarantees: test('tests/job-guarantees', ''),
   saga: scenario('src/testing/scenarios/saga/saga.sim.test.ts', 'money is conserved'),
   idempotency: scenario(
     'src/testing/scenarios/idempotency/idempotency.sim.test.ts',

@@ -8,13 +8,19 @@ import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
+  mysqlServer,
   postgresServer,
 } from 'holdfast/testing/engines'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { connect, sql } from '../shards/connect.mjs'
 
 const engineSuite = engineSuiteWith(describe)
-const starts = { sqlite: undefined, postgres: postgresServer, mariadb: mariadbServer }
+const starts = {
+  sqlite: undefined,
+  postgres: postgresServer,
+  mariadb: mariadbServer,
+  mysql: mysqlServer,
+}
 
 for (const [engine, start] of Object.entries(starts)) {
   engineSuite(start === undefined ? [] : [engine], `flow.transaction on ${engine}`, () => {
@@ -25,7 +31,9 @@ for (const [engine, start] of Object.entries(starts)) {
       folder = mkdtempSync(join(tmpdir(), 'holdfast-workflows-'))
       server = await start?.()
       database = await connect(server?.url ?? join(folder, 'own.db'))
-      await database.ask('CREATE TABLE credit (run VARCHAR(50))')
+      // The MySQL server requires a primary key. `run` is not one, so that a second commit shows.
+      const key = engine === 'mysql' ? ', id SERIAL PRIMARY KEY' : ''
+      await database.ask(`CREATE TABLE credit (run VARCHAR(50)${key})`)
     })
     afterAll(async () => {
       await database.close()
@@ -36,7 +44,7 @@ for (const [engine, start] of Object.entries(starts)) {
     const credits = async (id) =>
       (await database.ask(`SELECT run FROM credit WHERE run = '${id}'`)).length
     const credit = (tx, id, result) => {
-      const inserted = sql(tx, `INSERT INTO credit VALUES ('${id}')`)
+      const inserted = sql(tx, `INSERT INTO credit (run) VALUES ('${id}')`)
       return engine === 'sqlite' ? result : inserted.then(() => result)
     }
     /** The database, with something that happens after each commit of the work. */
@@ -114,23 +122,46 @@ for (const [engine, start] of Object.entries(starts)) {
       expect(undone).toEqual(['receipt'])
     })
 
-    test('deletes the old notes of runs that have ended, and keeps those of open runs', async () => {
+    test.runIf(engine === 'postgres')(
+      'has its isolation, and retries conflicts within one attempt',
+      async () => {
+        const conflicts = ['serialization_failure', 'deadlock_detected']
+        async function work(tx) {
+          await credit(tx, 'conflict')
+          if (conflicts.length > 0) await tx.query(`DO $$ BEGIN RAISE ${conflicts.pop()}; END $$`)
+          return (await sql(tx, 'SHOW transaction_isolation'))[0].transaction_isolation
+        }
+        const { made } = await started((_, flow) =>
+          flow.transaction('credit', database, work, { isolation: 'serializable', attemptsMax: 1 }),
+        )
+        expect(await made.run(null)).toEqual({ status: 'completed', result: 'serializable' })
+        expect(await credits('conflict')).toBe(1)
+      },
+    )
+
+    test('deletes the rows of ended runs after a week, and keeps those of open runs', async () => {
       const body = async (_, flow) => {
         await flow.transaction('credit', database, (tx) => credit(tx, flow.id))
         if (flow.id === 'open') await flow.waitForSignal('never')
       }
       const first = await started(body)
       await first.made.begin(null, { id: 'open' })
-      await first.made.run(null, { id: 'ended' })
+      for (const id of ['ended', 'recent']) await first.made.run(null, { id })
       await vi.waitFor(async () => expect(await credits('open')).toBe(1), 10_000)
       await first.node.stop()
-      await database.ask('UPDATE holdfast_workflow_step SET at_ms = 1')
+      const [weekAgoMs, hourMs] = [Date.now() - 7 * 86_400_000, 3_600_000]
+      await database.ask(
+        `UPDATE holdfast_workflow_step SET at_ms = CASE run WHEN 'recent' THEN ${weekAgoMs + hourMs} ELSE ${weekAgoMs - hourMs} END`,
+      )
       await (await started(body)).made.run(null, { id: 'young' })
       const left = async () =>
         (await database.ask('SELECT run FROM holdfast_workflow_step ORDER BY run')).map(
           ({ run }) => run,
         )
-      await vi.waitFor(async () => expect(await left()).toEqual(['open', 'young']), 10_000)
+      await vi.waitFor(
+        async () => expect(await left()).toEqual(['open', 'recent', 'young']),
+        10_000,
+      )
     })
   })
 }

@@ -35,7 +35,7 @@ const slowRate = (burst) => tokenBucket({ count: 1, everyMs: dayMs, burst })
 function startsHighestFirst(options: object) {
   return async (store: Store): Promise<void> => {
     const [mail, started] = [job(store.node, 'mail', options), []]
-    const priorities = [1, 9, 0, 8, 2]
+    const priorities = [2, 1, 8, 0, 9]
     await mail.beginAll(
       [...'ab'].flatMap((group) =>
         priorities.map((priority) => ({ group, priority, input: priority })),

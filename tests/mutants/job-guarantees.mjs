@@ -1,0 +1,54 @@
+/** Wrong defaults and bounds of jobs and workflows. No scenario sees them; the tests of the guides' guarantees do. */
+const mutant = (id, file, from, to, breaks) => ({
+  id,
+  trial: 'jobGuarantees',
+  file: `src/jobs/${file}.ts`,
+  from,
+  to,
+  breaks,
+})
+
+export const jobGuarantees = [
+  mutant(
+    'failed-job-expires-after-a-day',
+    'core/options',
+    '14 * dayMs',
+    'dayMs',
+    'failed jobs are kept for a day',
+  ),
+  mutant(
+    'job-backoff-without-its-cap',
+    'job/consumer',
+    'capMs: 60_000',
+    'capMs: 600_000',
+    'a retry waits for up to ten minutes',
+  ),
+  mutant(
+    'job-rate-saves-up',
+    'core/worker/limits',
+    'Math.min(burst, had +',
+    'Math.min(Math.max(100, burst), had +',
+    '100 jobs start at once after idling',
+  ),
+  mutant(
+    'longer-input-is-the-same',
+    'core/same-value',
+    'a.length === b.length && ',
+    '',
+    'an id is reused with another array, and no error says so',
+  ),
+  mutant(
+    'five-attempts-after-the-pivot',
+    'workflow/worker/attempt',
+    '!this.isUndo && !history.isPastPivot',
+    '!this.isUndo',
+    'a run is parked after 5 failures instead of 30',
+  ),
+  mutant(
+    'first-signal-ids-are-kept',
+    'workflow/worker/exits',
+    'readKeys.slice(-readIdsMax)',
+    'readKeys.slice(0, readIdsMax)',
+    'a recent signal is read twice after `continueAsNew`',
+  ),
+]
