@@ -259,6 +259,7 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
     expect(await warningsOf({})).toEqual([
       'the migration stores/topic-positions',
       'the migration stores/queue-vacuum',
+      'the migration stores/queue-position-owner',
     ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))

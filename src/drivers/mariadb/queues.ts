@@ -25,8 +25,12 @@ import {
   isFullStatement,
   lastPositionStatement,
   lengthStatement,
+  rowsPerStatement,
   statsStatement,
+  storedRowsStatement,
+  unlockedRowsStatement,
 } from './queue/statements.ts'
+import { isLockTimeout } from './server/errors.ts'
 
 type StatsRow = Record<'ready' | 'held_back' | 'taken' | 'blocked' | 'dead' | 'oldest', number>
 
@@ -55,6 +59,16 @@ export function mariadbQueues(
     return row.moved
   }
 
+  async function rowsAmong(text: string, rows: readonly string[]): Promise<ReadonlySet<string>> {
+    const found = new Set<string>()
+    for (let from = 0; from < rows.length; from += rowsPerStatement) {
+      const values = Array.from({ length: rowsPerStatement }, (_, at) => rows[from + at] ?? '0')
+      for (const { id } of await connection.urgent.query<{ id: string }>(text, values))
+        found.add(id)
+    }
+    return found
+  }
+
   const engine: SqlQueueEngine = {
     durability: 'as the server is set: innodb_flush_log_at_trx_commit, on one machine',
     flag: Number,
@@ -74,6 +88,13 @@ export function mariadbQueues(
       const row = await callForRow<{ stored: string }>(procedure, [id, name, json])
       return row.stored.match(/\d+/g)?.map(Number) ?? []
     },
+    hasLockTimeouts: false,
+    isLockTimeout,
+    async unlockedRows(rows) {
+      const stored = await rowsAmong(storedRowsStatement, rows)
+      const unlocked = await rowsAmong(unlockedRowsStatement, rows)
+      return rows.filter((row) => unlocked.has(row) || !stored.has(row))
+    },
     // By empty publishes, which take the queue's lock first. A `delete` beside them could deadlock.
     async forgetIds(queue, count) {
       const [row] = await connection.query<{ expired: number }>(expiredIdsStatement, [
@@ -81,7 +102,7 @@ export function mariadbQueues(
         count,
       ])
       const calls = Math.floor(Number(row?.expired ?? 0) / forgottenByPublish)
-      for (let call = 0; call < calls; call++) await engine.publishChecked(queue, '[]')
+      for (let call = 0; call < calls; call++) await engine.publishChecked(queue, '[]', 0)
     },
     wake: ({ name }) => notify(name),
     consumer: (ttlMs, find) => mariadbConsumer({ connection, runtime, ttlMs, find, listen }),

@@ -11,6 +11,7 @@ import type { Timers } from '../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { dispatcher } from './connection/dispatcher.ts'
+import type { Borrowed } from './connection/lanes.ts'
 import { postgresNotifications } from './connection/notifications.ts'
 import { type SessionSource, sessionSource } from './connection/sessions.ts'
 import {
@@ -18,6 +19,7 @@ import {
   type SessionTraits,
   statementForms,
 } from './connection/statements.ts'
+import { tableGrowth } from './connection/table-growth.ts'
 import type { PostgresClient, PostgresListener } from './server/client-types.ts'
 import { sqlStateOf } from './server/errors.ts'
 
@@ -117,6 +119,7 @@ export function postgresConnection(
     ...{ client, sessions, directSessions, traits },
     ...{ timers, answerWithinMs, outage },
   })
+  const growth = tableGrowth({ timers, schema, query: run })
   let isClosed = false
 
   function requireOpen(): void {
@@ -141,7 +144,11 @@ export function postgresConnection(
     const send = (): Promise<readonly unknown[]> => {
       requireOpen()
       const statement = form(text, values)
-      return connections.run((on) => on.send(statement), { text, isUrgent })
+      const work = (on: Borrowed): Promise<readonly unknown[]> => {
+        const discarding = statement.name === undefined ? undefined : growth.beforeStatement(on)
+        return discarding?.then(() => on.send(statement)) ?? on.send(statement)
+      }
+      return connections.run(work, { text, isUrgent })
     }
     let hasAdapted = false
     for (let deadlocks = 0; ; ) {

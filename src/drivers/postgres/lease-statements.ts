@@ -3,38 +3,40 @@
  * commit; each decides on rows that it has locked, in the order of their names, so that two processes never block
  * each other.
  */
+import { withIndexScans, withLockTimeout } from './connection/local-settings.ts'
 import { clockToken } from './lease-tables.ts'
 
-/** Arguments: names, attempts, holders, times to live. Gives the names that were free, with their tokens. */
+const leaseName = withIndexScans('$1::text')
+
+/** Arguments: names, attempts, holders, times to live, lock timeout. Gives the names that were free, with their tokens. */
 export const takeLocksStatement: string = `
 insert into holdfast_lease as l (name, token, attempt, holder, until)
   select n, ${clockToken}, a, h, clock_timestamp() + ttl * interval '1 ms'
-  from unnest($1::text[], $2::text[], $3::text[], $4::float8[]) as asked (n, a, h, ttl) order by n
+  from unnest(${withLockTimeout('$1::text[]', '$5')}, $2::text[], $3::text[], $4::float8[]) as asked (n, a, h, ttl)
+  order by n collate "C"
 on conflict (name) do update set token = greatest(l.token + 1, excluded.token), attempt = excluded.attempt,
   holder = excluded.holder, until = excluded.until, turn = false, holders = null
 where (l.until <= clock_timestamp() or l.attempt is null and l.holders is null) and l.line = '{}'
 returning l.name, l.token::text`
 
-/** Arguments: names, attempts, tokens. Gives the names that were held and are free now. */
+/** Arguments: names, attempts, tokens. Gives the names that were held and are free now. A locked row is left to the function. */
 export const freeLocksStatement: string = `
 with mine as (
   select l.name from holdfast_lease l
     join unnest($1::text[], $2::text[], $3::bigint[]) as asked (n, a, t)
     on l.name = n and l.attempt = a and l.token = t
   where l.until > clock_timestamp() and not l.turn and l.line = '{}'
-  order by l.name for update of l)
+  order by l.name for update of l skip locked)
 update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name
 returning l.name`
 
-export const acquireStatement =
-  'select token::text, ms from holdfast_lease_acquire($1, $2, $3::float8, $4, $5, $6)'
-export const shareStatement =
-  'select token::text, ms from holdfast_lease_share($1, $2, $3::float8, $4, $5, $6, $7, $8::int)'
+export const acquireStatement: string = `select token::text, ms from holdfast_lease_acquire(${leaseName}, $2, $3::float8, $4, $5, $6)`
+export const shareStatement: string = `select token::text, ms from holdfast_lease_share(${leaseName}, $2, $3::float8, $4, $5, $6, $7, $8::int)`
 export const releaseStatement: string = `select held, token::text, ms
-  from holdfast_lease_release($1, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`
-export const renewStatement = 'select holdfast_lease_renew($1, $2, $3::bigint, $4::float8) as ms'
-export const withdrawStatement = 'select holdfast_lease_withdraw($1, $2)'
-export const evictStatement = 'select holdfast_lease_evict($1) as held'
+  from holdfast_lease_release(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`
+export const renewStatement: string = `select holdfast_lease_renew(${leaseName}, $2, $3::bigint, $4::float8) as ms`
+export const withdrawStatement: string = `select holdfast_lease_withdraw(${leaseName}, $2)`
+export const evictStatement: string = `select holdfast_lease_evict(${leaseName}) as held`
 
 export const readStatement: string = `
 with one as (select * from holdfast_lease where name = $1 and until > clock_timestamp())

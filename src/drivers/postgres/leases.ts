@@ -11,6 +11,7 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import { answerOf, renewedLease } from '../shared/lease-answers.ts'
 import {
   isShared,
@@ -23,8 +24,9 @@ import {
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'
-import { turnBatch } from '../shared/turn-batch.ts'
+import { splitOnRefusal, turnBatch } from '../shared/turn-batch.ts'
 import type { PostgresConnection } from './client.ts'
+import { isLockTimeout } from './connection/local-settings.ts'
 import {
   acquireStatement,
   evictStatement,
@@ -86,23 +88,28 @@ export function postgresLeases(
   const takeLock = turnBatch<LeaseRequest, string | undefined>({
     ...batch,
     keyOf: ({ name }) => name,
-    async ask(asked) {
-      const values = [
-        asked.map(({ name }) => keyOf(name)),
-        asked.map(({ attemptId }) => attemptId),
-        asked.map(({ holder = '' }) => holder),
-        asked.map(({ ttlMs }) => ttlMs),
-      ]
-      type Row = { name: string; token: string }
-      const rows = await connection.query<Row>(takeLocksStatement, values)
-      const tokens = new Map(rows.map(({ name, token }) => [name, token]))
-      return asked.map(({ name }) => tokens.get(keyOf(name)))
-    },
+    ask: isolateBlocked({ timers, isLockTimeout, keyOf: ({ name }) => name, send: takeLocks }),
   })
+  async function takeLocks(all: readonly LeaseRequest[], lockTimeoutMs: number) {
+    // Requests that waited for one locked row are retried together, and only the first can get it.
+    const first = new Map(all.toReversed().map((request) => [request.name, request]))
+    const asked = [...first.values()]
+    const values = [
+      asked.map(({ name }) => keyOf(name)),
+      asked.map(({ attemptId }) => attemptId),
+      asked.map(({ holder = '' }) => holder),
+      asked.map(({ ttlMs }) => ttlMs),
+      lockTimeoutMs,
+    ]
+    type Row = { name: string; token: string }
+    const rows = await connection.query<Row>(takeLocksStatement, values)
+    const tokens = new Map(rows.map(({ name, token }) => [name, token]))
+    return all.map((one) => (first.get(one.name) === one ? tokens.get(keyOf(one.name)) : undefined))
+  }
   const freeLock = turnBatch<Lease, boolean>({
     ...batch,
     keyOf: ({ name }) => name,
-    async ask(leases) {
+    ask: splitOnRefusal(async (leases) => {
       const values = [
         leases.map(({ name }) => keyOf(name)),
         leases.map(({ attemptId }) => attemptId),
@@ -111,7 +118,7 @@ export function postgresLeases(
       const rows = await connection.query<{ name: string }>(freeLocksStatement, values)
       const freed = new Set(rows.map(({ name }) => name))
       return leases.map(({ name }) => freed.has(keyOf(name)))
-    },
+    }),
   })
 
   function answered(

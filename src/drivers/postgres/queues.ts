@@ -15,6 +15,7 @@ import type {
 } from '../shared/sql-queue/engine.ts'
 import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
 import type { PostgresArgument, PostgresConnection } from './client.ts'
+import { isLockTimeout, withLockTimeout } from './connection/local-settings.ts'
 import {
   discardStatement,
   findStatement,
@@ -34,6 +35,7 @@ import {
   isFullStatement,
   lastPositionStatement,
   statsStatement,
+  unlockedRowsStatement,
 } from './queue/statements.ts'
 import { wakeUps } from './queue/wake-ups.ts'
 import { checkingId, isStaleId } from './server/row-ids.ts'
@@ -47,7 +49,7 @@ const statements = {
   isFull: checked(isFullStatement),
   publish: checked('select holdfast_queue_publish($1::int, $2::text::json)::text'),
   publishChecked: checked(
-    'select array_to_json(holdfast_queue_publish_checked($1::int, $2::text::json))::text as stored',
+    `select array_to_json(holdfast_queue_publish_checked($1::int, ${withLockTimeout('$2::text::json', '$3')}))::text as stored`,
   ),
   stats: checked(statsStatement),
   cancel: checked(cancelStatement),
@@ -100,9 +102,20 @@ export function postgresQueues(
       return row?.is_full ?? false
     },
     publish: (queue, json) => ask(statements.publish, queue, json),
-    async publishChecked(queue, json) {
-      const [row] = await ask<{ stored: string }>(statements.publishChecked, queue, json)
+    async publishChecked(queue, json, lockTimeoutMs) {
+      const [row] = await ask<{ stored: string }>(
+        statements.publishChecked,
+        queue,
+        json,
+        lockTimeoutMs,
+      )
       return JSON.parse(row?.stored ?? '[]') as number[]
+    },
+    hasLockTimeouts: true,
+    isLockTimeout,
+    async unlockedRows(rows) {
+      const found = await connection.urgent.query<{ id: string }>(unlockedRowsStatement, [rows])
+      return found.map(({ id }) => id)
     },
     forgetIds: (_, count) => connection.query(forgetIdsStatement, [count]),
     wake: (queue) => sleepers.wake(queue.id),

@@ -1,8 +1,11 @@
 /**
  * The SQL of records in Postgres. Writes travel together, each as a row of what is asked.
  */
+import { withIndexScans, withLockTimeout } from './connection/local-settings.ts'
 import { versionAfter } from './record-tables.ts'
 
+/** The last parameter of a batch is its lock timeout. */
+const spaces = withIndexScans(withLockTimeout('$1::text[]', '$8'))
 const isThere = 'value is not null and (expires is null or expires > now())'
 const later = (ms: string): string => `now() + ${ms}::float8 * interval '1 ms'`
 
@@ -20,7 +23,7 @@ export const putStatement: string = `select place::int as place,
     holdfast_record_put(space, key, expected, value, due, expires, wakes = 1)::text as answer
   from (
     select * from unnest(
-      $1::text[], $2::text[], $3::bigint[], $4::text[], $5::float8[], $6::float8[], $7::int[]
+      ${spaces}, $2::text[], $3::bigint[], $4::text[], $5::float8[], $6::float8[], $7::int[]
     ) with ordinality as asked (space, key, expected, value, due, expires, wakes, place)
     order by space, key, place) as asked`
 
@@ -45,7 +48,7 @@ export const addStatement: string = `select place::int as place,
     holdfast_record_add(space, key, addend, low, high, id, retain * interval '1 ms') as answer
   from (
     select * from unnest(
-      $1::text[], $2::text[], $3::bigint[], $4::bigint[], $5::bigint[], $6::text[], $7::float8[]
+      ${spaces}, $2::text[], $3::bigint[], $4::bigint[], $5::bigint[], $6::text[], $7::float8[]
     ) with ordinality as asked (space, key, addend, low, high, id, retain, place)
     order by space, key, place) as asked`
 

@@ -12,6 +12,7 @@ import type {
   Taken,
 } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import { keptSubscription } from '../shared/kept-subscription.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
@@ -25,6 +26,7 @@ import {
 } from '../shared/record-arguments.ts'
 import { turnBatch } from '../shared/turn-batch.ts'
 import type { PostgresConnection, PostgresStatements } from './client.ts'
+import { isLockTimeout } from './connection/local-settings.ts'
 import {
   addStatement,
   getStatement,
@@ -60,9 +62,9 @@ export function postgresRecords(
     () => connection.outages('the sweep of expired records in Postgres'),
     async () => (await connection.query<{ more: boolean }>(sweepStatement))[0]?.more === true,
   )
-  const putOne = togetherWithOthers(connection, putStatement)
-  const touchOne = togetherWithOthers(connection.urgent, putStatement)
-  const addOne = togetherWithOthers(connection, addStatement)
+  const putOne = togetherWithOthers(connection, timers, putStatement)
+  const touchOne = togetherWithOthers(connection.urgent, timers, putStatement)
+  const addOne = togetherWithOthers(connection, timers, addStatement)
 
   return {
     capabilities,
@@ -134,17 +136,27 @@ const batchedLengthMax = 16_384
 
 function togetherWithOthers(
   connection: PostgresStatements,
+  timers: Timers,
   statement: string,
 ): (asked: Asked) => Promise<Answer> {
-  async function ask(rows: readonly Asked[]): Promise<Answer[]> {
+  async function send(rows: readonly Asked[], lockTimeoutMs: number): Promise<Answer[]> {
     const columns = (rows[0] ?? []).map((_, column) => rows.map((row) => row[column] ?? null))
     type Answered = { readonly place: number; readonly answer: Answer }
     const answers: Answer[] = []
-    for (const { place, answer } of await connection.query<Answered>(statement, columns)) {
+    for (const { place, answer } of await connection.query<Answered>(statement, [
+      ...columns,
+      lockTimeoutMs,
+    ])) {
       answers[place - 1] = answer
     }
     return answers
   }
+  const ask = isolateBlocked({
+    timers,
+    send,
+    isLockTimeout,
+    keyOf: ([space, key]) => `${space} ${key}`,
+  })
   const askTogether = turnBatch({ ...batch, ask })
   return async (asked) => {
     const isLarge = asked.some(

@@ -4,6 +4,8 @@
  * ownership is refused at its next write.
  */
 
+import { errorMessage } from '../../errors/describe-error.ts'
+import { isHoldfastError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { runBranches } from './branches.ts'
 import type { SagaPlan } from './definition.ts'
@@ -45,6 +47,42 @@ export async function execute(
   own: SagaOwnership,
   isNew: boolean,
 ): Promise<Stop> {
+  try {
+    return await runSteps(execution, own, isNew)
+  } catch (error) {
+    const isRefused = isHoldfastError(error) && error.code === 'invalid-argument'
+    if (!isRefused || own.outcome !== undefined) throw error
+    return parkRefused(execution, own, error)
+  }
+}
+
+/** The store would refuse this state after each takeover, so the saga is parked with the last one that it accepted. */
+async function parkRefused(
+  execution: Execution,
+  own: SagaOwnership,
+  error: unknown,
+): Promise<Stop> {
+  const { state, requests } = own
+  const { direction, steps } = state
+  const step =
+    steps.find(({ status }) => ['running', 'undoing', 'waiting'].includes(status)) ?? steps.at(-1)
+  // The message may quote the character that was refused.
+  const message = errorMessage(error)
+    .replaceAll(/[^ -~]/g, '?')
+    .slice(0, 500)
+  const reason = `the store refused the saga's state: ${message}`
+  const parked = {
+    step: step?.name ?? '',
+    direction,
+    reason,
+    sinceMs: execution.runtime.clock.wallMs(),
+  }
+  await own.giveUp({ state: { ...state, parked }, answered: requests.map(({ id }) => id) })
+  tellParked(execution, parked)
+  return { kind: 'parked' }
+}
+
+async function runSteps(execution: Execution, own: SagaOwnership, isNew: boolean): Promise<Stop> {
   const { runtime, plan } = execution
   const { clock } = runtime
   if (own.outcome !== undefined) return conclude(execution, own, own.state, own.outcome.outcome)

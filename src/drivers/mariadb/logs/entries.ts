@@ -71,6 +71,7 @@ export function mariadbLogEntries({
 
   return {
     positionPattern: /^\d{16}$/,
+    isAppendAtomic: true,
     appendsInFlight: 1, // each may have another connection
     async append(log, placed) {
       const positions: Position[] = []

@@ -41,3 +41,9 @@ export const pollStatement: string = `select
 
 export const expiredIdsStatement: string = `select count(*) as expired from (
   select 1 from holdfast_queue_seen where queue = ? and ends <= ${nowUs} limit ?) as ids`
+
+/** A fixed number, so that the server prepares one statement. */
+export const rowsPerStatement = 100
+export const storedRowsStatement: string = `select cast(row_id as char) as id from holdfast_queue_message force index (primary)
+  where row_id in (${Array(rowsPerStatement).fill('cast(? as signed)')})`
+export const unlockedRowsStatement: string = `${storedRowsStatement} for update skip locked`

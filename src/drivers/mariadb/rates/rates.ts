@@ -6,6 +6,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { capacityOf } from '../../shared/rates/rate-left.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
+import { splitOnRefusal } from '../../shared/turn-batch.ts'
 import type { MariadbConnection } from '../client.ts'
 
 type Answer = [allowed: boolean, ...states: [used: number, previous: number][]]
@@ -21,7 +22,7 @@ export function mariadbRates(
   }
   const engine: RateEngine = {
     capabilities: { forgets: 'a failover to an asynchronous replica takes back the last moments' },
-    async take(questions) {
+    take: splitOnRefusal(async (questions) => {
       const asked = questions.map((asks) => asks.map(rowOf))
       const keys = new Set(asked.flat().map(([key]) => key))
       const values = [JSON.stringify([...keys]), JSON.stringify(asked)]
@@ -32,7 +33,7 @@ export function mariadbRates(
       return answers.map(([allowed, ...states]) => {
         return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
       })
-    },
+    }),
   }
   return rateStore(engine, timers)
 }

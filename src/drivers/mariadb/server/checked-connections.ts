@@ -78,7 +78,8 @@ const probeWithinMs = 1_000
 const sessionDefaults = { autocommit: '1', sql_safe_updates: '0', completion_type: 'NO_CHAIN' }
 const probeStatement = `select concat(@@read_only) as read_only, concat(@@innodb_read_only) as innodb_read_only,
   concat(@@autocommit + 0) as autocommit, concat(@@sql_safe_updates + 0) as sql_safe_updates,
-  @@completion_type as completion_type, concat(connection_id()) as thread, ${serverIdentity} as server`
+  @@completion_type as completion_type, @@sql_mode as sql_mode,
+  concat(connection_id()) as thread, ${serverIdentity} as server`
 
 export function checkedConnections(
   pool: Mysql2Pool,
@@ -287,6 +288,10 @@ function sessionChanges(row: Readonly<Record<string, unknown>>): Probe['session'
   const changed = Object.entries(sessionDefaults).filter(
     ([name, value]) => String(row[name]) !== value,
   )
+  // This mode of MariaDB also turns empty parameters into NULL.
+  const modes = String(row.sql_mode).split(',')
+  const kept = modes.filter((mode) => mode !== 'EMPTY_STRING_IS_NULL')
+  if (kept.length < modes.length) changed.push(['sql_mode', kept.length > 0 ? `'${kept}'` : '0'])
   if (changed.length === 0) return undefined
   return [
     `set ${changed.map(([name, value]) => `${name} = ${value}`)}`,

@@ -42,3 +42,9 @@ export function mariadbError(
 /** The server's error number, from an error of mysql2 or from one of ours that wraps it. */
 export const errnoOf = (error: unknown): number | undefined =>
   (Object(isHoldfastError(error) ? error.cause : error) as MysqlClientError).errno
+
+/** A lock wait timed out, or was killed before the commit. */
+export const isLockTimeout = (error: unknown): boolean =>
+  isHoldfastError(error) &&
+  error.outcome === 'not-applied' &&
+  [1205, 1317].includes(errnoOf(error) ?? 0)

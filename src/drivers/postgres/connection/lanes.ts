@@ -6,6 +6,8 @@ import type { PgPool } from '../server/client-types.ts'
 import { pgSession, type Session, type SessionSource } from './sessions.ts'
 
 export interface Borrowed extends Omit<Session, 'close'> {
+  /** The same object whenever this connection is borrowed. */
+  readonly identity: object
   /** Call it once. @param isHealthy `false` closes the connection. */
   giveBack(isHealthy: boolean): void
 }
@@ -44,6 +46,7 @@ export function poolLane(pool: PgPool & PoolCounts): Lane {
       client.on('error', ignore)
       return {
         ...pgSession(pool, client),
+        identity: client,
         giveBack(isHealthy) {
           if (isHealthy) client.off?.('error', ignore)
           client.release(!isHealthy)
@@ -111,7 +114,7 @@ export function ownLane(source: SessionSource, { timers, size, idleMs }: OwnLane
         else close()
         planTrim()
       }
-      return { send, cancel, announcedPid, giveBack }
+      return { send, cancel, announcedPid, identity: slot, giveBack }
     },
     closeIdle: () => closeIdle(),
     close() {

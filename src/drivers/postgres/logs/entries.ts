@@ -24,6 +24,7 @@ export function postgresLogEntries(
   return {
     positionPattern: /^\d{20}-\d{19}$/,
     declare: names.declare,
+    isAppendAtomic: true,
     appendsInFlight: 1, // each may have another connection
     async append(log, entries) {
       const rows = entries.map(({ partition, entry: { id: name, key, headers, body } }, index) => {

@@ -6,6 +6,7 @@ import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlConsumerEngine, TakenRow } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
+import { withLockTimeout } from '../connection/local-settings.ts'
 import { checkingId } from '../server/row-ids.ts'
 import { isPausedSql } from './admin-statements.ts'
 import { beginStatement } from './statements.ts'
@@ -29,7 +30,7 @@ const checkedBegin = checkingId('holdfast_queue', beginStatement)
 // After the tables were emptied or restored, the id of this consumer may be that of another. Hence the conditions.
 const leaveStatement = `select holdfast_queue_leave(c.id)::text from holdfast_queue_consumer c
   where c.id = $1::bigint and c.channel = $2::text`
-const exchangeStatement = `select * from holdfast_queue_exchange($1::int, $2::bigint, $3::int,
+const exchangeStatement = `select * from holdfast_queue_exchange($1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
   case when ${isPausedSql('$1::int')} then 0 else $4::int end, $5::int, $6::bigint[], $7::text::json, $8::bigint[])
   where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
     where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`
@@ -46,8 +47,20 @@ export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerE
       await sleepers.listen(consumer, () => woken.notify())
       return consumer
     },
-    async exchange({ id, name }, { consumer, take, left, done, others, known }) {
-      const values = [id, consumer, ttlMs, take, left, done, others, known, channel, name]
+    async exchange({ id, name }, { consumer, take, left, done, others, known, lockTimeoutMs }) {
+      const values = [
+        id,
+        consumer,
+        ttlMs,
+        take,
+        left,
+        done,
+        others,
+        known,
+        channel,
+        name,
+        lockTimeoutMs,
+      ]
       // A consumer that holds nothing has no heartbeat to lose.
       const isUrgent = left > 0 || done.length > 0 || others !== null
       const rows = await (isUrgent ? connection.urgent : connection).query<TakenRow | StateRow>(

@@ -106,3 +106,14 @@ export const forgetIdsStatement = `
 delete from holdfast_queue_seen s where s.ctid = any (array(
   select o.ctid from holdfast_queue_seen o where o.until <= now()
   order by o.until limit $1::int for update skip locked))`
+
+const isUnlocked = (row: string): string =>
+  `(not exists (select from ${row}) or exists (select from ${row} for update skip locked))`
+
+/** Settling a message writes its row, that of its key, and that of the next message of the key. */
+export const unlockedRowsStatement: string = `
+select asked.id::text from unnest($1::bigint[]) asked (id) left join holdfast_queue_message m on m.row_id = asked.id
+where ${isUnlocked('holdfast_queue_message own where own.row_id = m.row_id')}
+  and ${isUnlocked('holdfast_queue_key k where k.queue = m.queue and k.key = m.key')}
+  and ${isUnlocked(`holdfast_queue_message n where n.row_id = (select min(b.row_id) from holdfast_queue_message b
+    where b.queue = m.queue and b.key = m.key and b.state = 'b')`)}`

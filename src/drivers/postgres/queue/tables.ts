@@ -31,6 +31,12 @@ end if`,
   ],
 }
 
+/** After a move by logical replication, the usual tools advance only the sequences that a column owns. */
+export const sequenceOwnerMigration: SqlMigration = {
+  name: 'queue-position-owner',
+  postgres: ['alter sequence holdfast_queue_position owned by holdfast_queue_message.position'],
+}
+
 const tables = `
 create table if not exists holdfast_queue (
   id int generated always as identity primary key,

@@ -4,16 +4,19 @@
  */
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { capacityOf } from '../../shared/rates/rate-left.ts'
 import { type RateEngine, rateStore, type TakenRates } from '../../shared/rates/rate-store.ts'
 import type { PostgresConnection } from '../client.ts'
+import { isLockTimeout, withLockTimeout } from '../connection/local-settings.ts'
 
 const capabilities: RateCapabilities = {
   forgets:
     'a crash of the server takes back the last moments; so does a failover to an asynchronous replica',
 }
 
+const takeStatement = `select holdfast_rate_take(${withLockTimeout('$1::text::json', '$2')})::text as answer`
 const letterOf = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
 
 /** The tables must be there: `connection.migrate(rateTables)`. */
@@ -26,17 +29,18 @@ export function postgresRates(
     const own = { n: index, k: scopeOf(namespace, key), a: letterOf[algorithm] }
     return { ...own, c: count, e: everyMs, m: capacityOf(ask), t: cost }
   }
+  async function send(questions: readonly (readonly RateAsk[])[], lockTimeoutMs: number) {
+    const asked = JSON.stringify(questions.map((asks) => asks.map(rowOf)))
+    const [row] = await connection.query<{ answer: string }>(takeStatement, [asked, lockTimeoutMs])
+    const [nowMs, answers] = JSON.parse(row?.answer ?? '[0,[]]') as Answer
+    return answers.map(([allowed, ...states]): TakenRates => {
+      return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
+    })
+  }
+  const keyOf = (asks: readonly RateAsk[]): string => asks.map(({ key }) => key).join(' ')
   const engine: RateEngine = {
     capabilities,
-    async take(questions) {
-      const text = 'select holdfast_rate_take($1::text::json)::text as answer'
-      const asked = JSON.stringify(questions.map((asks) => asks.map(rowOf)))
-      const [row] = await connection.query<{ answer: string }>(text, [asked])
-      const [nowMs, answers] = JSON.parse(row?.answer ?? '[0,[]]') as Answer
-      return answers.map(([allowed, ...states]): TakenRates => {
-        return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
-      })
-    },
+    take: isolateBlocked({ timers, send, isLockTimeout, keyOf }),
   }
   return rateStore(engine, timers)
 }

@@ -13,7 +13,7 @@ import { leaseTables } from '../lease-tables.ts'
 import { logTables } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
 import { queueTables } from '../queue/functions.ts'
-import { vacuumMigration } from '../queue/tables.ts'
+import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { rateTables } from '../rates/tables.ts'
 import { recordTables } from '../record-tables.ts'
 import { registryTables } from '../registry-tables.ts'
@@ -45,7 +45,7 @@ export const postgresStoreSchema: SqlSchema = {
 on conflict (is_only) do update set digest = excluded.digest`,
     ],
   },
-  migrations: [positionMigration, vacuumMigration],
+  migrations: [positionMigration, vacuumMigration, sequenceOwnerMigration],
 }
 
 export const advisoryLockSchema: SqlSchema = {

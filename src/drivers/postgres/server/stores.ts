@@ -26,7 +26,7 @@ import { postgresJobs } from '../jobs/jobs.ts'
 import { postgresLeases } from '../leases.ts'
 import { postgresLogs } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
-import { vacuumMigration } from '../queue/tables.ts'
+import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { postgresQueues } from '../queues.ts'
 import { postgresRates } from '../rates/rates.ts'
 import { postgresRecords } from '../records.ts'
@@ -160,6 +160,10 @@ const risksWithout = new Map([
     'consumer groups of topics can skip messages after a failover or a restore',
   ],
   [vacuumMigration.name, 'long queues are vacuumed late, and their consumers slow down'],
+  [
+    sequenceOwnerMigration.name,
+    'after a move by logical replication, new dead letters can repeat the positions of old ones',
+  ],
 ])
 
 /**

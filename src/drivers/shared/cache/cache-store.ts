@@ -14,7 +14,7 @@ import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/ca
 import type { Timers } from '../../../runtime/clock.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
-import { turnBatch } from '../turn-batch.ts'
+import { splitOnRefusal, turnBatch } from '../turn-batch.ts'
 import { type ChangeLog, followChangeLog } from './change-log.ts'
 
 export interface CacheKey {
@@ -44,7 +44,7 @@ export function cacheStore(
     defer: timers.defer,
     sizeMax: 32,
     inFlightMax: 64,
-    ask: engine.look,
+    ask: splitOnRefusal(engine.look),
     ...(engine.lookAlone && { askAlone: engine.lookAlone }),
   })
   return {

@@ -42,6 +42,10 @@ export interface ExchangeAnswer {
   readonly deliveries: readonly Delivery[]
   /** This consumer should ask again then, for a delayed message or a silent neighbour. */
   readonly lookInMs?: number | undefined
+  /** Settlements that were left out, because another transaction holds their rows. They are sent again later. */
+  readonly postponed?: readonly SettledDelivery[]
+  /** Settlements that the engine will never accept, with its errors. */
+  readonly refused?: ReadonlyMap<SettledDelivery, unknown>
 }
 
 export interface InflowSource {
@@ -71,7 +75,7 @@ interface InFlight {
 }
 
 interface Pending extends SettledDelivery {
-  resolve(answer: 'settled' | 'lost'): void
+  resolve(answer: 'settled' | 'lost' | Promise<never>): void
 }
 
 /** Settlements and messages in one exchange. */
@@ -82,7 +86,23 @@ const restMsMax = 5_000
 const silentMsMax = restMsMax + 500
 /** The consumer gives up this share of its time earlier than others may have its messages. */
 const marginShare = 0.05
+/** The pause before a settlement that met a locked row is sent again. */
+const postponeMs = 250
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
+
+/** Callers within one turn of the event loop share the promise of its end. */
+function turnEnds(defer: Runtime['timers']['defer']): () => Promise<void> {
+  let turn: Promise<void> | undefined
+  return () => {
+    turn ??= new Promise((resolve) =>
+      defer(() => {
+        turn = undefined
+        resolve()
+      }),
+    )
+    return turn
+  }
+}
 
 export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   requireReceive(options, options.capabilities)
@@ -94,13 +114,14 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   const resting = new AbortController()
   let { inFlightMax } = options
   let pending: Pending[] = []
+  let postponed: Pending[] = []
   let isStopping = false
   let isResting = false
   let failures = 0
   let lookAtMs = Number.POSITIVE_INFINITY
   let sureUntilMs = 0
   let deadline: Timer | undefined
-  let turn: Promise<void> | undefined
+  const endOfTurn = turnEnds(defer)
 
   function lose(state: 'lost' | 'gone'): void {
     for (const [receipt, entry] of inFlight) {
@@ -129,7 +150,11 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       if (!isLate) continue
       // Nobody began to work on it.
       const how = { outcome: 'retry', delayMs: 0, counts: false } as const
-      pending.push({ delivery, how, resolve() {} })
+      pending.push({
+        delivery,
+        how,
+        resolve: (answer) => void Promise.resolve(answer).catch(() => {}),
+      })
     }
     watchDeadline()
     if (isLate) return
@@ -153,7 +178,11 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       return true
     }
     pending = pending.slice(settlements.length)
-    for (const entry of settlements) finish(entry, 'settled')
+    for (const entry of settlements) {
+      if (answer.postponed?.includes(entry)) postpone(entry)
+      else if (answer.refused?.has(entry)) finish(entry, Promise.reject(answer.refused.get(entry)))
+      else finish(entry, 'settled')
+    }
     sureUntilMs = askedMs + ttlMs * (1 - marginShare)
     if (answer.lookInMs !== undefined) lookAtMs = clock.monotonicMs() + answer.lookInMs
     accept(answer.deliveries)
@@ -161,10 +190,20 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     return pending.length > 0 || (take > 0 && answer.deliveries.length >= take && !isFull)
   }
 
+  function postpone(entry: Pending): void {
+    if (postponed.push(entry) > 1) return
+    timers.schedule(postponeMs, () => {
+      pending = pending.concat(postponed)
+      postponed = []
+      changed.notify()
+    })
+  }
+
   function giveUp(): void {
     lose('gone')
-    for (const entry of pending) finish(entry, 'lost')
+    for (const entry of [...pending, ...postponed]) finish(entry, 'lost')
     pending = []
+    postponed = []
   }
 
   /** The engine cannot be reached, and our time is over: who waits for a settlement need not wait for ever. */
@@ -174,7 +213,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     giveUp()
   }
 
-  function finish({ delivery, resolve }: Pending, answer: 'settled' | 'lost'): void {
+  function finish({ delivery, resolve }: Pending, answer: Parameters<Pending['resolve']>[0]): void {
     inFlight.delete(delivery.receipt)
     resolve(answer)
   }
@@ -192,16 +231,6 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       const pause = sleep(timers, backoff.capMs, { signal: resting.signal, background: true })
       pause.then(woken, woken)
     })
-  }
-
-  function endOfTurn(): Promise<void> {
-    turn ??= new Promise((resolve) =>
-      defer(() => {
-        turn = undefined
-        resolve()
-      }),
-    )
-    return turn
   }
 
   async function run(): Promise<void> {

@@ -28,6 +28,8 @@ export interface LogEntries {
   isExisting?(log: string): boolean
   /** How many calls of `append` may be under way and still take effect in their order. */
   readonly appendsInFlight: number
+  /** An `append` that throws `invalid-argument` has stored nothing, so its batch can be split. Default `false`. */
+  readonly isAppendAtomic?: boolean
   /** Stores them in this order. @returns their positions, in the same order; promises, where partitions fail separately. */
   append(
     log: string,

@@ -7,7 +7,7 @@ import { ClosedError } from '../../../errors.ts'
 import type { LogEntry, LogShape, Position } from '../../../ports/log-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { turnBatch } from '../turn-batch.ts'
+import { splitOnRefusal, turnBatch } from '../turn-batch.ts'
 import {
   partitionOf,
   requireGroup,
@@ -169,6 +169,8 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
     if (nowMs >= sweepAtMs) sweepNow(nowMs).catch(() => {})
   }
 
+  const send = (placed: Parameters<typeof engine.append>[1]) => engine.append(name, placed)
+  const appendAll = engine.isAppendAtomic ? splitOnRefusal(send) : send
   const append = turnBatch<LogEntry, Position>({
     defer: timers.defer,
     sizeMax: batchMax,
@@ -179,7 +181,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
         entry,
         partition: engine.partitionOf?.(name, entry, partitions) ?? partitionOf(entry, partitions),
       }))
-      const positions = await engine.append(name, placed)
+      const positions = await appendAll(placed)
       sweep()
       return positions
     },

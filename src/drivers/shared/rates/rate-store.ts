@@ -13,7 +13,9 @@ import { capacityOf, type RateState, rateLeft } from './rate-left.ts'
 export interface RateEngine {
   readonly capabilities: RateCapabilities
   /** One after the other, each in one step. Answers in the order of the questions. */
-  take(questions: readonly (readonly RateAsk[])[]): Promise<readonly TakenRates[]>
+  take(
+    questions: readonly (readonly RateAsk[])[],
+  ): Promise<readonly (TakenRates | Promise<TakenRates>)[]>
 }
 
 export interface TakenRates {
@@ -32,11 +34,10 @@ export function rateStore(engine: RateEngine, timers: Timers): RateStore {
     async ask(questions) {
       const answers = await engine.take(questions)
       return questions.map((asks, index) => {
-        const { allowed = false, states = [] } = answers[index] ?? {}
-        const limits = asks.map((ask, place) => {
-          return rateLeft(ask, states[place] ?? { nowMs: 0, used: 0, previous: 0 }, allowed)
-        })
-        return { allowed, limits }
+        const taken = answers[index]
+        return taken instanceof Promise
+          ? taken.then((late) => answerOf(asks, late))
+          : answerOf(asks, taken)
       })
     },
   })
@@ -47,6 +48,14 @@ export function rateStore(engine: RateEngine, timers: Timers): RateStore {
       return take(asks)
     },
   }
+}
+
+function answerOf(asks: readonly RateAsk[], taken: TakenRates | undefined): RateAnswer {
+  const { allowed = false, states = [] } = taken ?? {}
+  const limits = asks.map((ask, place) => {
+    return rateLeft(ask, states[place] ?? { nowMs: 0, used: 0, previous: 0 }, allowed)
+  })
+  return { allowed, limits }
 }
 
 /** @throws {InvalidArgumentError} */

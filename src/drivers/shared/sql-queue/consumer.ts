@@ -6,7 +6,14 @@
  */
 import type { Delivery } from '../../../ports/queue-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
-import type { InflowSource, SettledDelivery } from '../inflow/inflow.ts'
+import { lockTimeoutsMs } from '../connection/blocked-requests.ts'
+import type {
+  ExchangeAnswer,
+  ExchangeRequest,
+  InflowSource,
+  SettledDelivery,
+} from '../inflow/inflow.ts'
+import { isRefusedValue } from '../turn-batch.ts'
 import {
   messageOf,
   type SqlExchange,
@@ -16,6 +23,7 @@ import {
   type TakenRow,
   type WithQueue,
 } from './engine.ts'
+import { settleApart } from './settlements.ts'
 
 export interface SqlConsumerOptions {
   readonly clock: Clock
@@ -33,6 +41,8 @@ export function sqlConsumer(
 ): InflowSource {
   const server = engine.consumer(ttlMs, find)
   const held = new Set<string>()
+  /** Settlements that have met a locked row. */
+  const blocked = new WeakSet<SettledDelivery>()
   let me: string | undefined
   let deliveries = 0
   /**
@@ -63,31 +73,92 @@ export function sqlConsumer(
     }
   }
 
+  /** One round trip. @returns `undefined` if the consumer has expired. */
+  async function send(
+    consumer: string,
+    { settlements, take }: Pick<ExchangeRequest, 'settlements' | 'take'>,
+    lockTimeoutMs = 0,
+  ): Promise<SqlExchanged | undefined> {
+    const queue = await find()
+    const settled = settlements.map(({ delivery }) => rowOf(delivery.receipt))
+    const { done, others } = encode(settlements, engine)
+    const askedMs = clock.monotonicMs()
+    const known = askedMs >= compareAtMs ? [...held] : null
+    const left = Math.max(0, held.size - settled.length)
+    let answer: SqlExchanged | undefined
+    try {
+      answer = await server.exchange(queue, {
+        consumer,
+        take,
+        left,
+        done,
+        others,
+        known,
+        lockTimeoutMs,
+      })
+    } catch (error) {
+      compareAtMs = 0
+      throw error
+    }
+    if (known !== null) compareAtMs = askedMs + ttlMs / 4
+    if (answer === undefined) return undefined
+    for (const row of settled) held.delete(row)
+    if (answer.hasMore) engine.wake(queue)
+    return answer
+  }
+
+  function answerOf(answer: SqlExchanged | undefined): ExchangeAnswer {
+    if (answer === undefined) {
+      abandon()
+      return { isAlive: false, deliveries: [] }
+    }
+    return { isAlive: true, deliveries: answer.rows.map(deliver), lookInMs: answer.lookInMs }
+  }
+
+  /** Leaves out the settlements whose rows another transaction holds. */
+  async function sendUnlocked(consumer: string, request: ExchangeRequest): Promise<ExchangeAnswer> {
+    const rows = request.settlements.map(({ delivery }) => rowOf(delivery.receipt))
+    const unlocked = new Set(rows.length === 0 ? [] : await engine.unlockedRows(rows))
+    const isFree = ({ delivery }: SettledDelivery): boolean => unlocked.has(rowOf(delivery.receipt))
+    const postponed = request.settlements.filter((one) => !isFree(one))
+    const settlements = request.settlements.filter(isFree)
+    const take = Math.max(0, request.take - postponed.length)
+    for (const one of postponed) blocked.add(one)
+    return { ...(await sendOrSplit(consumer, { ...request, settlements, take })), postponed }
+  }
+
+  async function sendOrSplit(
+    consumer: string,
+    request: ExchangeRequest,
+    lockTimeoutMs?: number,
+  ): Promise<ExchangeAnswer> {
+    try {
+      return answerOf(await send(consumer, request, lockTimeoutMs))
+    } catch (error) {
+      if (!isRefusedValue(error) || request.settlements.length === 0) throw error
+      const refused = await settleApart(request.settlements, (settlements) =>
+        send(consumer, { settlements, take: 0 }),
+      )
+      return { ...answerOf(await send(consumer, { settlements: [], take: request.take })), refused }
+    }
+  }
+
   return {
     abandon,
-    async exchange({ settlements, take }) {
+    async exchange(request) {
       const consumer = me ?? (await withQueue(begin))
-      const queue = await find()
-      const settled = settlements.map(({ delivery }) => rowOf(delivery.receipt))
-      const { done, others } = encode(settlements, engine)
-      const askedMs = clock.monotonicMs()
-      const known = askedMs >= compareAtMs ? [...held] : null
-      const left = held.size - settled.length
-      let answer: SqlExchanged | undefined
+      const { settlements } = request
+      if (settlements.some((one) => blocked.has(one))) return sendUnlocked(consumer, request)
       try {
-        answer = await server.exchange(queue, { consumer, take, left, done, others, known })
+        return await sendOrSplit(
+          consumer,
+          request,
+          settlements.length > 0 ? lockTimeoutsMs.batch : 0,
+        )
       } catch (error) {
-        compareAtMs = 0
-        throw error
+        if (!engine.isLockTimeout(error) || settlements.length === 0) throw error
+        return sendUnlocked(consumer, request)
       }
-      if (known !== null) compareAtMs = askedMs + ttlMs / 4
-      if (answer === undefined) {
-        abandon()
-        return { isAlive: false, deliveries: [] }
-      }
-      for (const row of settled) held.delete(row)
-      if (answer.hasMore) engine.wake(queue)
-      return { isAlive: true, deliveries: answer.rows.map(deliver), lookInMs: answer.lookInMs }
     },
     rest: server.rest,
     async leave() {

@@ -60,7 +60,13 @@ export interface SqlQueueEngine {
   /** Stores messages that have neither `key` nor `once`. */
   publish(queue: SqlQueue, json: string): Promise<unknown>
   /** @returns the indexes of the messages that were stored. The others are duplicates. */
-  publishChecked(queue: SqlQueue, json: string): Promise<readonly number[]>
+  publishChecked(queue: SqlQueue, json: string, lockTimeoutMs: number): Promise<readonly number[]>
+  /** `false`: it ignores `lockTimeoutMs`, and a lock wait ends only with the statement's timeout. */
+  readonly hasLockTimeouts: boolean
+  /** Whether a method failed, without effect, because another transaction holds a lock. */
+  isLockTimeout(error: unknown): boolean
+  /** Those of the rows that can be settled now: no other transaction holds them or their keys. */
+  unlockedRows(rows: readonly string[]): Promise<readonly string[]>
   /** Deletes up to about `count` ids whose deduplication window has ended. */
   forgetIds(queue: SqlQueue, count: number): Promise<unknown>
   /** Called after a commit that made messages ready. A lost wake-up only delays them. */
@@ -107,6 +113,8 @@ export interface SqlExchange {
    * has assigned to this consumer. `null` skips the comparison.
    */
   readonly known: readonly string[] | null
+  /** 0: as long as the statement may take. */
+  readonly lockTimeoutMs: number
 }
 
 export interface SqlExchanged {

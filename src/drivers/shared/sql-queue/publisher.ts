@@ -4,6 +4,7 @@
  */
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { isolateBlocked } from '../connection/blocked-requests.ts'
 import { swept } from '../connection/outages.ts'
 import { turnBatch } from '../turn-batch.ts'
 import { forgottenByPublish, type SqlQueue, type SqlQueueEngine, type WithQueue } from './engine.ts'
@@ -12,9 +13,6 @@ const batchMax = 1_000
 const forgetting = 'the deletion of expired message ids'
 /** The cost of a length check grows with the queue, so it gets at most this share of the time. */
 const lengthCheck = { everyMs: 100, share: 0.02 } as const
-
-/** One part of a batch can fail after another was stored. */
-type Answer = Published | { readonly failure: unknown }
 
 export function sqlPublisher(
   engine: SqlQueueEngine,
@@ -47,7 +45,11 @@ export function sqlPublisher(
     }
   }
 
-  async function store(queue: SqlQueue, messages: readonly QueueMessage[]): Promise<Published[]> {
+  async function store(
+    queue: SqlQueue,
+    messages: readonly QueueMessage[],
+    lockTimeoutMs: number,
+  ): Promise<Published[]> {
     const json = JSON.stringify(messages.map(rowOf))
     if (messages.every(({ once, key }) => once === undefined && key === undefined)) {
       await engine.publish(queue, json)
@@ -59,32 +61,28 @@ export function sqlPublisher(
     if (ids >= forgottenByPublish) {
       await swept(engine.outages(forgetting), engine.forgetIds(queue, ids))
     }
-    const stored = new Set(await engine.publishChecked(queue, json))
+    const stored = new Set(await engine.publishChecked(queue, json, lockTimeoutMs))
     if (stored.size > 0) engine.wake(queue)
     return messages.map((_, index) => (stored.has(index) ? 'stored' : 'duplicate'))
   }
 
-  const publish = turnBatch<QueueMessage, Answer>({
+  const send = isolateBlocked<QueueMessage, Published>({
+    timers,
+    isLockTimeout: (error) => engine.hasLockTimeouts && engine.isLockTimeout(error),
+    keyOf: ({ key, id }) => key ?? id,
+    send: (messages, lockTimeoutMs) => withQueue((queue) => store(queue, messages, lockTimeoutMs)),
+  })
+  return turnBatch<QueueMessage, Published>({
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: 1, // keeps the order of the calls
     async ask(messages) {
       await withQueue(checkLength)
       if (isFull) return messages.map(() => 'full')
-      if (engine.split === undefined) return withQueue((queue) => store(queue, messages))
-      const answers: Answer[] = []
-      for (const part of engine.split(messages)) {
-        const failed = (failure: unknown): Answer[] => part.map(() => ({ failure }))
-        answers.push(...(await withQueue((queue) => store(queue, part)).catch(failed)))
-      }
+      if (engine.split === undefined) return send(messages)
+      const answers: (Published | Promise<Published>)[] = []
+      for (const part of engine.split(messages)) answers.push(...(await send(part)))
       return answers
     },
   })
-  // Only a batch that is split has failures among its answers.
-  if (engine.split === undefined) return publish as (message: QueueMessage) => Promise<Published>
-  return async (message) => {
-    const answer = await publish(message)
-    if (typeof answer === 'object') throw answer.failure
-    return answer
-  }
 }

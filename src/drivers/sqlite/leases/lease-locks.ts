@@ -5,7 +5,7 @@
 import type { Lease, LeaseRequest } from '../../../ports/lease-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import {
   beginTurns,
   freeAllLeases,
@@ -92,7 +92,7 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
     inFlightMax: 2,
     // Answers arrive together, and who was answered asks again a few microtasks later.
     defer: (flush) => queueMicrotask(() => queueMicrotask(flush)),
-    ask,
+    ask: splitOnRefusal(ask),
   })
   return {
     take: (request) => answer({ take: request }),

@@ -2,10 +2,11 @@
  * Publishes to one queue in SQLite: the calls of one turn become one batch and one sync. Consumers of this
  * process that wait for messages get theirs in the same transaction; those of other processes are woken.
  */
+import { UnavailableError } from '../../../errors.ts'
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { isRefusedValue, splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import { advanced } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
 import { published, publishStatements } from './publish.ts'
@@ -108,6 +109,32 @@ export function sqlitePublisher(
     }
   }
 
+  let batches = 0
+  let splitting: Promise<unknown> | undefined
+
+  /** The parts of a refused batch are sent again, and no later batch may overtake them. */
+  async function storeOrSplit(queue: number, messages: readonly QueueMessage[]) {
+    while (splitting) await splitting
+    batches += 1
+    const own = batches
+    try {
+      return await store(queue, messages)
+    } catch (error) {
+      if (!isRefusedValue(error) || messages.length === 1) throw error
+      // A later batch is in flight already, so a message with a key would lose its place.
+      if (own !== batches && messages.some(({ key }) => key !== undefined)) {
+        throw new UnavailableError('a message of the same batch was refused; send this one again', {
+          cause: error,
+        })
+      }
+      const parts = splitOnRefusal((part: readonly QueueMessage[]) => store(queue, part))(messages)
+      splitting = parts
+      return await parts.finally(() => {
+        if (splitting === parts) splitting = undefined
+      })
+    }
+  }
+
   return turnBatch<QueueMessage, Published>({
     defer: turn.publish,
     sizeMax: batchMax,
@@ -120,7 +147,7 @@ export function sqlitePublisher(
         if (isFull) await looked
         else looked.catch(() => {})
       }
-      return isFull ? messages.map(() => 'full') : store(queue, messages)
+      return isFull ? messages.map(() => 'full') : storeOrSplit(queue, messages)
     },
   })
 }

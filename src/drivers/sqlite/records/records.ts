@@ -22,7 +22,7 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import { advancedReturning } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 import { topicOf } from '../topic.ts'
@@ -98,7 +98,7 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
     defer: runtime.timers.defer,
     sizeMax: batchMax,
     inFlightMax: 4,
-    ask,
+    ask: splitOnRefusal(ask),
   })
 
   async function write(one: Asked): Promise<bigint | undefined> {

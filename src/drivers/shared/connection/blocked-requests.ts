@@ -1,0 +1,130 @@
+/**
+ * Keeps a row that another transaction holds from stalling the rest of its batch. The batch is sent with a short lock
+ * timeout and split until the blocked request is alone. That one is retried on the side, on a bounded number of connections.
+ */
+import type { Timers } from '../../../runtime/clock.ts'
+import { isRefusedValue, type SendBatch } from '../turn-batch.ts'
+
+export interface BlockedRequestsOptions<Request, Response> {
+  readonly timers: Timers
+  /** Must have applied nothing when it throws a lock timeout or `invalid-argument`. */
+  send(requests: readonly Request[], lockTimeoutMs: number): Promise<readonly Response[]>
+  isLockTimeout(error: unknown): boolean
+  /** Requests with the same key keep their order. */
+  keyOf(request: Request): string
+}
+
+/** The first is longer than the driver's own transactions hold a row, and shorter than Postgres's `deadlock_timeout`. */
+export const lockTimeoutsMs = { batch: 250, part: 25, retry: 200 } as const
+/** Then a blocked request fails with its lock timeout, which is `not-applied`. */
+const blockedMsMax = 5_000
+const connectionsMax = 2
+const retrySizeMax = 100
+
+interface Blocked<Request, Response> {
+  readonly request: Request
+  readonly deadline: { readonly hasPassed: boolean }
+  resolve(response: Response | Promise<Response>): void
+}
+
+function failure<Response>(error: unknown): Promise<Response> {
+  const failed = Promise.reject(error)
+  failed.catch(() => {}) // the caller gets it when the other parts have been sent
+  return failed
+}
+
+/** Also splits a batch that the server refuses. */
+export function isolateBlocked<Request, Response>(
+  options: BlockedRequestsOptions<Request, Response>,
+): SendBatch<Request, Response> {
+  const { timers, send, isLockTimeout, keyOf } = options
+  type Responses = readonly (Response | Promise<Response>)[]
+  const blocked = new Map<string, Blocked<Request, Response>[]>()
+  /** Keys that wait for a connection. They take turns, so a row that has become free is not stuck behind the others. */
+  const turns: string[] = []
+  let connections = 0
+
+  function newDeadline(): { readonly hasPassed: boolean } {
+    const deadline = { hasPassed: false }
+    const pass = (): void => {
+      deadline.hasPassed = true
+    }
+    timers.schedule(blockedMsMax, pass, { background: true })
+    return deadline
+  }
+
+  function setAside(request: Request, deadline = newDeadline()): Promise<Response> {
+    const key = keyOf(request)
+    const response = new Promise<Response>((resolve) => {
+      const known = blocked.get(key)
+      known?.push({ request, deadline, resolve })
+      if (known) return
+      blocked.set(key, [{ request, deadline, resolve }])
+      turns.push(key)
+      if (connections < connectionsMax) void retryInTurns()
+    })
+    response.catch(() => {}) // as in `failure`
+    return response
+  }
+
+  async function retryInTurns(): Promise<void> {
+    connections += 1
+    for (let key = turns.shift(); key !== undefined; key = turns.shift()) {
+      const waiting = blocked.get(key) ?? []
+      await retry(waiting)
+      if (waiting.length > 0) turns.push(key)
+      else blocked.delete(key)
+    }
+    connections -= 1
+  }
+
+  /** Removes the requests that it settles. */
+  async function retry(waiting: Blocked<Request, Response>[], count = retrySizeMax): Promise<void> {
+    const part = waiting.slice(0, count)
+    try {
+      const responses = await send(
+        part.map(({ request }) => request),
+        lockTimeoutsMs.retry,
+      )
+      for (const [at, one] of waiting.splice(0, part.length).entries())
+        one.resolve(responses[at] as Response)
+    } catch (error) {
+      if (isRefusedValue(error) && part.length > 1) return retry(waiting, 1)
+      const failed = isLockTimeout(error)
+        ? waiting.findLastIndex(({ deadline }) => deadline.hasPassed) + 1
+        : part.length
+      for (const one of waiting.splice(0, failed)) one.resolve(failure(error))
+    }
+  }
+
+  async function sendPart(
+    part: readonly Request[],
+    deadline?: { readonly hasPassed: boolean },
+  ): Promise<Responses> {
+    const aside =
+      blocked.size === 0
+        ? []
+        : part.map((one) => (blocked.has(keyOf(one)) ? setAside(one) : undefined))
+    if (aside.some(Boolean)) {
+      const rest = part.filter((_, at) => aside[at] === undefined)
+      const responses = rest.length === 0 ? [] : [...(await sendPart(rest, deadline))]
+      return aside.map((response) => response ?? (responses.shift() as Response))
+    }
+    try {
+      return await send(part, deadline ? lockTimeoutsMs.part : lockTimeoutsMs.batch)
+    } catch (error) {
+      const isBlocked = isLockTimeout(error) && !deadline?.hasPassed
+      if (isBlocked && part.length === 1) return part.map((one) => setAside(one, deadline))
+      if (part.length === 1 || !(isBlocked || isRefusedValue(error)))
+        return part.map(() => failure(error))
+      const until = isBlocked ? (deadline ?? newDeadline()) : deadline
+      const middle = Math.ceil(part.length / 2)
+      return [
+        ...(await sendPart(part.slice(0, middle), until)),
+        ...(await sendPart(part.slice(middle), until)),
+      ]
+    }
+  }
+
+  return (requests) => sendPart(requests)
+}

@@ -1,0 +1,58 @@
+/**
+ * Finds the settlements that a SQL server refuses, so that the others and the heartbeat go through.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import type { SettledDelivery } from '../inflow/inflow.ts'
+import { isRefusedValue } from '../turn-batch.ts'
+
+const reasonLengthMax = 4_096
+
+/** Every encoding has these characters. */
+const inAscii = (text: string): string =>
+  text
+    .replaceAll(/[^ -~\n\t]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    .slice(0, reasonLengthMax)
+
+/**
+ * Sends the settlements in ever smaller parts. A message whose settlement is refused becomes a dead letter, because it
+ * would be refused again after each delivery. If that is refused too, it stays with its consumer until that leaves.
+ * @returns the server's error for each settlement that did not get its outcome.
+ */
+export async function settleApart(
+  settlements: readonly SettledDelivery[],
+  send: (part: readonly SettledDelivery[]) => Promise<unknown>,
+): Promise<ReadonlyMap<SettledDelivery, unknown>> {
+  const refusals = new Map<SettledDelivery, unknown>()
+  const refusalOf = (part: readonly SettledDelivery[]): Promise<unknown> =>
+    send(part).then(
+      () => undefined,
+      (error: unknown) => (isRefusedValue(error) ? error : Promise.reject(error)),
+    )
+
+  async function bury(one: SettledDelivery, error: unknown): Promise<void> {
+    const { delivery, how } = one
+    const asked = how.outcome === 'dead' ? how : undefined
+    const refused = `the store refused to settle it as "${how.outcome}": ${errorMessage(error)}`
+    for (const reason of asked ? [asked.reason, refused] : [refused]) {
+      const dead = { ...asked, outcome: 'dead', reason: inAscii(reason) } as const
+      if ((await refusalOf([{ delivery, how: dead }])) !== undefined) continue
+      if (asked === undefined) refusals.set(one, error)
+      return
+    }
+    refusals.set(one, error)
+  }
+
+  async function settle(part: readonly SettledDelivery[]): Promise<void> {
+    const error = await refusalOf(part)
+    if (error === undefined) return
+    if (part.length === 1) return bury(part[0] as SettledDelivery, error)
+    const middle = Math.ceil(part.length / 2)
+    await settle(part.slice(0, middle))
+    await settle(part.slice(middle))
+  }
+
+  // If this is refused, no settlement is at fault.
+  await send([])
+  await settle(settlements)
+  return refusals
+}
