@@ -2,7 +2,6 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import Database from 'better-sqlite3'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -35,7 +34,9 @@ const refusedInTheMiddle = ['ok', 'invalid-argument', 'ok']
 const rate = (key: string) =>
   [{ key, algorithm: 'bucket', count: 100, everyMs: 1_000_000, cost: 1 }] as const
 
-async function storesOf(driver: Driver<'queues' | 'records' | 'leases' | 'logs' | 'rates'>) {
+async function storesOf(
+  driver: Driver<'queues' | 'records' | 'leases' | 'logs' | 'rates' | 'database'>,
+) {
   const stores = await driver.open({ runtime, namespace: 'shop', observer: silentObserver })
   onTestFinished(() => stores.close())
   return stores
@@ -296,16 +297,17 @@ test('on SQLite, a trigger refuses one message and one record', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-batches-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const path = join(folder, 'shop.db')
-  const { queues, records } = await storesOf(sqlite(path))
+  const { queues, records, database } = await storesOf(sqlite(path))
   const calls = [
     (id: string) => queues.publish('mail', { id, key: 'one', body: id }),
     (key: string) => records.put({ space: 'notes', key, expected: 'absent', value: '1' }),
   ]
   for (const call of calls) await call('first')
-  const database = new Database(path)
   const rule = (table: string, column: string): string =>
-    `create trigger ${table}_rule before insert on ${table} when new.${column} = 'bad' begin select raise(abort, 'no'); end;`
-  database.exec(rule('holdfast_queue_message', 'id') + rule('holdfast_document', 'key')).close()
+    `create trigger ${table}_rule before insert on ${table} when new.${column} = 'bad' begin select raise(abort, 'no'); end`
+  for (const text of [rule('holdfast_queue_message', 'id'), rule('holdfast_document', 'key')]) {
+    await database.run({ text, values: [] })
+  }
   for (const call of calls) {
     expect(await Promise.all(['a', 'bad', 'z'].map((text) => codeOf(call(text))))).toEqual(
       refusedInTheMiddle,
