@@ -32,7 +32,7 @@ export type {
   Schedules,
   SchedulesOptions,
   ScheduleTiming,
-} from './schedules/schedules.ts'
+} from './schedules/contract.ts'
 export { schedules } from './schedules/schedules.ts'
 export type {
   FailedAttempt,

@@ -3,6 +3,7 @@
  * deployed. While processes with different lines run side by side, each runs its own due times and claims the record back.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
+import { isSilenced, recovered } from './clock-gaps.ts'
 import type { ScheduleDefinition } from './contract.ts'
 import { countsAfterMs, isSameLine } from './cron-line.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
@@ -26,6 +27,7 @@ export function lineClaim(
 ): LineClaim {
   const seenMs = Math.floor(clock.wallMs())
   let hasRead = false
+  let reportedThroughMs: number | undefined
   let rivalUntilMs = Number.NEGATIVE_INFINITY
 
   /** Nothing runs, and nothing of any living process is due up to this instant. */
@@ -46,6 +48,23 @@ export function lineClaim(
     } else if (skipped !== undefined) observer.event('scheduledRunSkipped', { name, due: skipped })
   }
 
+  async function checkedAgainstClock(state: ScheduleState, nowMs: number): Promise<ScheduleState> {
+    const { throughMs, recent = [], open } = state
+    const begunMs = [...recent, ...open].map(({ dueMs }) => dueMs)
+    const position = recovered(state, times, nowMs, begunMs)
+    const fields = () => ({ name, through: new Date(throughMs).toISOString() })
+    if (position === undefined) {
+      const isNews = isSilenced(state, times, nowMs) && reportedThroughMs !== throughMs
+      if (isNews) observer.event('scheduleAheadOfClock', fields())
+      if (isNews) reportedThroughMs = throughMs
+      return state
+    }
+    const version = await record.claim({ ...state, ...position }, throughMs)
+    if (version === undefined) return checkedAgainstClock(await record.read(nowMs), nowMs)
+    observer.event('scheduleClockRecovered', fields())
+    return { ...state, ...position, version }
+  }
+
   return {
     async read(nowMs) {
       let state = await record.read(nowMs)
@@ -61,6 +80,7 @@ export function lineClaim(
             : { ...state, line, throughMs: afterMs, version }
       }
       hasRead = true
+      state = await checkedAgainstClock(state, nowMs)
       // Not shortly before a due time, where the write could collide with the start of the run.
       if (nowMs - state.throughMs < idleMarkMs || !isIdle(state, nowMs + idleMarkMs)) return state
       const version = await record.claim(state, nowMs)

@@ -15,6 +15,7 @@ import type { EndedRun, OpenRun, ScheduleRecord, ScheduleState } from './schedul
 
 export interface RunsHere {
   has(run: OpenRun): boolean
+  isIdle(): boolean
   /** @returns `false`: somebody else has begun one. */
   begin(state: ScheduleState, run: OpenRun): Promise<boolean>
   /** Runs it again if its process has died. @param isReplaced only ends it: the next one is due. */
@@ -118,6 +119,7 @@ export function runsHere(
 
   return {
     has: ({ dueMs }) => running.has(dueMs),
+    isIdle: () => running.size === 0,
     async begin(state, open) {
       const lease = await leases.tryAcquire(below + open.slot)
       if (lease === undefined) return false

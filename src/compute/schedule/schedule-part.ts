@@ -11,12 +11,14 @@ import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { advanced, cursorOf } from './clock-gaps.ts'
 import type { ScheduleDefinition } from './contract.ts'
 import { type LineClaim, lineClaim } from './line-claim.ts'
 import { type NextDue, nextDue } from './next-due.ts'
 import { type RunsHere, runsHere } from './runs-here.ts'
 import {
   type OpenRun,
+  type ScheduleRecord,
   type ScheduleState,
   scheduleRecord,
   scheduleSpace,
@@ -39,11 +41,15 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
   let leases: LeaseHolder | undefined
   let runs: RunsHere | undefined
   let claim: LineClaim | undefined
+  let record: ScheduleRecord | undefined
+  let hadRuns = false
   const life = lifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
+      hadRuns = runs !== undefined && !runs.isIdle()
       // An engine that does not answer must not hold up the shutdown.
       if (looking) await settledWithin(timers, Math.max(drainMs, lastWriteMs), looking)
       if (!runs || !claim) return
+      hadRuns ||= !runs.isIdle()
       await settledWithin(timers, drainMs, runs.allEnded())
       const written = runs
         .abort(reason)
@@ -53,7 +59,12 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
         })
       await settledWithin(timers, lastWriteMs, written)
     },
-    close: (reason) => leases?.close(reason as ClosedError),
+    async close(reason) {
+      await leases?.close(reason as ClosedError)
+      if (!hadRuns || record === undefined) return
+      // Without it, the others find the free lease at their next poll.
+      await settledWithin(timers, lastWriteMs, record.wakeOthers())
+    },
   })
   const signal = life.stopping
   const polls = outage(node, {
@@ -82,11 +93,11 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
       const { ttlMinMs } = store.capabilities
       requireInteger(`ttlMs of the schedule "${name}"`, ttlMs, ttlMinMs, 3_600_000)
       leases = leaseHolder(runtime, store, { ttlMs, observer })
-      const record = scheduleRecord(records, name, definition.line, definition.missed)
+      record = scheduleRecord(records, name, definition.line, definition.missed)
       claim = lineClaim(node, definition, record)
       runs = runsHere(node, definition, { record, leases, ended: wake.notify })
       const look = looks(node, definition, claim, runs)
-      // Only an operator's changes wake it.
+      // Only an operator's changes and the shutdown of a busy process wake it.
       const unwatch = records.watch(scheduleSpace, wake.notify)
       looking = new Promise((resolve) => {
         tasks.spawn('schedule', () => loop(look).finally(unwatch).finally(resolve))
@@ -110,29 +121,32 @@ function looks(
     }
   }
 
-  async function begin(state: ScheduleState, dueMs: number): Promise<number> {
+  async function begin(state: ScheduleState, dueMs: number, nowMs: number): Promise<number> {
     const taken = new Set(state.open.map(({ slot }) => slot))
     let slot = 0
     while (taken.has(slot)) slot += 1
-    const isBegun = await runs.begin(state, { dueMs, slot, attempt: 1 })
+    const next = { ...state, ...advanced(state, dueMs, nowMs, times) }
+    const isBegun = await runs.begin(next, { dueMs, slot, attempt: 1 })
     return isBegun ? 0 : againMs * (0.5 + random.fraction('schedule-look'))
   }
 
   return async () => {
     const nowMs = Math.floor(clock.wallMs())
     const state = await claim.read(nowMs)
+    const cursorMs = cursorOf(state, nowMs)
     const due: NextDue = state.isPaused
       ? { atMs: times.next(nowMs) }
-      : nextDue(times, missed, state.throughMs, nowMs)
+      : nextDue(times, missed, cursorMs, nowMs)
     // A requested run gets a due time that no run has had.
-    const askedMs =
-      state.requestedAtMs === undefined ? undefined : Math.max(nowMs, state.throughMs + 1)
+    const askedMs = state.requestedAtMs === undefined ? undefined : Math.max(nowMs, cursorMs + 1)
     const { dueMs = askedMs, atMs = Number.POSITIVE_INFINITY } = due
     const hasRoom = state.open.length < (overlap === 'allow' ? openMax : 1)
-    if (dueMs !== undefined && hasRoom) return begin(state, dueMs)
+    if (dueMs !== undefined && hasRoom) return begin(state, dueMs, nowMs)
     await takeOver(state.open, dueMs !== undefined && overlap === 'replace')
     if (Number.isFinite(atMs)) probe.note('scheduleDue', { name, atMs })
-    const nextMs = dueMs === undefined ? Math.max(1, atMs - nowMs) : lookMsMax
+    // The process whose run is in the way may stop after it, so its end is polled for.
+    const waitedMs = nowMs - (state.requestedAtMs ?? times.next(cursorMs) ?? nowMs)
+    const nextMs = dueMs === undefined ? Math.max(1, atMs - nowMs) : Math.max(againMs, waitedMs / 2)
     return Math.min(lookMsMax, nextMs, state.open.length === 0 ? lookMsMax : ttlMs / 2)
   }
 }

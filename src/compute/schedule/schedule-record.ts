@@ -5,6 +5,7 @@
 
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import type { Position } from './clock-gaps.ts'
 import type { CronLine } from './cron-line.ts'
 
 export interface OpenRun {
@@ -26,9 +27,7 @@ export interface EndedRun {
   readonly stack?: string | undefined
 }
 
-export interface ScheduleState {
-  /** Every due time up to here has been begun, or passed over. */
-  readonly throughMs: number
+export interface ScheduleState extends Position {
   readonly open: readonly OpenRun[]
   /** The line that last began a run or claimed the record. Release 0.2 drops it when it writes. */
   readonly line?: CronLine | undefined
@@ -50,6 +49,8 @@ export interface ScheduleRecord {
   claim(state: ScheduleState, throughMs: number): Promise<bigint | undefined>
   /** Notes that this process shuts down, and leaves the run to another. */
   handOver(run: OpenRun): Promise<void>
+  /** Makes the other processes read the record now. */
+  wakeOthers(): Promise<void>
   /** Only with the lease of its slot. @returns the run as it is now, or `undefined`: it has ended after all. */
   takeOver(run: OpenRun): Promise<OpenRun | undefined>
   /** Safe to repeat. @returns `false`: another process has taken it over, and runs it. */
@@ -70,7 +71,7 @@ export function scheduleRecord(
     expected: bigint | 'absent',
     state: Omit<ScheduleState, 'version'>,
   ): Promise<bigint | undefined> {
-    const { throughMs, open, line, recent, isPaused, requestedAtMs } = state
+    const { throughMs, gaps, open, line, recent, isPaused, requestedAtMs } = state
     const value = JSON.stringify({
       format: 1,
       throughMs,
@@ -79,6 +80,7 @@ export function scheduleRecord(
       recent,
       isPaused,
       requestedAtMs,
+      gaps,
       skipsMissed: missed === 'skip' || undefined,
     })
     return records.put({ space, key: name, expected, value, evenIfFull: true })
@@ -94,10 +96,11 @@ export function scheduleRecord(
 
   return {
     read,
-    async begin({ version, open, recent, isPaused }, run) {
+    async begin({ version, throughMs, gaps, open, recent, isPaused }, run) {
       const begun = await put(version, {
         line: own,
-        throughMs: run.dueMs,
+        throughMs: Math.max(throughMs, run.dueMs),
+        gaps,
         open: [...open, run],
         recent,
         isPaused,
@@ -114,6 +117,11 @@ export function scheduleRecord(
         const open = state.open.map((one) => (one === run ? next : one))
         if ((await put(state.version, { ...state, open })) !== undefined) return
       }
+    },
+    async wakeOthers() {
+      // After a conflict, another process has just read it.
+      const found = await records.get(space, name)
+      if (found) await records.put({ space, key: name, expected: found.version, wakes: true })
     },
     async takeOver({ dueMs }) {
       for (;;) {

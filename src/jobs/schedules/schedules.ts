@@ -1,6 +1,8 @@
 /**
  * `schedules()`: schedules as data, each of which begins a job or workflow at its due times.
  */
+
+import { cursorOf, isSilenced, rewound } from '../../compute/schedule/clock-gaps.ts'
 import { ambiguityOf } from '../../compute/schedule/cron-dialects.ts'
 import { CapabilityMissingError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
 import {
@@ -11,7 +13,7 @@ import {
   requirePage,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
@@ -19,11 +21,16 @@ import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { BeginOptions } from '../core/contract.ts'
 import { durationMaxMs, requireKey } from '../core/options.ts'
 import { targetOf } from '../core/targets.ts'
-import { decodeValue, encodeValue, metaOf } from '../core/values.ts'
-import { pollMs, type RunnerPlan, runSchedules } from './runner.ts'
+import { encodeValue, metaOf } from '../core/values.ts'
+import { dueIn } from './advance.ts'
+import type { ScheduleEntry, Schedules, SchedulesOptions } from './contract.ts'
+import { inheritedJob, rememberLastJob } from './deleted.ts'
+import { shown, shownIfReadable } from './found.ts'
+import type { RunnerPlan } from './plan.ts'
+import { pollMs } from './poll-timer.ts'
+import { runSchedules } from './runner.ts'
 import {
   cachedTimes,
   isSameTiming,
@@ -33,68 +40,6 @@ import {
   setsSpace,
   type Timing,
 } from './stored-schedule.ts'
-
-export interface SchedulesOptions<Input> {
-  /** The job or workflow that each due time begins. */
-  readonly to: { readonly name: string; begin(input: Input): Promise<{ readonly id: string }> }
-  /**
-   * What to do with due times that passed during downtime or a long run. `once` begins the latest, `all` begins each in order, and
-   * `skip` begins the latest only if it is at most a minute late.
-   * @defaultValue 'once'
-   */
-  readonly missed?: 'skip' | 'once' | 'all'
-  /**
-   * What to do when a schedule is due and its previous job has not ended. `forbid` waits for it, `replace` cancels it first, and
-   * `allow` begins another.
-   * @defaultValue 'forbid'
-   */
-  readonly overlap?: 'allow' | 'forbid' | 'replace'
-}
-
-export type ScheduleTiming =
-  | {
-      /** A cron expression: minute, hour, day, month and day of the week. With six fields, the first is the second. */
-      readonly cron: string
-      /** An IANA name such as `Europe/Berlin`. It is required, because machines differ in their local zone. */
-      readonly timeZone: string
-      readonly everyMs?: undefined
-    }
-  | {
-      /** A fixed interval, counted from the `set` that gave it. 100 to 3_153_600_000_000. */
-      readonly everyMs: number
-      readonly cron?: undefined
-      readonly timeZone?: undefined
-    }
-
-export type ScheduleEntry<Input> = ScheduleTiming &
-  Pick<BeginOptions, 'group' | 'priority'> &
-  (undefined extends Input ? { readonly input?: Input } : { readonly input: Input })
-
-export type FoundSchedule<Input> = ScheduleTiming &
-  Pick<BeginOptions, 'group' | 'priority'> & {
-    readonly key: string
-    readonly input: Input
-    /** The next due time. It is in the past while the schedule is late, and `undefined` if there is none. */
-    readonly next: Date | undefined
-    /** The id of the job that it began last. */
-    readonly lastId?: string
-    /** An operator has paused it in the console. `set` does not resume it. */
-    readonly isPaused?: true
-  }
-
-export interface Schedules<Input> {
-  readonly name: string
-  /**
-   * Creates or changes a schedule. It is idempotent: the next due time stays as long as `cron` and `timeZone`, or `everyMs`, do.
-   * @param key 1 to 200 characters.
-   */
-  set(key: string, schedule: ScheduleEntry<Input>): Promise<void>
-  find(key: string): Promise<FoundSchedule<Input> | undefined>
-  /** Jobs that it has begun go on. @returns `false` if there was none. */
-  delete(key: string): Promise<boolean>
-  /** Lists schedules by key. `after` is a key. */
-  list(page?: Page): AsyncIterable<FoundSchedule<Input>>
-}
 
 const names = optionNames<SchedulesOptions<unknown>>(
   { to: true, missed: true, overlap: true },
@@ -106,6 +51,8 @@ const entryNames = optionNames<ScheduleEntry<unknown>>(
 )
 const inputLengthMax = 131_072
 const conflictsMax = 100
+/** How long a shutdown waits at least for the runner to give its records back. */
+const lastWritesMs = 1_000
 
 /**
  * Defines a set of schedules that your program creates and deletes at run time, such as one for each user. Each due time begins
@@ -156,7 +103,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
   const { timers, tasks } = node.runtime
   let running: Promise<void> | undefined
   const life = lifecycle(subject, {
-    drain: (drainMs) => running && settledWithin(timers, drainMs, running),
+    drain: (drainMs) => running && settledWithin(timers, Math.max(drainMs, lastWritesMs), running),
   })
   const open = openOnce(async (): Promise<RecordStore> => {
     const records = await node.port('records')
@@ -198,6 +145,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
       requireKey(`key of ${subject}`, key)
       return changed(key, async (found, records) => {
         if (found === undefined) return false
+        if (!(await rememberLastJob(records, name, found, plan.target.core.get))) return undefined
         const version = await records.put({ space, key, expected: found.version, expiresInMs: 0 })
         return version === undefined ? undefined : true
       })
@@ -205,18 +153,14 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
     async *list(page) {
       requirePage(page)
       const records = await open()
-      for (
-        let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {};
-        left > 0;
-        left -= 200
-      ) {
+      for (let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {}; left > 0; ) {
+        const limit = Math.min(left, 200)
         if (page?.signal?.aborted) throw cancelled(page.signal)
-        const found = await records.list(space, {
-          ...(after !== '' && { after }),
-          limit: Math.min(left, 200),
-        })
-        for (const record of found) yield shown(plan, record)
-        if (found.length < 200) return
+        const found = await records.list(space, { ...(after !== '' && { after }), limit })
+        const readable = found.flatMap((record) => shownIfReadable(plan, record))
+        yield* readable
+        if (found.length < limit) return
+        left -= readable.length
         after = found.at(-1)?.key ?? ''
       }
     },
@@ -285,54 +229,40 @@ async function store(
   wanted: StoredSchedule,
   found: StoredRecord | undefined,
 ): Promise<true | undefined> {
+  const nowMs = Math.floor(plan.node.runtime.clock.wallMs())
   const before = found && parsedSchedule(plan.subject, found.value)
+  const inherited = before ? undefined : await inheritedJob(records, plan.name, key)
   const kept = before && isSameTiming(before.timing, wanted.timing) ? before : wanted
   const { timing, throughMs } = kept
+  const times = plan.timesOf(timing, throughMs - 1)
+  // A time that was begun early is begun again under the same id, which has no effect while its job is retained.
+  const { gaps } = isSilenced(kept, times, nowMs) ? rewound(kept, nowMs, throughMs + 1) : kept
   const schedule: StoredSchedule = {
     ...wanted,
     timing,
     throughMs,
-    lastId: before?.lastId,
+    lastId: (before ?? inherited)?.lastId,
     isPending: before?.isPending,
     isPaused: before?.isPaused,
     requestedAtMs: before?.requestedAtMs,
+    stopping: before?.stopping,
+    gaps,
   }
   const value = JSON.stringify(schedule)
-  if (value === found?.value) return true
+  const cursorMs = cursorOf(schedule, nowMs)
+  // After a clock was ahead, the due time of the record may be wrong although its value is not.
+  if (value === found?.value && cursorMs === throughMs) return true
   const isDue = schedule.isPending || schedule.requestedAtMs !== undefined
-  const nextMs = isDue ? 0 : plan.timesOf(timing, throughMs - 1).next(throughMs)
-  const inMs =
-    nextMs === undefined
-      ? undefined
-      : Math.min(durationMaxMs, Math.max(0, Math.ceil(nextMs - plan.node.runtime.clock.wallMs())))
-  const write = {
+  const dueInMs = isDue ? 0 : dueIn(times.next(cursorMs), nowMs)
+  const version = await records.put({
     space: plan.space,
     key,
     expected: found?.version ?? 'absent',
     value,
-    dueInMs: inMs ?? 'never',
-  } as const
-  const version = await records.put({ ...write, wakes: inMs !== undefined && inMs <= pollMs })
-  return version === undefined ? undefined : true
-}
-
-function shown(
-  { subject, timesOf }: RunnerPlan,
-  { key, value }: StoredRecord,
-): FoundSchedule<unknown> {
-  const { timing, input, group, priority, throughMs, lastId, isPaused } = parsedSchedule(
-    subject,
-    value,
-  )
-  const nextMs = isPaused ? undefined : timesOf(timing, throughMs - 1).next(throughMs)
-  return {
-    key,
-    ...('everyMs' in timing ? { everyMs: timing.everyMs } : timing),
-    input: decodeValue(input),
-    ...(group !== undefined && { group }),
-    ...(priority !== undefined && { priority }),
-    next: nextMs === undefined ? undefined : new Date(nextMs),
-    ...(lastId !== undefined && { lastId }),
-    ...(isPaused && { isPaused }),
-  }
+    dueInMs,
+    wakes: dueInMs !== 'never' && dueInMs <= pollMs,
+  })
+  if (version === undefined) return undefined
+  await inherited?.forget()
+  return true
 }

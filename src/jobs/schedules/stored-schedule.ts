@@ -1,8 +1,10 @@
 /**
  * One schedule as its record keeps it, and its due times. The record is due when the schedule is.
  */
+
+import type { Position } from '../../compute/schedule/clock-gaps.ts'
 import { type DueTimes, dueTimes } from '../../compute/schedule/due-times.ts'
-import { FormatTooNewError } from '../../errors.ts'
+import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { JobKind } from '../../ports/jobs/job-store.ts'
 
 export type Timing =
@@ -10,7 +12,7 @@ export type Timing =
   /** Due at `fromMs` plus each multiple of `everyMs`. */
   | { readonly everyMs: number; readonly fromMs: number }
 
-export interface StoredSchedule {
+export interface StoredSchedule extends Position {
   readonly format: 1
   readonly timing: Timing
   /** In the lossless encoding. */
@@ -19,12 +21,12 @@ export interface StoredSchedule {
   readonly version?: number | undefined
   readonly group?: string | undefined
   readonly priority?: number | undefined
-  /** Every due time up to here has been begun, or passed over. */
-  readonly throughMs: number
   /** The id of the job that was begun last. */
   readonly lastId?: string | undefined
   /** That job is decided on, and may not be stored yet. */
   readonly isPending?: boolean | undefined
+  /** Since when that job has been asked to stop, for `overlap: 'replace'`. */
+  readonly stopping?: { readonly id: string; readonly sinceMs: number } | undefined
   /** By an operator. Nothing is due until it is resumed. */
   readonly isPaused?: boolean | undefined
   /** An operator has asked for one run, also of a paused schedule. */
@@ -42,13 +44,24 @@ export interface StoredSet {
 
 export const parsedSet = (text: string): StoredSet => JSON.parse(text)
 
+/** @throws {FormatTooNewError | CorruptDataError} */
 export function parsedSchedule(subject: string, text: string): StoredSchedule {
-  const stored: StoredSchedule = JSON.parse(text)
-  if (stored.format === 1) return stored
+  const corrupt = `a schedule of ${subject} cannot be read; delete it and set it again`
+  let stored: StoredSchedule | null
+  try {
+    stored = JSON.parse(text)
+  } catch (cause) {
+    throw new CorruptDataError(corrupt, { cause })
+  }
+  if (stored?.format === 1 && stored.timing && Number.isFinite(stored.throughMs)) return stored
+  if (!(Number(stored?.format) > 1)) throw new CorruptDataError(corrupt)
   throw new FormatTooNewError(
     `a schedule of ${subject} was written by a newer version of Holdfast; upgrade this process`,
   )
 }
+
+/** The id of a scheduled job ends with its due time. */
+export const dueMsOf = (id: string): number => Date.parse(id.slice(id.lastIndexOf('@') + 1))
 
 export function isSameTiming(one: Timing, other: Timing): boolean {
   if ('everyMs' in one) return 'everyMs' in other && one.everyMs === other.everyMs

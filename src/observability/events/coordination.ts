@@ -49,6 +49,12 @@ export const leases: Section = {
   scheduleChanged: info(
     '{name}: the schedule is {cron} in {timeZone} from now on; it was {before}',
   ),
+  scheduleClockRecovered: warn(
+    '{name}: a clock has moved the schedule[ {key}] on to {through}, which is in the future here; the due times that it skipped will run',
+  ),
+  scheduleAheadOfClock: warn(
+    '{name}: the schedule[ {key}] has run up to {through}, which is in the future here; this process begins nothing until then, so check the clocks',
+  ),
   scheduleDelayed: warn('{name}: the schedule could not be read or written[: {error}]; retrying'),
   candidacyFailed: warn('{name}: could not take part in the election[: {error}]; retrying'),
 }

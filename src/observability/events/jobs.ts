@@ -40,6 +40,7 @@ export const jobs: Section = {
   scheduleReplaceTimedOut: warn(
     'schedules {name}: {id} did not stop within {waitedMs} ms and is cancelled; its handler may overlap the next job of {key}',
   ),
+  scheduleUnreadable: warn('schedules {name}: {key} is left out of a list[: {error}]'),
   scheduleBlocked: warn(
     'schedules {name}: {key} is overdue, because its previous job {id} has not ended',
   ),

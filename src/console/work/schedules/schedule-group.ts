@@ -1,8 +1,9 @@
 /**
  * What the two kinds of schedules have in common for the console.
  */
+import { advanced, cursorOf, type Position } from '../../../compute/schedule/clock-gaps.ts'
 import type { DueTimes } from '../../../compute/schedule/due-times.ts'
-import type { RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
+import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStatus } from '../contract.ts'
 
 /** The schedules in one space of the record store. */
@@ -14,11 +15,13 @@ export interface ScheduleGroup {
   detailOf(record: StoredRecord, nowMs: number): Promise<WorkDetail>
   /** @returns `undefined` if the action would change nothing. */
   changed(record: StoredRecord, action: WorkAction, nowMs: number): Change | undefined
+  /** @returns `false` on a conflict. */
+  beforeDiscard?(records: RecordStore, record: StoredRecord): Promise<boolean>
 }
 
 export type Change = Pick<RecordWrite, 'value' | 'dueInMs' | 'expiresInMs' | 'wakes'>
 
-/** `late`: a due time has passed and has not been begun. `failing`: the last run of a `schedule()` threw. */
+/** `late`: a due time has passed and has not been begun. `failing`: the last run of a `schedule()` threw, or the record of a set cannot be read. */
 export const statuses: readonly WorkStatus[] = [
   { status: 'active', tone: 'good', actions: ['run-now', 'pause', 'discard'] },
   { status: 'late', tone: 'warn', actions: ['pause', 'discard'] },
@@ -32,19 +35,18 @@ export const actionsOf = ({ status }: WorkEntry): readonly WorkAction[] =>
 const lateMs = 60_000
 
 /** The fields of a record that an operator sets. */
-export interface Control {
-  readonly throughMs: number
+export interface Control extends Position {
   readonly isPaused?: boolean | undefined
   readonly requestedAtMs?: number | undefined
 }
 
 export function stateOf(
-  { throughMs, isPaused }: Control,
+  control: Control,
   times: DueTimes | undefined,
   nowMs: number,
 ): Pick<WorkEntry, 'status' | 'dueAtMs'> {
-  if (isPaused) return { status: 'paused' }
-  const dueAtMs = times?.next(throughMs)
+  if (control.isPaused) return { status: 'paused' }
+  const dueAtMs = times?.next(cursorOf(control, nowMs))
   return { status: dueAtMs !== undefined && dueAtMs < nowMs - lateMs ? 'late' : 'active', dueAtMs }
 }
 
@@ -54,10 +56,10 @@ export function controlled<State extends Control>(
   action: WorkAction,
   nowMs: number,
 ): State | undefined {
-  const { isPaused, requestedAtMs, throughMs } = state
+  const { isPaused, requestedAtMs } = state
   if (action === 'pause' && !isPaused) return { ...state, isPaused: true, requestedAtMs: undefined }
   if (action === 'resume' && isPaused)
-    return { ...state, isPaused: undefined, throughMs: Math.max(throughMs, nowMs) }
+    return { ...state, isPaused: undefined, ...advanced(state, nowMs, nowMs) }
   if (action === 'run-now' && requestedAtMs === undefined) return { ...state, requestedAtMs: nowMs }
   return undefined
 }

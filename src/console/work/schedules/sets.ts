@@ -1,9 +1,12 @@
 /**
  * A set of `schedules()`: each of its schedules begins a job or a workflow.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import { decodeValue } from '../../../jobs/core/values.ts'
+import { rememberLastJob } from '../../../jobs/schedules/deleted.ts'
 import {
   cachedTimes,
+  dueMsOf,
   parsedSchedule,
   type StoredSet,
   type Timing,
@@ -48,14 +51,15 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
     const entry: WorkEntry = {
       ...{ kind: 'schedule', name, id: record.key, summary: timingText(timing) },
       ...stateOf(stored, times, nowMs),
-      // The id of a job ends with its due time.
-      atMs: Date.parse(lastId.slice(lastId.lastIndexOf('@') + 1)) || undefined,
+      atMs: dueMsOf(lastId) || undefined,
     }
     return { stored, times, entry }
   }
 
+  const jobOf = async (id: string) => (await (await storeOf(node, 'jobs'))?.get(to.name, [id]))?.[0]
+
   async function lastRunOf(id: string): Promise<WorkFact[]> {
-    const [job] = (await (await storeOf(node, 'jobs'))?.get(to.name, [id])) ?? []
+    const job = await jobOf(id)
     return job === undefined ? [] : [{ label: 'Its status', text: job.status, link: { ...to, id } }]
   }
 
@@ -63,10 +67,17 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
     name,
     space: `schedules/${name}`,
     facts,
-    entryOf: (record, nowMs) => read(record, nowMs).entry,
+    entryOf(record, nowMs) {
+      try {
+        return read(record, nowMs).entry
+      } catch (cause) {
+        const error = errorMessage(cause)
+        return { kind: 'schedule', name, id: record.key, status: 'failing', error }
+      }
+    },
     async detailOf(record, nowMs) {
       const { stored, times, entry } = read(record, nowMs)
-      const { lastId, group, priority, input } = stored
+      const { lastId, group, priority, input, version } = stored
       return {
         ...entry,
         actions: actionsOf(entry),
@@ -80,11 +91,13 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
           { label: 'Overlap', text: overlap },
           ...(group === undefined ? [] : [{ label: 'Group', text: group }]),
           ...(priority === undefined ? [] : [{ label: 'Priority', text: String(priority) }]),
+          ...(version === undefined ? [] : [{ label: 'Input version', text: String(version) }]),
         ],
         values: [{ label: 'Input', value: shownValueOf(() => decodeValue(input)) }],
         notes: notesOf(entry, stored),
       }
     },
+    beforeDiscard: (records, record) => rememberLastJob(records, name, record, jobOf),
     changed(record, action, nowMs) {
       if (action === 'discard') return { expiresInMs: 0 }
       const next = controlled(parsed(record), action, nowMs)

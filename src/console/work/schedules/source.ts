@@ -80,6 +80,7 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
       const record = await records.get(space, key)
       const write = record && group.changed(record, action, nowMs())
       if (record === undefined || write === undefined) return false
+      if (action === 'discard' && (await group.beforeDiscard?.(records, record)) === false) continue
       const version = await records.put({ space, key, expected: record.version, ...write })
       if (version !== undefined) return true
     }

@@ -118,6 +118,8 @@ export interface PackedError {
   readonly description: ErrorDescription
   /** Its own numbers and booleans, such as `status`. */
   readonly fields: Readonly<Record<string, unknown>>
+  /** A thrown object that is no error, if it has such fields. */
+  readonly object?: PackedValue
   /** Of a Holdfast error. */
   readonly outcome?: Outcome
   readonly details?: Readonly<Record<string, unknown>>
@@ -126,18 +128,18 @@ export interface PackedError {
 /** Never throws. */
 export function packError(thrown: unknown): PackedError {
   const description = describeError(thrown)
-  if (!isHoldfastError(thrown)) return { description, fields: fieldsOf(thrown) }
-  return { description, fields: {}, outcome: thrown.outcome, ...boundedDetails(thrown, 8_192) }
-}
-
-function fieldsOf(thrown: unknown): PackedError['fields'] {
-  if (typeof thrown !== 'object' || thrown === null) return {}
+  if (isHoldfastError(thrown))
+    return { description, fields: {}, outcome: thrown.outcome, ...boundedDetails(thrown, 8_192) }
+  if (typeof thrown !== 'object' || thrown === null) return { description, fields: {} }
   try {
-    const isKept = ([name, value]: [string, unknown]): boolean =>
-      name !== '__proto__' && (typeof value === 'number' || typeof value === 'boolean')
-    return Object.fromEntries(Object.entries(thrown).filter(isKept))
+    const kept = Object.entries(thrown).filter(
+      ([name, value]) => name !== '__proto__' && ['number', 'boolean'].includes(typeof value),
+    )
+    const isWhole = description.name === undefined && kept.length > 0
+    const fields = Object.fromEntries(kept)
+    return { description, fields, ...(isWhole && { object: packValue({ ...thrown }) }) }
   } catch {
-    return {} // a getter or a proxy threw; the description is still of use
+    return { description, fields: {} } // a getter or a proxy threw; the description is still of use
   }
 }
 
@@ -145,12 +147,13 @@ function fieldsOf(thrown: unknown): PackedError['fields'] {
 const classes = { CancelledError, ClosedError, DeadlineExceededError, LeaseLostError }
 
 /** @returns a value that is described, stored and retried as the original is. */
-export function unpackError({ description, fields, outcome, details = {} }: PackedError): unknown {
+export function unpackError(packed: PackedError): unknown {
+  const { description, fields, object, outcome, details = {} } = packed
   const { name, message, code = '' } = description
-  if (name === undefined && Object.keys(fields).length === 0)
-    return restored(Object.create({ toString: () => message }), description) // it was no error
-  if (name === undefined || outcome === undefined)
-    return Object.assign(restored(new Error(message), description), fields)
+  if (object !== undefined) return unpackValue(object)
+  // It was no error.
+  if (name === undefined) return restored(Object.create({ toString: () => message }), description)
+  if (outcome === undefined) return Object.assign(restored(new Error(message), description), fields)
   const error = new HoldfastError(code, outcome, message, { details })
   if (Object.hasOwn(classes, name))
     Object.setPrototypeOf(error, classes[name as keyof typeof classes].prototype)

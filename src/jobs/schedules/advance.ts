@@ -1,0 +1,153 @@
+/**
+ * Advances one due schedule: begins its job, and stores when it is due next.
+ *
+ * A due time is first marked as pending in the record, then begun under an id that names it, and then the mark is cleared. A
+ * process that finds the mark begins that id again.
+ */
+import { advanced, cursorOf, isSilenced, recovered } from '../../compute/schedule/clock-gaps.ts'
+import type { DueTimes } from '../../compute/schedule/due-times.ts'
+import { type NextDue, nextDue } from '../../compute/schedule/next-due.ts'
+import { errorFields } from '../../errors/describe-error.ts'
+import { isHoldfastError, outcomeOf } from '../../errors.ts'
+import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import { durationMaxMs } from '../core/options.ts'
+import { decodeValue } from '../core/values.ts'
+import { overlapWait } from './overlap.ts'
+import type { RunnerPlan } from './plan.ts'
+import { dueMsOf, parsedSchedule, type StoredSchedule } from './stored-schedule.ts'
+
+/** What to store. Without `dueInMs` the record stays on hold, because its job is pending. */
+interface Decision {
+  readonly schedule: StoredSchedule
+  readonly dueInMs?: number | 'never'
+}
+
+const silencedRetryMs = 10_000
+
+export const dueIn = (atMs: number | undefined, nowMs: number): number | 'never' =>
+  atMs === undefined ? 'never' : Math.min(durationMaxMs, Math.max(0, Math.ceil(atMs - nowMs)))
+
+/** Stops at the first conflict: the process that changed the record has also set its due time. */
+export async function advance(
+  plan: RunnerPlan,
+  records: RecordStore,
+  { key, value, version }: StoredRecord,
+): Promise<void> {
+  const { node, subject, space, timesOf } = plan
+  let schedule = parsedSchedule(subject, value)
+  let expected: bigint | undefined = version
+  const times = timesOf(schedule.timing, schedule.throughMs - 1)
+  const put = (from: bigint, { schedule: next, ...due }: Decision) =>
+    records.put({
+      space,
+      key,
+      expected: from,
+      value: JSON.stringify(next),
+      evenIfFull: true,
+      ...due,
+    })
+
+  if (!schedule.isPending) {
+    const decision = await decide(plan, key, schedule, times)
+    expected = await put(expected, decision)
+    schedule = decision.schedule
+    if (expected === undefined || !schedule.isPending) return
+  }
+  await begin(plan, key, schedule)
+  const nowMs = node.runtime.clock.wallMs()
+  const nextMs = schedule.isPaused ? undefined : times.next(cursorOf(schedule, nowMs))
+  await put(expected, {
+    schedule: { ...schedule, isPending: undefined },
+    // The next round deals with a clock that is behind the record.
+    dueInMs:
+      schedule.requestedAtMs !== undefined || isSilenced(schedule, times, nowMs)
+        ? 0
+        : dueIn(nextMs, nowMs),
+  })
+}
+
+async function decide(
+  plan: RunnerPlan,
+  key: string,
+  stored: StoredSchedule,
+  times: DueTimes,
+): Promise<Decision> {
+  const nowMs = Math.floor(plan.node.runtime.clock.wallMs())
+  const schedule = checkedAgainstClock(plan, key, stored, times, nowMs)
+  const { isPaused, requestedAtMs } = schedule
+  const cursorMs = cursorOf(schedule, nowMs)
+  const { dueMs, atMs }: NextDue = isPaused ? {} : nextDue(times, plan.missed, cursorMs, nowMs)
+  const through = (toMs: number | undefined): StoredSchedule =>
+    toMs === undefined ? schedule : { ...schedule, ...advanced(schedule, toMs, nowMs, times) }
+  const runMs = dueMs ?? requestedAtMs
+  if (runMs === undefined) {
+    // This clock may be the wrong one, so other processes get their turn soon.
+    const isDoubtful = !isPaused && isSilenced(schedule, times, nowMs)
+    const dueInMs = isDoubtful ? silencedRetryMs : dueIn(atMs, nowMs)
+    return { schedule: through(times.last(cursorMs, nowMs)), dueInMs }
+  }
+  const firstMs = times.next(cursorMs) ?? nowMs
+  const wait = await overlapWait(plan, {
+    key,
+    schedule,
+    nowMs,
+    sinceMs: requestedAtMs ?? firstMs,
+    intervalMs: requestedAtMs === undefined ? firstMs - cursorMs : undefined,
+  })
+  if (wait !== undefined)
+    return { schedule: { ...schedule, stopping: wait.stopping }, dueInMs: wait.inMs }
+  const pending = { lastId: idOf(plan, key, runMs), isPending: true }
+  return {
+    schedule: { ...through(dueMs), ...pending, requestedAtMs: undefined, stopping: undefined },
+  }
+}
+
+function checkedAgainstClock(
+  { node, name }: RunnerPlan,
+  key: string,
+  schedule: StoredSchedule,
+  times: DueTimes,
+  nowMs: number,
+): StoredSchedule {
+  const { lastId, throughMs } = schedule
+  const position = recovered(schedule, times, nowMs, lastId === undefined ? [] : [dueMsOf(lastId)])
+  if (position === undefined && !isSilenced(schedule, times, nowMs)) return schedule
+  const event = position === undefined ? 'scheduleAheadOfClock' : 'scheduleClockRecovered'
+  node.observer.event(event, { name, key, through: new Date(throughMs).toISOString() })
+  return { ...schedule, ...position }
+}
+
+function idOf({ node, name }: RunnerPlan, key: string, dueMs: number): string {
+  const whole = `${encodeURIComponent(name)}/${key}`
+  const short =
+    whole.length <= 170 ? whole : node.runtime.cryptography.hmac(new Uint8Array(32), whole)
+  return `${short}@${new Date(dueMs).toISOString()}`
+}
+
+async function begin(
+  { node, name, target }: RunnerPlan,
+  key: string,
+  schedule: StoredSchedule,
+): Promise<void> {
+  const { lastId: id = '', group, priority, version } = schedule
+  const { core } = target
+  const options = {
+    id,
+    ...(group !== undefined && { group }),
+    ...(priority !== undefined && { priority }),
+  }
+  try {
+    const input = decodeValue(schedule.input)
+    // A job's worker upgrades an old input. A workflow begins on its present version.
+    await core.add(
+      core.options.kind === 'job'
+        ? core.prepare(input, options, { version })
+        : await target.prepare(input, options),
+    )
+  } catch (error) {
+    // It was begun, and then `set` changed the input.
+    if (isHoldfastError(error) && error.code === 'id-reused') return
+    if (outcomeOf(error) !== 'invalid') throw error
+    node.observer.event('scheduleSkipped', { name, key, id, ...errorFields(error) })
+  }
+}

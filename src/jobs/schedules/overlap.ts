@@ -1,0 +1,108 @@
+/**
+ * What a due schedule does about its previous job: it waits for the end, and with `overlap: 'replace'` it stops the job first.
+ */
+import { hasEnded, type StoredJob } from '../../ports/jobs/stored-job.ts'
+import { requestStop } from '../job/stop-request.ts'
+import type { RunnerPlan } from './plan.ts'
+import type { StoredSchedule } from './stored-schedule.ts'
+
+export interface DueSchedule {
+  readonly key: string
+  readonly schedule: StoredSchedule
+  readonly nowMs: number
+  /** Since when it has been due. */
+  readonly sinceMs: number
+  /** The time between two due times. Absent for a run that an operator has requested. */
+  readonly intervalMs: number | undefined
+}
+
+export interface OverlapWait {
+  readonly inMs: number
+  readonly stopping?: StoredSchedule['stopping']
+}
+
+/** The previous job is read again after half of the time that the schedule has waited. */
+const recheckMs = { min: 50, max: 30_000 } as const
+/** A handler that was asked to stop has one interval for it, within these bounds. */
+const graceMs = { min: 10_000, max: 300_000 } as const
+
+const recheckAfter = (waitedMs: number): number =>
+  Math.round(Math.min(recheckMs.max, Math.max(recheckMs.min, waitedMs / 2)))
+
+/** @returns `undefined` if the next job can begin. */
+export async function overlapWait(
+  plan: RunnerPlan,
+  due: DueSchedule,
+): Promise<OverlapWait | undefined> {
+  const { node, name, target, overlap } = plan
+  const { key, schedule, nowMs } = due
+  const { lastId: id } = schedule
+  if (overlap === 'allow' || id === undefined) return undefined
+  const unfinished = async (): Promise<StoredJob | undefined> => {
+    const job = await target.core.get(id)
+    return job === undefined || hasEnded(job.status) ? undefined : job
+  }
+  let last = await unfinished()
+  if (last !== undefined && overlap === 'replace' && !isOwedItsRun(last, due)) {
+    if (target.core.options.kind === 'workflow') await target.cancel(id)
+    else if (last.status === 'running') return stopRunningJob(plan, due, last)
+    else await target.core.cancel(id, ['delayed', 'waiting'])
+    last = await unfinished()
+    if (last !== undefined) return waitAfterStop(plan, due, stoppingOf(due, id))
+  }
+  if (last === undefined) return undefined
+  // The age of a backlog must not count as waiting, or catching up would be slower than the schedule.
+  const waitedMs = nowMs - Math.max(due.sinceMs, last.createdAtMs)
+  if (waitedMs > 2 * recheckMs.max) node.observer.event('scheduleBlocked', { name, key, id })
+  return { inMs: recheckAfter(waitedMs) }
+}
+
+/**
+ * Behind a backlog, each replacement would lose its place in the queue, or be stopped as soon as it starts. So a job is kept until
+ * it has started, and one that waited for over a tenth of the interval then has a whole interval.
+ */
+function isOwedItsRun(job: StoredJob, { nowMs, intervalMs }: DueSchedule): boolean {
+  const { status, createdAtMs, startedAtMs } = job
+  if (intervalMs === undefined) return false
+  if (startedAtMs === undefined) return true
+  const wasLate = startedAtMs - createdAtMs > intervalMs / 10
+  // The two clocks may differ in either direction.
+  return status === 'running' && wasLate && Math.abs(nowMs - startedAtMs) < intervalMs
+}
+
+type Stopping = NonNullable<StoredSchedule['stopping']>
+
+function stoppingOf({ schedule: { stopping }, nowMs }: DueSchedule, id: string): Stopping {
+  return { id, sinceMs: stopping?.id === id ? Math.min(stopping.sinceMs, nowMs) : nowMs }
+}
+
+function waitAfterStop(
+  { node, name }: RunnerPlan,
+  { key, nowMs }: DueSchedule,
+  stopping: Stopping,
+): OverlapWait {
+  const waitedMs = nowMs - stopping.sinceMs
+  if (waitedMs > 2 * recheckMs.max)
+    node.observer.event('scheduleBlocked', { name, key, id: stopping.id })
+  return { inMs: recheckAfter(waitedMs), stopping }
+}
+
+/** The grace period covers a handler that ignores its signal, a worker of 0.3, and a crashed one whose lease has not expired. */
+async function stopRunningJob(
+  plan: RunnerPlan,
+  due: DueSchedule,
+  job: StoredJob,
+): Promise<OverlapWait | undefined> {
+  const { node, name, target } = plan
+  const { id } = job
+  const stopping = stoppingOf(due, id)
+  const waitedMs = due.nowMs - stopping.sinceMs
+  const leftMs = Math.min(graceMs.max, Math.max(graceMs.min, due.intervalMs ?? 0)) - waitedMs
+  if (leftMs > 0) {
+    await requestStop(target.core, job)
+    return { inMs: Math.min(leftMs, waitAfterStop(plan, due, stopping).inMs), stopping }
+  }
+  if (await target.cancel(id))
+    node.observer.event('scheduleReplaceTimedOut', { name, key: due.key, id, waitedMs })
+  return undefined
+}

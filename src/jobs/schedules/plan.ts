@@ -1,0 +1,17 @@
+/**
+ * The checked definition of a set of schedules.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { Target } from '../core/core-contract.ts'
+import type { TimesOf } from './stored-schedule.ts'
+
+export interface RunnerPlan {
+  readonly node: HoldfastNode
+  readonly name: string
+  readonly subject: string
+  readonly space: string
+  readonly target: Target
+  readonly missed: 'skip' | 'once' | 'all'
+  readonly overlap: 'allow' | 'forbid' | 'replace'
+  readonly timesOf: TimesOf
+}

@@ -1,0 +1,49 @@
+/**
+ * When a runner takes again after a take that gave nothing.
+ *
+ * `nextInMs` is wrong while another process works on a record: it shows the end of the hold, or omits a locked row. That process
+ * then stores the real due time without a notification, and may stop or crash before it. So whenever a record may have been due,
+ * the runner polls again after growing pauses. This also works beside processes of 0.3, and when notifications are lost.
+ */
+import { spreadMs } from '../../runtime/backoff.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+
+/** A schedule that is due sooner than this must wake the runners. */
+export const pollMs = 30_000
+export const holdMs = 15_000
+const recheck = { firstMs: 200, factor: 4 } as const
+/** A due time and the timer that waits for it are rounded differently. */
+const roundingMs = 20
+
+export interface PollTimer {
+  /** A record was taken or changed. */
+  onActivity(): void
+  pauseAfterEmptyTake(nextInMs: number | undefined): number
+}
+
+export function pollTimer({ clock, random }: Pick<Runtime, 'clock' | 'random'>): PollTimer {
+  let recheckMs: number = recheck.firstMs
+  let expectedAtMs = Number.POSITIVE_INFINITY
+  /** Nothing has been due or nearly due since the start, so one recheck is enough. */
+  let isIdle = true
+
+  function onActivity(): void {
+    recheckMs = recheck.firstMs
+    isIdle = false
+  }
+
+  return {
+    onActivity,
+    pauseAfterEmptyTake(nextInMs = Number.POSITIVE_INFINITY) {
+      const nowMs = clock.monotonicMs()
+      if (nowMs >= expectedAtMs - roundingMs) onActivity()
+      expectedAtMs = nowMs + nextInMs
+      isIdle &&= nextInMs > holdMs
+      if (isIdle && recheckMs > recheck.firstMs) recheckMs = pollMs
+      const pauseMs =
+        recheckMs < pollMs ? spreadMs(recheckMs, 0.2, random, 'schedules-recheck') : pollMs
+      recheckMs = Math.min(pollMs, recheckMs * recheck.factor)
+      return Math.max(1, Math.min(pauseMs, nextInMs))
+    },
+  }
+}
