@@ -119,6 +119,7 @@ describe('steps:', () => {
     let attempts = 0
     const made = workflow(node, 'w', {}, (_, flow) => {
       flow.step('a', () => pass(500).then(() => ++attempts && fail()))
+      flow.step('outlasts the backoff', () => pass(3_000))
       return 'done'
     })
     expect([(await made.run(0)).result, attempts]).toEqual(['done', 1])
