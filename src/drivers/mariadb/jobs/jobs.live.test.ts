@@ -52,9 +52,10 @@ function lockCases({ open, connect }: JobsOnServer): void {
     })
     expect(outcomes(result.written)).toEqual(['locked', 'applied', 'locked'])
     expect([result.taken, result.hasMoreDue, result.nextInMs > 0]).toEqual([[], undefined, true])
+    expect(ids((await exchange({ take: takeOf(9) })).taken)).toEqual(['next', 'other'])
     expect(await lockWaits(tx)).toBe(waits)
     await tx.query('commit')
-    expect(ids((await exchange({ take })).taken)).toEqual(['next'])
+    expect(ids((await exchange({ take })).taken)).toEqual(['new'])
   })
 
   test('with waitsForLocks, gives up after a while or gets the row, and restores the session', async () => {
@@ -77,6 +78,19 @@ function lockCases({ open, connect }: JobsOnServer): void {
     await tx.query('commit')
     expect(outcomes(await adding)).toEqual(['exists'])
     expect((await pool.query('select @@innodb_lock_wait_timeout as s'))[0]).toEqual([{ s: 20 }])
+  })
+
+  test('maintenance keeps no lock on a job that it leaves', async () => {
+    const [{ add, exchange, scope }, tx] = [await open(), await connect()]
+    await add([newJob('due', { delayMs: 1 }), newJob('later', { delayMs: 60_000 })])
+    await sleep(5)
+    await begin(tx, 'read committed')
+    await tx.query("set @budget = 9, @cut = false, @seqs = ''")
+    const now = 'unix_timestamp(now(3)) * 1000'
+    await tx.query(`call holdfast_job_promote(?, ${now}, @budget, @cut, @seqs)`, [scope])
+    expect((await tx.query('select @budget as budget'))[0]).toEqual([{ budget: 8 }])
+    const writes = [{ id: 'later', from: ['delayed'], move: { to: 'promote' } }]
+    expect(outcomes((await exchange({ writes })).written)).toEqual(['applied'])
   })
 
   test('does not deadlock over debounce keys or rates', async () => {

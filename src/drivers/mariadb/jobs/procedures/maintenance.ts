@@ -16,37 +16,52 @@ interface Task {
   readonly columns: string
   /** A `select` of the rows that are due, earliest first. */
   readonly query: string
+  /** A table and a condition: the row `one` by its primary key, if it is still due. */
+  readonly row: string
   /** Statements for the row `one`. */
   readonly each: string
   readonly locals?: string
 }
 
-/** It reads one row more than it may change, to learn whether any is left. */
-const task = ({ name, columns, query, each, locals = '' }: Task): Definition =>
+/** How many locked rows a task can pass over. */
+const skippedMax = 2_000
+
+/**
+ * It scans without locks, and locks each row by its primary key. A locking scan would keep its locks on the index entries of
+ * skipped rows and of the first row that is not due, and deadlock with the transactions that change those.
+ */
+const task = ({ name, columns, query, row, each, locals = '' }: Task): Definition =>
   innerProcedure({
     name,
     parameters: `in_scope ${scopeText}, in_now bigint, inout io_budget int, inout out_is_cut boolean, inout out_seqs ${listText}`,
     loops: [columns],
     locals: `
   declare rows_left int default greatest(0, least(io_budget, ${tendedMax}));
-  declare rows_max int default rows_left + 1;${locals}`,
+  declare rows_max int default rows_left + ${skippedMax};
+  declare has_lock, is_cut boolean default false;${locals}`,
     body: `
-  for one in (${query} limit rows_max for update skip locked) do
-    if rows_left = 0 then
-      set out_is_cut = true;
-    else
-      set rows_left = rows_left - 1, io_budget = io_budget - 1;${each}
+  for one in (${query} limit rows_max) do
+    if not is_cut then
+      select count(*) into has_lock from ${row} for update skip locked;
+      if has_lock and rows_left = 0 then
+        set is_cut = true, out_is_cut = true;
+      elseif has_lock then
+        set rows_left = rows_left - 1, io_budget = io_budget - 1;${each}
+      end if;
     end if;
   end for;`,
   })
 
-const dueJobs = (state: string): Pick<Task, 'columns' | 'query'> => ({
+const ofJob = 'where scope = in_scope and id = one.id'
+const ofLease = 'where job_scope = in_scope and job_id = one.id'
+
+const dueJobs = (state: string): Pick<Task, 'columns' | 'query' | 'row'> => ({
   columns: `id ${idText}, seq bigint, lease ${idText}`,
   query: `select id, seq, lease from holdfast_job force index (holdfast_job_due)
     where scope = in_scope and state = '${state}' and due <= in_now order by due`,
+  row: `holdfast_job force index (primary) ${ofJob}
+        and state = '${state}' and due <= in_now and seq = one.seq and lease <=> one.lease`,
 })
-const ofJob = 'where scope = in_scope and id = one.id'
-const ofLease = 'where job_scope = in_scope and job_id = one.id'
 
 const reclaimJobs = task({
   name: 'holdfast_job_reclaim',
@@ -68,6 +83,7 @@ const reclaimLargeJobs = task({
   columns: `id ${idText}, lease ${idText}, expires bigint`,
   query: `select job_id as id, job_lease as lease, expires from holdfast_job_lease force index (holdfast_job_lease_expires)
     where job_scope = in_scope and expires <= in_now order by expires`,
+  row: `holdfast_job_lease force index (primary) ${ofLease} and job_lease = one.lease and expires <= in_now`,
   locals: 'declare leased int;',
   each: `
       select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease for update skip locked;
@@ -106,6 +122,7 @@ const deleteExpiredRows = (name: string, table: string, key: string): Definition
     name,
     columns: `${key} ${idText}`,
     query: `select ${key} from ${table} force index (${table}_expires) where scope = in_scope and expires <= in_now`,
+    row: `${table} force index (primary) where scope = in_scope and ${key} = one.${key} and expires <= in_now`,
     each: `
       delete from ${table} where scope = in_scope and ${key} = one.${key};`,
   })
