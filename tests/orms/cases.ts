@@ -68,7 +68,7 @@ export function ormCases(dialect, start, clients = orms): void {
     joinedCases(given)
     participantCases(given)
     habitCases(given)
-    if (name !== 'TypeORM with a QueryRunner') databaseCases(given)
+    if (!name.startsWith('TypeORM with a QueryRunner')) databaseCases(given)
   })
 }
 
@@ -250,7 +250,7 @@ function habitCases(given): void {
       await expect(late).rejects.toThrow('{ timeout }')
     })
   }
-  if (given.name !== 'MikroORM') return
+  if (!given.name.startsWith('MikroORM')) return
   test('changes are flushed before a call, and a subscriber of the flush can send', async () => {
     const { orm, events, orders, received } = given
     await orm.transact(async (em) => {
@@ -327,7 +327,7 @@ function databaseCases(given): void {
     expect(await given.units('early', 'late')).toEqual([0, undefined])
   })
 
-  test.runIf(given.dialect === 'postgres')('a projection writes with the ORM', async () => {
+  test.runIf(given.dialect !== 'mysql')('a projection writes with the ORM', async () => {
     const { orm, node } = given
     const from = aggregate(node, 'counter', { initial: 0, apply: (sum, event) => sum + event })
     const into = ormDatabase(orm.root, { schema: node.databaseSchema })

@@ -12,12 +12,14 @@ import { promisify } from 'node:util'
 
 export const folder = fileURLToPath(new URL('.', import.meta.url))
 const modules = join(folder, 'node_modules')
-const lockDigest = createHash('sha256')
-  .update(readFileSync(join(folder, 'package-lock.json')))
-  .digest('hex')
+const lockDigestOf = (set) =>
+  createHash('sha256')
+    .update(readFileSync(join(folder, set, 'package-lock.json')))
+    .digest('hex')
+const cleanInstall = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
 
-const run = (command, values, env) =>
-  promisify(execFile)(command, values, { cwd: folder, env: { ...process.env, ...env } })
+const run = (command, values, env, cwd = folder) =>
+  promisify(execFile)(command, values, { cwd, env: { ...process.env, ...env } })
 
 /** Test files run in parallel, so one does the step while the others wait. */
 async function once(step, version, work) {
@@ -47,12 +49,20 @@ const providers = { postgres: 'postgresql', mysql: 'mysql', sqlite: 'sqlite' }
 
 export const prismaClientPath = (dialect) => join(modules, '.prisma-clients', dialect)
 
+const installBase = () => once('install', lockDigestOf('.'), () => run('npm', cleanInstall))
+
+/** Other releases, in a folder below this one. What it lacks is resolved here. @param {'newest' | 'previous'} set */
+export async function installSet(set) {
+  await installBase()
+  await once(set, lockDigestOf(set), () => run('npm', cleanInstall, {}, join(folder, set)))
+}
+
 /** @param {'postgres' | 'mysql' | 'sqlite'} dialect */
 export async function installOrms(dialect) {
-  await once('install', lockDigest, () =>
-    run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']),
-  )
-  if (dialect === 'sqlite') await once('sqlite', process.versions.modules, buildSqlite)
+  await installBase()
+  // A child under another Node uses only sqlite3 of this folder, whose binary suits every Node.
+  if (dialect === 'sqlite' && !process.env.HOLDFAST_SQLITE_BUILT)
+    await once('sqlite', process.versions.modules, buildSqlite)
   const schema = `generator client {
   provider = "prisma-client-js"
   output   = ${JSON.stringify(prismaClientPath(dialect))}

@@ -1,13 +1,23 @@
 /**
  * Each ORM as an application uses it, on a table `items (id, units)`. A place is `{ dialect, url }`; the URL of SQLite is
- * a path.
+ * a path. With `set`, the packages come from that folder.
  */
 import { createRequire } from 'node:module'
 import { prismaClientPath } from './install.mjs'
 
-const require = createRequire(import.meta.url)
+export const requireIn = (set = '.') => createRequire(new URL(`${set}/`, import.meta.url))
 
-function prisma({ dialect, url }, max) {
+/** The same clients, in the releases of `newest` or `previous`. */
+export const fromSet = (set, clients) =>
+  Object.fromEntries(
+    Object.entries(clients).map(([name, open]) => [
+      `${name} (${set})`,
+      (place, max) => open({ ...place, set }, max),
+    ]),
+  )
+
+function prisma({ dialect, url, set }, max) {
+  const require = requireIn(set)
   const adapter = {
     postgres: () => new (require('@prisma/adapter-pg').PrismaPg)({ connectionString: url, max }),
     mysql() {
@@ -33,7 +43,8 @@ function prisma({ dialect, url }, max) {
   }
 }
 
-async function typeorm({ dialect, url }, max) {
+async function typeorm({ dialect, url, set }, max) {
+  const require = requireIn(set)
   const { DataSource, EntitySchema } = require('typeorm')
   const columns = { id: { type: String, primary: true }, units: { type: Number } }
   const Item = new EntitySchema({ name: 'Item', tableName: 'items', columns })
@@ -74,7 +85,8 @@ async function typeormQueryRunner(place, max) {
   return { ...orm, transact }
 }
 
-function knexOf({ dialect, url }, max, sqliteClient, options) {
+function knexOf({ dialect, url, set }, max, sqliteClient, options) {
+  const require = requireIn(set)
   const client = { postgres: 'pg', mysql: 'mysql2', sqlite: sqliteClient }[dialect]
   const place =
     dialect === 'sqlite'
@@ -103,7 +115,7 @@ function knex(place, max) {
 }
 
 function objection(place, max) {
-  const { Model, knexSnakeCaseMappers } = require('objection')
+  const { Model, knexSnakeCaseMappers } = requireIn(place.set)('objection')
   const root = knexOf(place, max, 'better-sqlite3', knexSnakeCaseMappers())
   class Item extends Model {
     static tableName = 'items'
@@ -121,7 +133,8 @@ function objection(place, max) {
   }
 }
 
-function sequelize({ dialect, url }, max, flavour = dialect) {
+function sequelize({ dialect, url, set }, max, flavour = dialect) {
+  const require = requireIn(set)
   const { Sequelize, DataTypes } = require('sequelize')
   const options = { logging: false, pool: { max } }
   const root =
@@ -143,7 +156,8 @@ function sequelize({ dialect, url }, max, flavour = dialect) {
 }
 
 /** Never flushes by itself: that is left to Holdfast and to the commit. */
-async function mikroOrm({ dialect, url }, max) {
+async function mikroOrm({ dialect, url, set }, max) {
+  const require = requireIn(set)
   const driver = { postgres: 'postgresql', mysql: 'mysql', sqlite: 'sqlite' }[dialect]
   const { MikroORM, EntitySchema, LockMode } = require(`@mikro-orm/${driver}`)
   const properties = { id: { type: 'string', primary: true }, units: { type: 'number' } }
@@ -165,45 +179,31 @@ async function mikroOrm({ dialect, url }, max) {
   }
 }
 
-/** For Postgres only. They are small, so the root package has them. */
-export const queryBuilders = {
-  Kysely({ url }, max) {
-    const { Kysely, PostgresDialect, sql } = require('kysely')
-    const pool = new (require('pg').Pool)({ connectionString: url, max })
-    const root = new Kysely({ dialect: new PostgresDialect({ pool }) })
-    async function nested(tx, work) {
-      await sql`SAVEPOINT own`.execute(tx)
-      return work(tx.withoutPlugins()).catch(async (error) => {
-        await sql`ROLLBACK TO SAVEPOINT own`.execute(tx)
-        throw error
-      })
-    }
-    return {
-      root,
-      outside: [root],
-      transact: (work) => root.transaction().execute(work),
-      nested,
-      insert: (tx, id) => sql`INSERT INTO items VALUES (${id}, 0)`.execute(tx),
-      add: (tx, id) => sql`UPDATE items SET units = units + 1 WHERE id = ${id}`.execute(tx),
-      items: () => root.selectFrom('items').selectAll().execute(),
-      end: () => root.destroy(),
-    }
-  },
-  Drizzle({ url }, max) {
-    const { sql } = require('drizzle-orm')
-    const pool = new (require('pg').Pool)({ connectionString: url, max })
-    const root = require('drizzle-orm/node-postgres').drizzle({ client: pool })
-    return {
-      root,
-      outside: [root],
-      transact: (work) => root.transaction(work),
-      nested: (tx, work) => tx.transaction(work),
-      insert: async (tx, id) => tx.execute(sql`INSERT INTO items VALUES (${id}, 0)`),
-      add: async (tx, id) => tx.execute(sql`UPDATE items SET units = units + 1 WHERE id = ${id}`),
-      items: async () => (await pool.query('SELECT * FROM items')).rows,
-      end: () => pool.end(),
-    }
-  },
+/** Prisma 8 has a stable release only for Postgres. */
+export function prisma8({ url, set }, max) {
+  const require = requireIn(set)
+  const {
+    defineContract,
+    postgres15,
+    postgresDriver,
+  } = require('@prisma/orm-postgres/contract-builder')
+  const contract = defineContract(
+    { requiredCapabilities: [...postgres15, ...postgresDriver] },
+    () => ({ models: {} }),
+  )
+  const pool = new (require('pg').Pool)({ connectionString: url, max })
+  const root = require('@prisma/orm-postgres/runtime').default({ contract, pg: pool })
+  const execute = (tx, statement) => tx.execute(statement.affectedCount().build())
+  return {
+    root,
+    outside: [root],
+    transact: (work) => root.transaction(work),
+    nested: (tx, work) => tx.transaction(work),
+    insert: (tx, id) => execute(tx, tx.raw.sql`INSERT INTO items VALUES (${id}, 0)`),
+    add: (tx, id) => execute(tx, tx.raw.sql`UPDATE items SET units = units + 1 WHERE id = ${id}`),
+    items: async () => (await pool.query('SELECT * FROM items')).rows,
+    end: () => root.close().then(() => pool.end()),
+  }
 }
 
 export const orms = {

@@ -4,8 +4,9 @@
 import { describe } from 'vitest'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { ormCases } from './cases.ts'
+import { queryBuilders } from './clients.mjs'
 import { hostedPostgres } from './hosted.ts'
-import { orms, queryBuilders } from './orms.mjs'
+import { orms } from './orms.mjs'
 
 engineSuiteWith(describe)(['postgres', 'pgbouncer'], 'ORMs on Postgres', () => {
   ormCases('postgres', hostedPostgres, { ...orms, ...queryBuilders })

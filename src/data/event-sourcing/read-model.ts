@@ -14,6 +14,7 @@ import {
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
+import { runAlone } from '../../primitives/join/run-alone.ts'
 import { isolated } from '../../runtime/lifecycle/async-context.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
@@ -115,10 +116,7 @@ export function readModel<Tx, Event>(
   async function query(text: string, ...values: string[]) {
     if (into.dialect === 'postgres') return transact((tx) => joined(tx, statement(text, ...values)))
     // On SQLite a transaction would take the write lock.
-    const { ask, release } = await into.session()
-    return ask(text, ...values)
-      .catch(failed)
-      .finally(() => release(true))
+    return runAlone(into, text, ...values).catch(failed)
   }
 
   return {

@@ -18,6 +18,9 @@ import { checkedRun } from './open-check.ts'
 
 export interface KyselyTransaction {
   readonly isTransaction: boolean
+  /** Only in a transaction of `startTransaction()`. */
+  readonly isCommitted?: boolean
+  readonly isRolledBack?: boolean
   getExecutor(): object
   executeQuery(query: object): Promise<{
     readonly rows: unknown
@@ -34,11 +37,14 @@ export function isKysely(tx: unknown): tx is KyselyTransaction {
   return hasMethods(tx, 'executeQuery', 'getExecutor', 'withoutPlugins', 'selectFrom')
 }
 
-export function kyselyRunner(kysely: KyselyTransaction): AsyncRunner {
+/** @param orm for messages. */
+export function kyselyRunner(kysely: KyselyTransaction, orm = 'Kysely'): AsyncRunner {
   if (!kysely.isTransaction) throw noTransaction('a Kysely database, not a transaction of it')
   const tx = kysely.withoutPlugins()
   const dialect = kyselyDialect(tx)
   const run: Run = async ({ text, values }) => {
+    // In some versions the copy without plugins does not learn that the transaction has ended.
+    if (kysely.isCommitted || kysely.isRolledBack) throw endedTransaction(orm)
     const sql = dialect === 'postgres' ? numbered(text, '$') : text
     const parameters: readonly PartValue[] = dialect === 'sqlite' ? values.map(whole) : values
     // A compiled query is a plain object; `RawNode` is what Kysely's own `sql` makes.
@@ -49,18 +55,24 @@ export function kyselyRunner(kysely: KyselyTransaction): AsyncRunner {
       const found = rowsOf(rows)
       return { rows: found, changed: Number(numAffectedRows ?? found.length) }
     } catch (error) {
-      const hasEnded = /^Transaction is already (?:committed|rolled back)/.test(errorMessage(error))
-      throw hasEnded ? endedTransaction('Kysely', error) : error
+      throw ended.test(errorMessage(error)) ? endedTransaction(orm, error) : error
     }
   }
-  if (refusesAfterEnd(kysely) || isWatched(kysely)) return { dialect, sync: false, run }
-  const notOpen = () => endedTransaction('Kysely')
+  if (isWatched(kysely) || refusesAfterEnd(kysely, dialect)) return { dialect, sync: false, run }
+  const notOpen = () => endedTransaction(orm)
   return { dialect, sync: false, run: checkedRun({ dialect, run, notOpen, keepsOrder: true }) }
 }
 
-/** Late versions of 0.28 do. If a minifier has changed the name, the database is asked instead. */
-const refusesAfterEnd = (kysely: KyselyTransaction): boolean =>
-  kysely.getExecutor().constructor.name.startsWith('NotCommittedOrRolledBack')
+const ended = /^Transaction is already (?:committed|committing|rolled back)/
+
+/** Whether Kysely can be trusted to refuse a late statement. If a minifier has changed the name, the database is asked. */
+function refusesAfterEnd(kysely: KyselyTransaction, dialect: SqlDialect): boolean {
+  if (!kysely.getExecutor().constructor.name.startsWith('NotCommittedOrRolledBack')) return false
+  // The result of `savepoint()` or `withSchema()` can have a state of its own, which stays open.
+  if (kysely.isCommitted !== undefined) return false
+  // Many versions accept statements until ROLLBACK is answered. On Postgres a write can check for itself.
+  return dialect !== 'postgres'
+}
 
 /** By what it compiles, since a dialect may be anybody's. */
 export function kyselyDialect(kysely: KyselyTransaction): SqlDialect {

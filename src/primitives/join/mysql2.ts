@@ -94,15 +94,18 @@ const [inTransaction, autocommit] = [1, 2]
 const isAutocommitted = ({ serverStatus = inTransaction }: Mysql2Header): boolean =>
   (serverStatus & (inTransaction | autocommit)) === autocommit
 
+const committedAlone =
+  'the server had ended the transaction, as it does after a deadlock or DDL, so a statement of Holdfast committed by itself; ' +
+  'roll back after an error, and await each statement before the next'
+
+/** Whether `mysql2Answer` threw it: the statement has succeeded, and left no transaction open. */
+export const isCommittedAlone = (error: unknown): boolean =>
+  error instanceof OutcomeUnknownError && error.message.includes(committedAlone)
+
 /** @throws {OutcomeUnknownError} the statement was a transaction of its own. */
 export function mysql2Answer(found: unknown): PartAnswer {
   if (Array.isArray(found)) return { rows: rowsOf(found), changed: 0 }
   const header: Mysql2Header = Object(found)
-  if (isAutocommitted(header)) {
-    throw new OutcomeUnknownError(
-      'the server had ended the transaction, as it does after a deadlock or DDL, so a statement of Holdfast committed by itself; ' +
-        'roll back after an error, and await each statement before the next',
-    )
-  }
+  if (isAutocommitted(header)) throw new OutcomeUnknownError(committedAlone)
   return { rows: [], changed: header.affectedRows ?? 0 }
 }

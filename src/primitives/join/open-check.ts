@@ -58,8 +58,11 @@ async function isOpen({ dialect, run }: OpenCheck): Promise<boolean> {
   }
 }
 
+/** Jobs are added by a function. */
+const functionCall = /^\s*select\s[^(]*\bholdfast_\w+\(/i
+
 const isOneWrite = (text: string): boolean =>
-  /^\s*(?:insert|update|delete)\b/i.test(text) && !/;|--/.test(text)
+  (/^\s*(?:insert|update|delete)\b/i.test(text) || functionCall.test(text)) && !/;|--/.test(text)
 
 const mark = { text: 'SET LOCAL holdfast.joined = 1', values: [] }
 /** Divides by zero unless the mark is set, and the mark ends with its transaction. */
@@ -71,7 +74,9 @@ const guard = "1 / length(coalesce(current_setting('holdfast.joined', true), '')
  */
 async function guardedWrite(check: OpenCheck, statement: PartStatement): Promise<PartAnswer> {
   const hasRows = returnsRows(statement.text)
-  const text = `${statement.text}${hasRows ? ',' : ' RETURNING'} ${guard}`
+  const text = functionCall.test(statement.text)
+    ? `SELECT called.*, ${guard} FROM (${statement.text}) AS called`
+    : `${statement.text}${hasRows ? ',' : ' RETURNING'} ${guard}`
   const marking = check.run(mark)
   if (check.keepsOrder !== true) await marking
   const [, { rows }] = await Promise.all([marking, check.run({ ...statement, text })]).catch(

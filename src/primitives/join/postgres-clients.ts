@@ -26,7 +26,7 @@ export function pgRunner(client: PgClient): AsyncRunner {
   }
   const dialect = 'postgres'
   if (isOpenInPg(client)) return { dialect, sync: false, run }
-  // Its BEGIN may be on its way, or this version does not tell.
+  // Its BEGIN or ROLLBACK may be on its way, or this version does not tell.
   const notOpen = () => noTransaction('a client of pg on which no transaction is open')
   // The versions that tell have deprecated queueing.
   const keepsOrder = !hasMethods(client, 'getTransactionStatus')
@@ -37,7 +37,16 @@ export function pgRunner(client: PgClient): AsyncRunner {
 export function isOpenInPg(client: unknown): boolean {
   if (isWatched(client)) return true
   if (!hasMethods(client, 'getTransactionStatus')) return false
-  return ['T', 'E'].includes(String(client.getTransactionStatus()))
+  return ['T', 'E'].includes(String(client.getTransactionStatus())) && !isEnding(client)
+}
+
+/** The status is that of the last answer, so it does not show a ROLLBACK that is in flight or queued. */
+function isEnding(client: object): boolean {
+  const { readyForQuery, _activeQuery, _sentQueryQueue = [], _queryQueue = [] } = Object(client)
+  if (readyForQuery === true) return false
+  return [_activeQuery, ..._sentQueryQueue, ..._queryQueue].some((query) =>
+    /^\s*(?:rollback|abort|commit|end)\b/i.test(query?.text ?? ''),
+  )
 }
 
 interface PostgresJsTransaction {

@@ -12,6 +12,7 @@ import { isMysql2, mysql2Runner } from './mysql2.ts'
 import { isKnex, knexRunner } from './orms/knex.ts'
 import { isMikroOrm, mikroOrmRunner } from './orms/mikro-orm.ts'
 import { isPrisma, prismaRunner } from './orms/prisma.ts'
+import { isPrisma8, prisma8Runner } from './orms/prisma-8.ts'
 import { isOfSequelize, sequelizeRunner } from './orms/sequelize.ts'
 import { isTypeorm, typeormRunner } from './orms/typeorm.ts'
 import { isPg, isPostgresJs, pgRunner, postgresJsRunner } from './postgres-clients.ts'
@@ -24,6 +25,7 @@ export function statementRunner(tx: unknown): StatementRunner {
   if (hasMethods(tx, 'holdfastRunner')) return tx.holdfastRunner() as StatementRunner
   // Wrappers first: a wrapper may have methods of what it wraps.
   if (isPrisma(tx)) return prismaRunner(tx)
+  if (isPrisma8(tx)) return prisma8Runner(tx)
   if (isKysely(tx)) return kyselyRunner(tx)
   if (isKnex(tx)) return knexRunner(tx)
   if (isMikroOrm(tx)) return mikroOrmRunner(tx)

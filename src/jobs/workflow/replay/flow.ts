@@ -249,7 +249,7 @@ function childPlan(
 function requireDatabase(subject: string, database: Database<unknown>): void {
   if (typeof database?.session === 'function') return
   throw new InvalidArgumentError(
-    `database of ${subject} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+    `database of ${subject} is ${shownValue(database)}; expected postgres(pool), mariadb(pool), sqlite(connection) or ormDatabase(orm)`,
   )
 }
 

@@ -12,6 +12,7 @@ import type {
   TransactionPart,
 } from '../../../ports/transaction.ts'
 import { join } from '../../../primitives/join/join.ts'
+import { migratedDatabase } from '../../../primitives/join/run-alone.ts'
 import { statementRunner } from '../../../primitives/join/statement-runner.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import { type OpenOnce, openOnce } from '../../../runtime/lifecycle/open-once.ts'
@@ -62,10 +63,19 @@ export function transactionSteps(core: JobCore): TransactionSteps {
   const placeOf = ({ id }: NoteKey): readonly string[] => ['workflow-step', scope, id]
   const resultOf = (key: NoteKey, note: Note): unknown =>
     decodeValue(encryption.decrypt(note.result, placeOf(key)))
+  /** The name of a step may have a NUL, which Postgres cannot store. The id has every `%` of the name escaped. */
+  const keyOf = ({ dialect }: Database<unknown>, id: string, run: string): NoteKey => ({
+    scope,
+    id: dialect === 'postgres' ? id.replaceAll('\0', '%00') : id,
+    run,
+  })
   let count = 0
 
   function prepare(database: Database<unknown>): Promise<void> {
-    const known = prepared.get(database) ?? openOnce(() => createTable(core, database))
+    const createTable = async (): Promise<void> => {
+      await ensureSchema(node, migratedDatabase(database), workflowStepSchema)
+    }
+    const known = prepared.get(database) ?? openOnce(createTable)
     prepared.set(database, known)
     return known()
   }
@@ -111,7 +121,7 @@ export function transactionSteps(core: JobCore): TransactionSteps {
   return {
     async run(run, call, context) {
       const { database, isolation } = planOf(call)
-      const key = { scope, id: context.id, run }
+      const key = keyOf(database, context.id, run)
       const { signal } = context
       await prepare(database)
       const work = (tx: unknown): unknown => {
@@ -126,7 +136,7 @@ export function transactionSteps(core: JobCore): TransactionSteps {
     },
     async close(run, call, id, attempt) {
       const { database } = planOf(call)
-      const key = { scope, id, run }
+      const key = keyOf(database, id, run)
       function* closing(dialect: SqlDialect): TransactionPart<Note> {
         const note = yield* lockNote(dialect, key, nowMs())
         if (note.result === '')
@@ -146,19 +156,4 @@ export function transactionSteps(core: JobCore): TransactionSteps {
       return note.result === '' ? undefined : { result: resultOf(key, note) }
     },
   }
-}
-
-async function createTable({ options }: JobCore, database: Database<unknown>): Promise<void> {
-  async function run({ text }: { readonly text: string }) {
-    const session = await database.session()
-    try {
-      const rows = await session.ask(text)
-      session.release(true)
-      return { rows }
-    } catch (error) {
-      session.release(false)
-      throw error
-    }
-  }
-  await ensureSchema(options.node, { ...database, run }, workflowStepSchema)
 }

@@ -31,7 +31,7 @@ export function mikroOrmRunner(em: EntityManager): AsyncRunner {
   const handle = em.getTransactionContext()
   const own = { handle: handle as object, unitOfWork: unitOfWork(em) }
   if (isKnex(handle)) return { ...knexRunner(handle, 'MikroORM'), ...own }
-  if (isKysely(handle)) return { ...kyselyRunner(handle), ...own }
+  if (isKysely(handle)) return { ...kyselyRunner(handle, 'MikroORM'), ...own }
   throw noTransaction(
     'an EntityManager of MikroORM without a SQL transaction',
     'pass the em of em.transactional(async (em) => …), or call em.begin() first',

@@ -18,13 +18,17 @@ import {
   type Database,
   type DatabaseTransactionOptions,
   isolations,
+  type PartAnswer,
+  type PartStatement,
 } from '../../../ports/transaction.ts'
 import { type RefusalNote, watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { requireSchemaName } from '../../../runtime/text/sql-schema-names.ts'
 import { hasErrorCode } from '../client-error.ts'
 import type { AsyncRunner } from '../contract.ts'
+import { isCommittedAlone } from '../mysql2.ts'
 import { postgresProbe } from '../open-check.ts'
+import type { RunsAlone } from '../run-alone.ts'
 import { statementRunner } from '../statement-runner.ts'
 import { ormStore } from './orm-store.ts'
 import { type OrmTransactions, ormTransactions } from './orm-transactions.ts'
@@ -59,10 +63,10 @@ export interface OrmDatabaseOptions extends MigrateOption {
 }
 
 /**
- * Lets Holdfast open transactions with your ORM, so the work of `transaction()` or a projection gets the ORM's own
- * transaction object. On SQLite it is also the node's `database`.
+ * Lets Holdfast open transactions with your ORM, so the work of `transaction()`, `flow.transaction` or a projection gets
+ * the ORM's own transaction object. On SQLite it is also the node's `database`.
  *
- * @param orm a `PrismaClient`, a `DataSource` of TypeORM, `orm.em` of MikroORM, or an instance of Knex, Sequelize, Kysely
+ * @param orm a client of Prisma, a `DataSource` of TypeORM, `orm.em` of MikroORM, or an instance of Knex, Sequelize, Kysely
  * or Drizzle.
  * @example
  * import { Kysely, PostgresDialect } from 'kysely'
@@ -85,7 +89,7 @@ export function ormDatabase(
   const transactions = ormTransactions(orm)
   const { dialect } = transactions
   const topics = topicSubscribers()
-  const database: Database<unknown> & Driver<'database'> = {
+  const database: Database<unknown> & Driver<'database'> & RunsAlone = {
     name: dialect,
     offers: { database: true },
     open: async ({ runtime: { timers } }) => ormStore({ orm, database, topics, timers }),
@@ -102,8 +106,25 @@ export function ormDatabase(
       return transact(transactions, work, dialect === 'sqlite' ? others : settings)
     },
     session: () => Promise.reject(missing('a connection outside a transaction')),
+    runAlone: (statement) => inOwnTransaction(transactions, statement),
   }
   return database
+}
+
+async function inOwnTransaction(
+  orm: OrmTransactions,
+  statement: PartStatement,
+): Promise<PartAnswer['rows']> {
+  let rows: PartAnswer['rows'] = []
+  await orm.run(async (tx) => {
+    try {
+      rows = (await statementRunner(tx).run(statement)).rows
+    } catch (error) {
+      // DDL on MySQL commits the transaction around it.
+      if (!isCommittedAlone(error)) throw error
+    }
+  }, {})
+  return rows
 }
 
 const missing = (what: string): CapabilityMissingError =>

@@ -11,6 +11,7 @@ import { isKysely, kyselyDialect } from '../kysely.ts'
 import { isKnex } from './knex.ts'
 import { isMikroOrm } from './mikro-orm.ts'
 import { isPrisma, prismaDialect } from './prisma.ts'
+import { isPrisma8, prisma8Dialect } from './prisma-8.ts'
 import { isSequelize } from './sequelize.ts'
 import { isTypeorm, typeormType } from './typeorm.ts'
 
@@ -32,6 +33,9 @@ const call = (on: unknown, method: string, ...values: unknown[]) =>
 /** Holdfast's own time limit replaces Prisma's five seconds. */
 const dayMs = 86_400_000
 
+const prismaLevel = (isolation: string | undefined): string | undefined =>
+  isolation?.replace(/(?:^| )(.)/g, (_, first: string) => first.toUpperCase())
+
 /** @throws {InvalidArgumentError} it is no ORM that is known here, or a transaction of one. */
 export function ormTransactions(orm: object): OrmTransactions {
   const found = Object(orm) === orm ? find(orm) : undefined
@@ -47,12 +51,19 @@ function find(orm: object): OrmTransactions | undefined {
     if (!hasMethods(orm, '$connect')) return undefined
     const run: OrmTransactions['run'] = (work, { isolation, signal }) =>
       call(orm, '$transaction', work, {
-        isolationLevel: isolation?.replace(/(?:^| )(.)/g, (_, first: string) =>
-          first.toUpperCase(),
-        ),
+        isolationLevel: prismaLevel(isolation),
         ...(signal && { timeout: dayMs }),
       })
     return { dialect: prismaDialect(orm), refusesLateStatements: true, run }
+  }
+  if (isPrisma8(orm)) {
+    if (orm.invalidated !== undefined) return undefined
+    const run: OrmTransactions['run'] = (work, { isolation, signal }) =>
+      call(orm, 'transaction', work, {
+        ...(isolation && { isolationLevel: prismaLevel(isolation) }),
+        ...(signal && { timeout: dayMs }),
+      })
+    return { dialect: prisma8Dialect(orm), refusesLateStatements: true, run }
   }
   if (isKysely(orm)) {
     if (orm.isTransaction) return undefined
@@ -76,8 +87,14 @@ function find(orm: object): OrmTransactions | undefined {
     // A fork has no entities of an attempt that was rolled back, and is in no transaction.
     const run: OrmTransactions['run'] = (work, { isolation }) =>
       call(call(orm, 'fork'), 'transactional', work, { isolationLevel: isolation })
-    const { dialect } = Object(Reflect.get(call(orm, 'getKnex'), 'client'))
-    return { dialect: dialectNamed('MikroORM', dialect), refusesLateStatements: true, run }
+    // Version 6 is built on Knex, and version 7 on Kysely.
+    const builder: unknown = ['getKnex', 'getKysely']
+      .filter((method) => hasMethods(orm, method))
+      .map((method) => call(orm, method))[0]
+    if (isKysely(builder))
+      return { dialect: kyselyDialect(builder), refusesLateStatements: false, run }
+    const name = isKnex(builder) ? builder.client.dialect : 'a database without SQL'
+    return { dialect: dialectNamed('MikroORM', name), refusesLateStatements: true, run }
   }
   if (isTypeorm(orm)) return hasMethods(orm, 'createQueryRunner') ? ofTypeorm(orm) : undefined
   if (isSequelize(orm)) {

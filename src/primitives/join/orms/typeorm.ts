@@ -2,17 +2,21 @@
  * Statements in a transaction of TypeORM: its `EntityManager` or its `QueryRunner`.
  */
 import type { PartValue } from '../../../ports/transaction.ts'
+import { isWatched } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { returnsRows, whole } from '../../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
   dialectNamed,
+  endedTransaction,
   hasMethods,
   noTransaction,
+  type Run,
   rowsOf,
   withoutBigint,
 } from '../contract.ts'
 import { mysql2Answer } from '../mysql2.ts'
+import { checkedRun } from '../open-check.ts'
 
 /** TypeORM 1 has renamed `connection` to `dataSource`. */
 interface OfDataSource {
@@ -58,19 +62,18 @@ export function typeormRunner(tx: object): AsyncRunner {
   const type = typeormType(runner)
   const dialect = dialectNamed('TypeORM', type)
   const bound = type === 'better-sqlite3' ? whole : dialect === 'mysql' ? undefined : withoutBigint
-  return {
-    dialect,
-    sync: false,
-    handle: runner,
-    async run({ text, values }) {
-      requireOpen(runner)
-      const sql = dialect === 'postgres' ? numbered(text, '$') : text
-      // On sqlite3, TypeORM drops the rows of a statement that begins with INSERT, UPDATE or DELETE.
-      const hidden = dialect === 'sqlite' && returnsRows(text) ? `/* holdfast */ ${sql}` : sql
-      const found = await runner.query(hidden, bound ? values.map(bound) : values, true)
-      if (dialect === 'mysql') return mysql2Answer(found.raw)
-      const rows = rowsOf(found.records)
-      return { rows, changed: returnsRows(text) ? rows.length : (found.affected ?? 0) }
-    },
+  const run: Run = async ({ text, values }) => {
+    requireOpen(runner)
+    const sql = dialect === 'postgres' ? numbered(text, '$') : text
+    // On sqlite3, TypeORM drops the rows of a statement that begins with INSERT, UPDATE or DELETE.
+    const hidden = dialect === 'sqlite' && returnsRows(text) ? `/* holdfast */ ${sql}` : sql
+    const found = await runner.query(hidden, bound ? values.map(bound) : values, true)
+    if (dialect === 'mysql') return mysql2Answer(found.raw)
+    const rows = rowsOf(found.records)
+    return { rows, changed: returnsRows(text) ? rows.length : (found.affected ?? 0) }
   }
+  const own = { dialect, sync: false, handle: runner } as const
+  if (dialect !== 'postgres' || isWatched(tx)) return { ...own, run }
+  // TypeORM accepts statements until ROLLBACK is answered. On Postgres a write can check for itself.
+  return { ...own, run: checkedRun({ dialect, run, notOpen: () => endedTransaction('TypeORM') }) }
 }

@@ -1,0 +1,75 @@
+/**
+ * Statements in a transaction of Prisma 8, whose client shares no method with that of earlier versions.
+ */
+import type { PartStatement, PartValue, SqlDialect } from '../../../ports/transaction.ts'
+import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
+import { hasErrorCode } from '../client-error.ts'
+import {
+  type AsyncRunner,
+  dialectNamed,
+  endedTransaction,
+  hasMethods,
+  noTransaction,
+  rowsOf,
+} from '../contract.ts'
+
+interface Plan {
+  readonly meta: { readonly target: string }
+}
+
+/** The client, or a transaction. */
+export interface Prisma8 {
+  /** Only in a transaction. */
+  readonly invalidated?: boolean
+  readonly raw: {
+    sql(strings: readonly string[], ...values: PartValue[]): { affectedCount(): { build(): Plan } }
+  }
+  query(plan: Plan): PromiseLike<unknown>
+  execute(plan: Plan): PromiseLike<{ readonly affectedRows: number }>
+}
+
+export function isPrisma8(tx: unknown): tx is Prisma8 {
+  return (
+    hasMethods(tx, 'query', 'execute', 'transaction') && hasMethods(Reflect.get(tx, 'raw'), 'sql')
+  )
+}
+
+export const prisma8Dialect = (client: Prisma8): SqlDialect =>
+  dialectNamed('Prisma', planOf(client, { text: 'SELECT 1', values: [] }).meta.target)
+
+export function prisma8Runner(tx: Prisma8): AsyncRunner {
+  if (tx.invalidated === undefined) {
+    throw noTransaction('a client of Prisma', 'pass the tx of db.transaction(async (tx) => …)')
+  }
+  if (tx.invalidated) throw endedTransaction('Prisma')
+  return {
+    dialect: prisma8Dialect(tx),
+    sync: false,
+    async run(statement) {
+      try {
+        const plan = planOf(tx, statement)
+        if (!returnsRows(statement.text))
+          return { rows: [], changed: (await tx.execute(plan)).affectedRows }
+        const rows = rowsOf(await tx.query(plan))
+        return { rows, changed: rows.length }
+      } catch (error) {
+        const hasEnded = hasErrorCode(error, /^RUNTIME\.TRANSACTION_CLOSED$/)
+        throw hasEnded ? endedTransaction('Prisma', error) : error
+      }
+    },
+  }
+}
+
+/** A plan that declares no columns gives its rows undecoded. Prisma cannot bind `null`, so that goes into the text. */
+function planOf(client: Prisma8, { text, values }: PartStatement): Plan {
+  const [first = '', ...rest] = text.split('?')
+  const strings = [first]
+  for (const [index, part] of rest.entries()) {
+    strings.push(values[index] === null ? `${strings.pop()}NULL${part}` : part)
+  }
+  const bound = values.filter((value) => value !== null)
+  return client.raw
+    .sql(strings, ...bound)
+    .affectedCount()
+    .build()
+}
