@@ -32,10 +32,28 @@ const nowOf = (core: JobCore): number => Math.floor(core.options.node.runtime.cl
 const entryOf = (core: JobCore, id: string, entry: Entry): JournalEntry =>
   core.values.entry(id, 'a journal entry', entry)
 
+const hashedPrefix = 'signal:#'
+const hashKey = new Uint8Array(32)
+
+/** The name of a signal may have a NUL, which some engines cannot store in a key. */
+const storableKey = (core: JobCore, key: string): string =>
+  key.includes('\0')
+    ? `${hashedPrefix}${core.options.node.runtime.cryptography.hmac(hashKey, key)}`
+    : key
+
+/** Release 0.3 stored such a key as it is, on the engines that can. */
+async function isStoredUnhashed(core: JobCore, id: string, hashed: string): Promise<boolean> {
+  const journal = await core.journal(id)
+  return journal.some(({ key }) => key?.includes('\0') && storableKey(core, key) === hashed)
+}
+
 /** @throws {InvalidArgumentError} the payload cannot be stored. */
 export function signalEntry(core: JobCore, id: string, signal: Signal): JournalEntry {
   const { name, payload } = signal
-  const key = signal.id === undefined ? undefined : `signal:${name.length}:${name}:${signal.id}`
+  const key =
+    signal.id === undefined
+      ? undefined
+      : storableKey(core, `signal:${name.length}:${name}:${signal.id}`)
   const entry: Entry = {
     type: 'signal',
     name,
@@ -51,6 +69,8 @@ export async function offerSignal(
   id: string,
   entry: JournalEntry,
 ): Promise<StoredStatus | 'unknown' | undefined> {
+  if (entry.key?.startsWith(hashedPrefix) && (await isStoredUnhashed(core, id, entry.key)))
+    return undefined
   const written = await core.write({ id, from: receptive, entries: [entry], move: wake })
   if (written.outcome === 'absent') return 'unknown'
   if (written.outcome === 'refused') return written.status

@@ -45,7 +45,9 @@ const escaped = (text: string): string => text.replace(/[%/#@]/g, encodeURICompo
 export function callIdOf(site: Site, continuations: number, key: string, retries = 0): string {
   const { name, number, kind } = partsOf(key)
   const { id, createdAtMs } = site.claim.job
-  const call = number === 1 ? escaped(name) : `${escaped(name)}#${number}`
+  // The id of a child is that of a job, which cannot have a NUL.
+  const own = kind === 'child' ? escaped(name).replaceAll('\0', '%00') : escaped(name)
+  const call = number === 1 ? own : `${own}#${number}`
   const pass = continuations === 0 ? '' : `.${continuations}`
   const child = kind === 'child' ? `-${retries + 1}` : ''
   const run = `${Math.floor(createdAtMs).toString(36)}${pass}${child}`
