@@ -12,6 +12,7 @@ export type {
   JobUpdate,
   Listed,
   ListOptions,
+  UnreadableValues,
 } from './core/contract.ts'
 export type { Beginning } from './core/producer.ts'
 export type {

@@ -135,6 +135,19 @@ export type ByStatus<Result, Status> =
 export type Listed<Summary> = Summary & {
   /** Pass it as `after` to go on from here. */
   readonly cursor: string
+  /**
+   * Present if a stored value cannot be decrypted or decoded, for example because this process lacks its secret. That `input`,
+   * `progress` or `result` is then `undefined`, whatever its type says.
+   */
+  readonly unreadable?: UnreadableValues
+}
+
+/** For each value of a listed job or workflow that cannot be read, the reason. */
+export interface UnreadableValues {
+  readonly input?: JobError
+  readonly progress?: JobError
+  readonly result?: JobError
+  readonly error?: JobError
 }
 
 /** What `watch` yields. */

@@ -20,7 +20,7 @@ import { subscribers } from '../../runtime/notifier.ts'
 import { batchesOf } from './batches.ts'
 import type { BeginOptions, JobStats } from './contract.ts'
 import type { BeginExtras, Begun, CoreOptions, JobCore } from './core-contract.ts'
-import { cursorOf, merged, pagesOf, summaryOf } from './listing.ts'
+import { listedOf, merged, pagesOf, summaryOf } from './listing.ts'
 import {
   checkBeginOptions,
   durationMaxMs,
@@ -28,6 +28,7 @@ import {
   requireKey,
   retainMsOf,
 } from './options.ts'
+import { resolveAlias } from './outbox/aliases.ts'
 import { reporter } from './parents.ts'
 import { sameValue } from './same-value.ts'
 import { type JobMeta, type JobValues, jobValues } from './values.ts'
@@ -35,7 +36,7 @@ import { waitersOf } from './waiters.ts'
 import { run, type WaitingPlan, wait, watch } from './waiting.ts'
 
 const ofJobs = ['delayed', 'waiting', 'running', 'completed', 'failed', 'cancelled'] as const
-const statusesOf: Readonly<Record<JobKind, readonly StoredStatus[]>> = {
+export const statusesOf: Readonly<Record<JobKind, readonly StoredStatus[]>> = {
   job: ofJobs,
   workflow: [...ofJobs, 'compensating', 'parked'],
 }
@@ -127,7 +128,7 @@ export function jobCore(options: CoreOptions): JobCore {
     async *list(page = {}) {
       const pages = pagesOf(node, subject, statusesOf[kind], page)
       for await (const job of merged(await open(), name, pages, page)) {
-        yield { ...summaryOf(values, job), cursor: cursorOf(job) }
+        yield listedOf(values, job)
       }
     },
     stats: async () => statsOf(await open(), name, kind),
@@ -150,6 +151,7 @@ export function jobCore(options: CoreOptions): JobCore {
     timers: runtime.timers,
     closed: closed.signal,
     isExpected,
+    resolveAlias: (id) => resolveAlias(core, id),
   }
   return core
 }
@@ -206,7 +208,7 @@ function prepared(
     parent,
     isDebounced: debounce && true,
     retainMs: longRetainMsOf(core.options),
-  } satisfies Record<keyof JobMeta, unknown>)
+  } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
   return {
     id,
     input: stored,

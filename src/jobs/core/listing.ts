@@ -1,7 +1,7 @@
 /**
  * `list`, and the summary of a stored job. The store lists one status at a time, so several are merged by time and id.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import { requireInteger, requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
 import type { JobPage, JobPosition, JobStore } from '../../ports/jobs/job-store.ts'
 import {
@@ -13,9 +13,9 @@ import {
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
-import type { JobSummary, ListOptions } from './contract.ts'
-import { requireKey } from './options.ts'
-import { type JobValues, metaOf } from './values.ts'
+import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './contract.ts'
+import { isImpossibleId, requireKey } from './options.ts'
+import { type JobValues, jobErrorOf, metaOf } from './values.ts'
 
 const names = optionNames<ListOptions<unknown>>(
   {
@@ -36,7 +36,7 @@ export const cursorOf = ({ changedAtMs, id }: JobPosition): string => `${changed
 
 export function positionOf(cursor: string): JobPosition {
   const [, time, id] = (typeof cursor === 'string' && /^(\d{1,16}):(.+)$/s.exec(cursor)) || []
-  if (id !== undefined && !id.includes('\0')) return { changedAtMs: Number(time), id }
+  if (id !== undefined && !isImpossibleId(id)) return { changedAtMs: Number(time), id }
   throw new InvalidArgumentError(
     `after is ${shownValue(cursor)}; expected the cursor of a listed job`,
   )
@@ -129,8 +129,52 @@ export async function* merged(
   }
 }
 
-export function summaryOf(
+/** A value that cannot be decrypted or decoded is left out, so that it does not hide the jobs behind this one. */
+export function listedOf(
   values: JobValues,
+  job: StoredJob,
+): Listed<JobSummary<unknown, unknown, StoredStatus>> {
+  const cursor = cursorOf(job)
+  try {
+    return { ...summaryOf(values, job), cursor }
+  } catch {
+    return { ...partialSummaryOf(values, job), cursor } // it reads each value again, and keeps the errors
+  }
+}
+
+function partialSummaryOf(values: JobValues, job: StoredJob) {
+  const unreadable: { -readonly [Field in keyof UnreadableValues]: JobError } = {}
+  function attempt<Value>(field: keyof UnreadableValues, read: () => Value): Value | undefined {
+    try {
+      return read()
+    } catch (error) {
+      unreadable[field] = jobErrorOf(error, outcomeOf(error))
+      return undefined
+    }
+  }
+  const readEnd: JobValues['readEnd'] = (ended) => {
+    const isFailed = ended.status === 'failed'
+    const end = attempt(isFailed ? 'error' : 'result', () => values.readEnd(ended))
+    if (end !== undefined) return end
+    if (!isFailed) return { status: 'completed', result: undefined }
+    // The types promise an error for this status.
+    const cause = unreadable.error as JobError
+    const message = `the stored error cannot be read: ${cause.message}`
+    return { status: 'failed', error: { name: 'Error', message, outcome: 'unknown', cause } }
+  }
+  const readers: Readers = {
+    readInput: () => attempt('input', () => values.readInput(job)),
+    readProgress: (id, stored) => attempt('progress', () => values.readProgress(id, stored)),
+    readEnd,
+  }
+  const meta = attempt('input', () => metaOf(job.meta)) ? job.meta : '{}'
+  return { ...summaryOf(readers, { ...job, meta }), unreadable }
+}
+
+type Readers = Pick<JobValues, 'readInput' | 'readProgress' | 'readEnd'>
+
+export function summaryOf(
+  values: Readers,
   job: StoredJob,
 ): JobSummary<unknown, unknown, StoredStatus> {
   const {

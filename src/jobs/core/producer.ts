@@ -32,7 +32,8 @@ export interface Beginning<Input, Result> {
   beginAll(jobs: readonly JobToBegin<Input>[]): Promise<readonly { readonly id: string }[]>
   /**
    * Stores it in your transaction, so that it exists if and only if you commit. If jobs are on another engine than the node's
-   * `database`, it goes through an outbox, and `find` sees it a moment after the commit.
+   * `database`, it goes through an outbox, and `find` sees it a moment after the commit. With `debounce`, the id may then be
+   * an alias of the job that took the input.
    */
   beginIn<Tx extends Transaction>(
     tx: Tx,
@@ -100,10 +101,11 @@ export function producer(
     beginIn(tx, input, options = {}) {
       const write = (): Joined<typeof tx, { readonly id: string }> => {
         named(ofIn, options, beginOptionNames)
-        if (!isSynchronous(tx)) return joined.beginIn(tx, prepare(input, options))
+        const hasOwnId = options.id !== undefined
+        if (!isSynchronous(tx)) return joined.beginIn(tx, prepare(input, options), hasOwnId)
         const [job, verdict] = checked(input, options)
         catchRejection(verdict, () => {}) // it cannot be awaited here; the worker validates again
-        return joined.beginIn(tx, job)
+        return joined.beginIn(tx, job, hasOwnId)
       }
       return isSynchronous(tx) ? write() : ((async () => write())() as never)
     },

@@ -24,6 +24,8 @@ export interface JobMeta extends TraceHeaders {
   readonly isDebounced?: true
   /** The option `retainMs`, if it is longer than a day. */
   readonly retainMs?: number
+  /** The message of the outbox that last set the input of a debounced job. */
+  readonly delivery?: string
 }
 
 /**

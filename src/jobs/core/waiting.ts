@@ -21,6 +21,8 @@ export interface WaitingPlan extends Pick<JobCore, 'subject' | 'values' | 'open'
   readonly closed: AbortSignal
   /** Whether this process has just begun the job in a transaction, so that the store may not show it yet. */
   isExpected(id: string): boolean
+  /** For an id that the store lacks. */
+  resolveAlias(id: string): Promise<string | undefined>
 }
 
 interface Watched {
@@ -36,18 +38,37 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
   const change = notifier(plan.timers)
   let latest: Seen | undefined
   let wasSeen = false
-  let isAbsent = false
+  let isMissing = false
+  let isResolved = false
   const observation: Observation = {
     isStored: false,
     seen(job) {
       if (latest !== undefined && hasEnded(latest.status)) return
       if (job !== undefined) [latest, wasSeen] = [job, true]
-      else if (wasSeen || !plan.isExpected(id)) isAbsent = true
+      isMissing = job === undefined
       change.notify()
     },
   }
-  const unobserve = plan.waiters.observe(store, id, observation)
+  let unobserve = plan.waiters.observe(store, id, observation)
   closed.addEventListener('abort', change.notify, { once: true })
+
+  /** @throws if the job is not on its way, and the id is no alias. */
+  async function onMiss(): Promise<void> {
+    isMissing = false
+    if (wasSeen || isResolved) throw absent(subject, id, wasSeen)
+    const to = await plan.resolveAlias(id)
+    if (wasSeen) return
+    if (to === undefined) {
+      if (!plan.isExpected(id)) throw absent(subject, id, false)
+      return
+    }
+    isResolved = true
+    unobserve()
+    unobserve = plan.waiters.observe(store, to, observation)
+    const stored = await plan.get(to)
+    if (!wasSeen) observation.seen(stored)
+  }
+
   return {
     observation,
     wasSeen: () => wasSeen,
@@ -60,8 +81,7 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
           return job
         }
         if (closed.aborted) throw closed.reason
-        if (isAbsent) throw absent(subject, id, wasSeen)
-        await change.wait({ signal })
+        await (isMissing ? onMiss() : change.wait({ signal }))
       }
     },
     stop() {
@@ -163,7 +183,7 @@ export async function* watch(
       yield {
         status,
         attempt,
-        ...(progress !== undefined && { progress: plan.values.readProgress(id, progress) }),
+        ...(progress !== undefined && { progress: plan.values.readProgress(seen.id, progress) }),
         ...(hasEnded(status) && plan.values.readEnd(seen)),
       }
     }

@@ -19,6 +19,7 @@ import {
   sharedAliases,
   sharedOptionNames,
 } from '../core/options.ts'
+import { followingAliases } from '../core/outbox/aliases.ts'
 import { producer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
 import { retryJob } from './commands.ts'
@@ -101,14 +102,14 @@ function jobPart(
       consumers += 1
       return node.part('job worker', `${name} ${consumers}`, {}, () => consumer)
     },
-    find: (id) => find(core, id) as ReturnType<Job<unknown>['find']>,
+    find: followingAliases(core, (id) => find(core, id)) as Job<unknown>['find'],
     wait: core.wait,
     watch: core.watch as Job<unknown>['watch'],
     list: core.list as Job<unknown>['list'],
     stats: core.stats,
-    cancel,
-    retry: (id) => retryJob(core, id),
-    discard: core.discard,
+    cancel: followingAliases(core, cancel),
+    retry: followingAliases(core, (id) => retryJob(core, id)),
+    discard: followingAliases(core, core.discard),
     pause: () => core.pause(true),
     resume: () => core.pause(false),
     ...life.running,

@@ -11,6 +11,7 @@ import {
 import { parseSoon } from '../../ports/schema.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import { requireKey } from '../core/options.ts'
+import { followingAliases } from '../core/outbox/aliases.ts'
 import type { Producer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
 import {
@@ -123,6 +124,22 @@ export function methodsOf(
     pause: () => core.pause(true),
     resume: () => core.pause(false),
   }
-  targets.set(made, { core, prepare, cancel: made.cancel })
-  return made
+  const target = { core, prepare, cancel: made.cancel }
+  const following = withAliases(core, made)
+  targets.set(following, target)
+  return following
+}
+
+function withAliases(core: JobCore, made: Workflow<unknown, unknown>): Workflow<unknown, unknown> {
+  return {
+    ...made,
+    find: followingAliases(core, made.find),
+    signal: followingAliases(core, made.signal, () => false),
+    cancel: followingAliases(core, made.cancel),
+    retry: followingAliases(core, made.retry),
+    skip: followingAliases(core, made.skip),
+    rollBack: followingAliases(core, made.rollBack),
+    force: followingAliases(core, made.force),
+    discard: followingAliases(core, made.discard),
+  }
 }

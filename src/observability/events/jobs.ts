@@ -28,6 +28,12 @@ export const jobs: Section = {
   jobSequenceAdvanced: warn(
     'the sequence of jobs in Postgres was behind their table, as after a move by logical replication, and has been advanced',
   ),
+  jobAliasNotStored: warn(
+    '{name}: {id} was debounced into {into}, but cannot be found by its own id; give the node an engine for the port records',
+  ),
+  jobAliasesNotPurged: warn(
+    'could not delete old aliases of debounced jobs[: {error}]; retrying later',
+  ),
   jobParentNotTold: warn(
     '{name}: could not tell the parent workflow that {id} has ended[: {error}]; a worker will try again',
   ),

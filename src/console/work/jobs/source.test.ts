@@ -122,6 +122,10 @@ test(
     await exporting.wait('a')
     await using keyless = another({ secrets: undefined })
     const work = workOf(keyless)
+    const { entries } = await work.list('job', 'export', { status: 'failed', limit: 10 })
+    expect(entries).toMatchObject([
+      { id: 'a', error: expect.stringMatching(/cannot be read.*secret/) },
+    ])
     const detail = await work.show('job', 'export', 'a')
     expect(detail.values[0].value.hidden).toMatch(/secret/)
     expect(JSON.stringify(detail)).not.toContain('May')

@@ -1,0 +1,109 @@
+/**
+ * The outbox's destination for jobs of every name, also those that this process has not defined.
+ */
+import { senders } from '../../../messaging/dispatch/senders.ts'
+import { messageOptionNames } from '../../../messaging/queue/message-options.ts'
+import { payloadsOf } from '../../../messaging/queue/payloads.ts'
+import type { JobKind, NewJob } from '../../../ports/jobs/job-store.ts'
+import type { HoldfastNode, Part } from '../../../ports/node.ts'
+import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { jobCore, statusesOf } from '../core.ts'
+import type { JobCore } from '../core-contract.ts'
+import { merged, pagesOf } from '../listing.ts'
+import { type JobMeta, metaOf } from '../values.ts'
+import { type AliasWriter, aliasWriter, canStoreAliases } from './aliases.ts'
+
+/** Stored: the name of the outbox, and of the part that takes its messages. */
+export const outboxName = 'holdfast-jobs'
+
+/** Stored in the outbox. */
+export interface Relayed {
+  readonly name: string
+  readonly kind: JobKind
+  readonly job: NewJob
+  readonly atMs: number
+  /** Of a debounced job: unique to this message, unlike an id that the caller chose. Release 0.3 does not write it. */
+  readonly delivery?: string
+}
+
+export interface Inlet extends Part {
+  readonly name: string
+  send(relayed: Relayed): Promise<{ readonly id: string }>
+}
+
+/** How far the search for an interrupted delivery goes. */
+const search = { jobsMax: 2_000, skewMs: 60_000 } as const
+
+export function inletOf(node: HoldfastNode): Inlet {
+  return node.part('job-inlet', outboxName, {}, () => {
+    const cores = new Map<string, JobCore>()
+    const aliases = aliasWriter(node)
+    const close = (reason: Error): unknown =>
+      Promise.all([...cores.values()].map((core) => core.close(reason)))
+    const inlet: Inlet = {
+      name: outboxName,
+      ...lifecycle('the relay of jobs', { close }).running,
+      send(relayed) {
+        const { name, kind, job, atMs } = relayed
+        const core = cores.get(name) ?? jobCore({ node, name, kind })
+        cores.set(name, core)
+        if (job.debounce !== undefined) return addDebounced(core, aliases, relayed)
+        // A delay counts from `beginIn`. That of a debounced job starts again with each repeat anyway.
+        const ageMs = Math.max(0, Math.round(node.runtime.clock.wallMs()) - atMs)
+        return core.add({ ...job, delayMs: Math.max(0, job.delayMs - ageMs) })
+      },
+    }
+    senders.set(inlet, {
+      payloads: payloadsOf(node, 'a job in the outbox', {}),
+      optionNames: messageOptionNames,
+    })
+    return inlet
+  })
+}
+
+/**
+ * The store does not recognize a repeated debounced job: it would get an old input back, or run again. So the alias of the
+ * delivery is also its receipt. It is reserved before the job is added, and completed afterwards.
+ */
+async function addDebounced(
+  core: JobCore,
+  aliases: AliasWriter,
+  { name, job, atMs, delivery }: Relayed,
+): Promise<{ readonly id: string }> {
+  const { node } = core.options
+  const hasAliases = canStoreAliases(node)
+  if (delivery === undefined || !hasAliases) {
+    const { id } = await core.add(job)
+    if (id === job.id) return { id }
+    if (hasAliases) await aliases.set(name, job.id, id)
+    else node.observer.event('jobAliasNotStored', { name, id: job.id, into: id })
+    return { id }
+  }
+  const { version, earlier } = await aliases.reserve(name, delivery)
+  if (earlier?.to !== undefined) return { id: earlier.to }
+  const meta = JSON.stringify({ ...metaOf(job.meta), delivery } satisfies JobMeta)
+  const id =
+    (earlier && (await findDelivered(core, delivery, atMs))) ??
+    (await core.add({ ...job, meta })).id
+  if (job.id !== delivery && job.id !== id) await aliases.set(name, job.id, id)
+  await aliases.set(name, delivery, id, version)
+  return { id }
+}
+
+/**
+ * After a crash between the two writes. Messages of one debounce key are relayed in turn, so no later one has replaced the
+ * `meta`. A job that is still delayed may be missed, because adding again then changes nothing.
+ */
+async function findDelivered(
+  core: JobCore,
+  delivery: string,
+  atMs: number,
+): Promise<string | undefined> {
+  const { node, name, kind } = core.options
+  const options = { fromMs: Math.max(0, atMs - search.skewMs), limit: search.jobsMax }
+  const pages = pagesOf(node, core.subject, statusesOf[kind], options)
+  for await (const { id, meta } of merged(await core.open(), name, pages, options)) {
+    if (meta.includes(`"delivery":"${delivery}"`)) return id
+  }
+  return undefined
+}
