@@ -92,7 +92,8 @@ function drizzle(place, max, client = place.dialect === 'postgres' ? 'node-postg
 }
 
 function postgresJsOf({ url, set }, max) {
-  const loaded = requireIn(set)('postgres')
+  // This folder has an older release, which Prisma depends on.
+  const loaded = requireIn(set ?? '../..')('postgres')
   return (loaded.default ?? loaded)(url, { max, onnotice() {} })
 }
 

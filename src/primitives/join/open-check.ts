@@ -65,8 +65,10 @@ const isOneWrite = (text: string): boolean =>
   (/^\s*(?:insert|update|delete)\b/i.test(text) || functionCall.test(text)) && !/;|--/.test(text)
 
 const mark = { text: 'SET LOCAL holdfast.joined = 1', values: [] }
-/** Divides by zero unless the mark is set, and the mark ends with its transaction. */
-const guard = "1 / length(coalesce(current_setting('holdfast.joined', true), '')) AS holdfastguard"
+/** Fails unless the mark is set, and the mark ends with its transaction. */
+const guard =
+  "coalesce(nullif(current_setting('holdfast.joined', true), ''), 'no transaction')::int AS holdfastguard"
+const guardFailed = 'integer: "no transaction"'
 
 /**
  * After a separate check, a ROLLBACK could still get ahead of the write, as it does when another part of a `Promise.all`
@@ -81,6 +83,8 @@ async function guardedWrite(check: OpenCheck, statement: PartStatement): Promise
   if (check.keepsOrder !== true) await marking
   const [, { rows }] = await Promise.all([marking, check.run({ ...statement, text })]).catch(
     async (error: unknown) => {
+      // Without another statement, which postgres.js 3 may never send on a connection that it has taken back.
+      if (messagesOf(error).includes(guardFailed)) throw check.notOpen()
       throw (await isOpen(check).catch(() => true)) ? error : check.notOpen()
     },
   )

@@ -191,7 +191,6 @@ test(
     }
     expect([await indexing.find('a'), await indexing.cancel('a')]).toEqual([undefined, false])
     await expect(indexing.wait('a')).rejects.toThrow('never begun')
-    expect(opened).toContain('database')
     expect(opened).not.toContain('records')
   },
   { database: undefined },
