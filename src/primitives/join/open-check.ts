@@ -59,7 +59,7 @@ async function isOpen({ dialect, run }: OpenCheck): Promise<boolean> {
 }
 
 /** Jobs are added by a function. */
-const functionCall = /^\s*select\s[^(]*\bholdfast_\w+\(/i
+const functionCall = /^\s*select\s.*\bholdfast_\w+\(/is
 
 const isOneWrite = (text: string): boolean =>
   (/^\s*(?:insert|update|delete)\b/i.test(text) || functionCall.test(text)) && !/;|--/.test(text)
