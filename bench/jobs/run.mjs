@@ -8,7 +8,7 @@ import { availableParallelism, loadavg } from 'node:os'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { holdfast } from 'holdfast'
-import { workflow } from 'holdfast/jobs'
+import { job, workflow } from 'holdfast/jobs'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { record } from '../headline/results.mjs'
 import { dbosWorkflow } from '../peers/dbos.mjs'
@@ -92,6 +92,34 @@ async function fiveSteps(atOnce) {
 
 await compare('Five-step workflows, 64 at once, Postgres', 4, () => fiveSteps(64))
 await compare('Five-step workflows, one at a time, Postgres', 1, () => fiveSteps(1))
+
+/** 32 senders and the workers of all names share one node, as in a service. */
+async function spreadOver(engine, prefix, count) {
+  const node = holdfast({ namespace: 'bench', jobs: drivers[engine](), observe: [] })
+  let [left, finish] = [0, () => {}]
+  const jobs = Array.from({ length: count }, (_, index) => job(node, `${prefix}-${index}`))
+  for (const one of jobs) one.consume(() => void (--left === 0 && finish()), { concurrency: 16 })
+  await node.start()
+  return async () => {
+    const [total, startedMs] = [10_000, performance.now()]
+    const handled = new Promise((resolve) => {
+      ;[left, finish] = [total, resolve]
+    })
+    let sent = 0
+    async function send() {
+      while (sent < total) await jobs[sent % count].begin({ id: sent++, body: 'x'.repeat(100) })
+    }
+    await Promise.all([handled, ...Array.from({ length: 32 }, send)])
+    return (total * 1_000) / (performance.now() - startedMs)
+  }
+}
+
+for (const engine of ['Redis', 'Postgres']) {
+  await compare(`Spreading over 50 names, ${engine}`, 0.7, async () => ({
+    '50 names': await spreadOver(engine, 'many', 50),
+    'one name': await spreadOver(engine, 'one', 1),
+  }))
+}
 
 /** Each round adds 10,000 jobs to the backlog, and 16 handlers take as many. */
 async function draining(engine, name, { groups = 1, behind = 0 }) {

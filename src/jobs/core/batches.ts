@@ -6,6 +6,7 @@ import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 import { type StoreClient, storeClientOf } from './store/store-client.ts'
 
 export interface Batches {
@@ -21,6 +22,7 @@ export function batchesOf(
 ): Batches {
   let client: StoreClient | undefined
   let opening = 0
+  const page = pageSize(200)
 
   /** No call overtakes those that wait for the store to open. */
   function withClient<Result>(call: (client: StoreClient) => Promise<Result>): Promise<Result> {
@@ -46,8 +48,9 @@ export function batchesOf(
       defer: node.runtime.timers.defer,
       inFlightMax: 2,
       sizeMax: 200,
+      weight: { of: () => 1 / page.current, max: 1 },
       async ask(ids) {
-        const jobs = await (await open()).get(name, [...new Set(ids)])
+        const jobs = await page.read((await open()).get(name, [...new Set(ids)]), lengthsOfJobs)
         const byId = new Map(jobs.map((job) => [job.id, job]))
         return ids.map((id) => byId.get(id))
       },

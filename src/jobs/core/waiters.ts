@@ -10,11 +10,12 @@ import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 
 export type Seen = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'>
 
 export interface Observation {
-  /** `false` while the job is being added: it is told only of what happens in this process. */
+  /** `false` while the job is being added: it is notified only of what happens in this process. */
   isStored: boolean
   /** `undefined`: there is no such job. Must not throw. */
   seen(job: Seen | undefined): void
@@ -25,14 +26,13 @@ export interface Waiters {
   observe(store: JobStore, id: string, observation: Observation): () => void
   /** Reads the observed jobs soon. */
   pollSoon(): void
-  /** A worker of this process holds the job, and will tell what becomes of it. @returns ends that. */
+  /** A worker of this process holds the job, and will publish its changes. @returns ends that. */
   hold(id: string): () => void
   publish(job: Seen): void
 }
 
 const pollMaxMs = 500
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
-const readMax = 500
 
 export function waitersOf(
   node: HoldfastNode,
@@ -44,14 +44,15 @@ export function waitersOf(
   const { timers, clock } = runtime
   const byId = new Map<string, Set<Observation>>()
   const held = new Map<string, number>()
-  /** The ids that a worker has told of during the read in flight, which may be older. */
+  /** The ids that a worker has published during the read in flight, which may be older. */
   let overtaken: Set<string> | undefined
   const wake = notifier(timers)
   const reading = outage(node, { task: `waiting for ${subject}`, signal })
+  const size = pageSize(500)
   let isLooping = false
   let isWatching = false
 
-  const tell = (id: string, job: Seen | undefined, among = byId.get(id) ?? []): void => {
+  const deliver = (id: string, job: Seen | undefined, among = byId.get(id) ?? []): void => {
     for (const one of [...among]) if (byId.get(id)?.has(one)) one.seen(job)
   }
 
@@ -59,17 +60,17 @@ export function waitersOf(
     const wanted = [...byId]
       .map(([id, all]) => [id, new Set([...all].filter(({ isStored }) => isStored))] as const)
       .filter(([id, stored]) => stored.size > 0 && !held.has(id))
-    for (let from = 0; from < wanted.length; from += readMax) {
-      const page = wanted.slice(from, from + readMax)
-      const told = new Set<string>()
-      overtaken = told
+    while (wanted.length > 0) {
+      const page = wanted.splice(0, size.current)
+      const published = new Set<string>()
+      overtaken = published
       const ids = page.map(([id]) => id)
-      const jobs = await store.get(name, ids).finally(() => {
+      const jobs = await size.read(store.get(name, ids), lengthsOfJobs).finally(() => {
         overtaken = undefined
       })
       const found = new Map(jobs.map((job) => [job.id, job]))
       for (const [id, stored] of page)
-        if (!held.has(id) && !told.has(id)) tell(id, found.get(id), stored)
+        if (!held.has(id) && !published.has(id)) deliver(id, found.get(id), stored)
     }
   }
 
@@ -125,7 +126,7 @@ export function waitersOf(
     publish(job) {
       if (!byId.has(job.id)) return
       overtaken?.add(job.id)
-      tell(job.id, job)
+      deliver(job.id, job)
     },
   }
 }

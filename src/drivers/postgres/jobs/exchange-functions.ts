@@ -143,11 +143,11 @@ end $maintain$;
 
 /**
  * Turns takes under limits into shares, for those whose gate has not moved. A gate that is locked is about to move, so no take
- * waits for it.
+ * waits for it. Nor does one wait long for a rate that another call's maintenance deletes, which could deadlock.
  */
 const admitFunction = `
 create or replace function holdfast_job_admit(p_takes json, p_now bigint) returns bigint[]
-language plpgsql as $admit$
+language plpgsql set lock_timeout = ${lockTimeouts.row} as $admit$
 declare
   v_admitted bigint[] := '{}';
   t record;
@@ -155,14 +155,18 @@ begin
   for t in select * from rows from (json_to_recordset(p_takes) as (scope text, gate bigint, rate text, rates json, "rateMs" bigint))
     with ordinality where gate is not null
   loop
-    update holdfast_job_name set gate = gate + 1, rate = t.rate where scope = (
-      select scope from holdfast_job_name where scope = t.scope and gate = t.gate and not paused for no key update skip locked);
-    continue when not found;
-    v_admitted := v_admitted || t.ordinality;
-    continue when t.rates is null;
-    insert into holdfast_job_rate (name, scope, rate, expires)
-    select t.scope || (one ->> 0), t.scope, one ->> 1, p_now + t."rateMs" from json_array_elements(t.rates) as one
-    on conflict (name) do update set rate = excluded.rate, expires = excluded.expires;
+    begin
+      update holdfast_job_name set gate = gate + 1, rate = t.rate where scope = (
+        select scope from holdfast_job_name where scope = t.scope and gate = t.gate and not paused for no key update skip locked);
+      continue when not found;
+      if t.rates is not null then
+        insert into holdfast_job_rate (name, scope, rate, expires)
+        select t.scope || (one ->> 0), t.scope, one ->> 1, p_now + t."rateMs" from json_array_elements(t.rates) as one
+        on conflict (name) do update set rate = excluded.rate, expires = excluded.expires;
+      end if;
+      v_admitted := v_admitted || t.ordinality;
+    exception when lock_not_available or deadlock_detected then null;
+    end;
   end loop;
   return v_admitted;
 end $admit$;

@@ -7,14 +7,7 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
-import {
-  countsOf,
-  entryOf,
-  jobColumns,
-  listingOf,
-  pageStart,
-  storedJobOf,
-} from '../../shared/jobs/job-rows.ts'
+import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -22,6 +15,7 @@ import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
 import { postgresHints } from './hints.ts'
+import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
 import { nowMs } from './tables.ts'
 
@@ -44,12 +38,12 @@ const ADD_IN = `
 const EXCHANGE = `
   select holdfast_job_exchange_batch(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json) as result`
-const GET = `select ${jobColumns} from holdfast_job_get($1::text, $2::text::text[])`
-const JOURNAL = `
-  select substr(name, strpos(name, ':') + 1) as name, value from holdfast_job_journal($1::text, $2::text, $3::int, $4::int)`
+const GET = `select * from holdfast_job_get($1::text, $2::text::text[]) as job (${typedJobColumns})`
+const JOURNAL =
+  'select * from holdfast_job_journal($1::text, $2::text, $3::int, $4::int) as entry (name text, value text)'
 const LIST = `
-  select ${jobColumns}
-  from holdfast_job_list($1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::int, $8::boolean)`
+  select * from holdfast_job_list($1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::int, $8::boolean)
+  as job (${typedJobColumns})`
 
 const now = `(select ${nowMs})`
 const dueIn = (state: string): string =>

@@ -67,6 +67,7 @@ local function firstDue(state)
   return tonumber(call('ZRANGE', base .. 'due:' .. state, '0', '0', 'WITHSCORES')[2]) or ${neverMs}
 end
 local function changeDue(state, unreported)
+  isBuffered = true
   for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:' .. state, '-inf', nowText, 'LIMIT', '0', '${tendedMax}')) do
     local job = read(id)
     maintained = maintained + 1
@@ -134,6 +135,7 @@ local function lease(take, nameKey)
   for place, share in ipairs(shares) do
     offers[place] = share.count == 0 and {} or call('ZRANGE', base .. 'ready:' .. share.group, '0', whole(share.count - 1))
     turns = math.max(turns, #offers[place])
+    isBuffered = isBuffered or turns > 2 or place > 2
     if share.rate then call('HSET', base .. 'rates', share.group, share.rate) put('rate-ends', share.group, whole(now + take.rateMs)) end
   end
   for turn = 1, turns do
@@ -159,6 +161,9 @@ local function lease(take, nameKey)
       end
     end
   end
+  for place, share in ipairs(shares) do
+    if #offers[place] < share.count then groups[share.group] = 'emptied' end
+  end
   return taken, 0
 end
 `
@@ -181,6 +186,7 @@ end
 
 export const exchangeScript: string = whenFull(`${prelude}${write}${maintain}${take}${survey}
 local function forName(request, nameKey)
+  isBuffered = request.writes and #request.writes > 2
   local written = request.writes and write(request.writes, request.channel) or ''
   local maintenance = request.tends and maintain() or false
   local taken, isTruncated = {}, 0

@@ -16,7 +16,7 @@
  * | `debounce` | hash | the delayed job of each key |
  * | `rates`, `rate-ends` | hash, sorted set | the rate state of each group, and when it expires |
  *
- * Changes of sorted sets are collected, and sent as one command for each key.
+ * Changes of sorted sets are collected, and sent as one command for each key. For a single job that costs more than it saves.
  */
 
 /** The fields of `r`. Large numbers are strings, because `cjson` keeps only 14 digits. An absent text is `''`. */
@@ -55,9 +55,13 @@ local function whole(number)
 end
 local nowText = whole(now)
 
-local sets, busy, groups = {}, {}, {}
+local sets, busy, groups, isBuffered = {}, {}, {}, true
 -- The score false removes the member.
 local function put(part, member, score)
+  if not isBuffered then
+    if score then call('ZADD', base .. part, score, member) else call('ZREM', base .. part, member) end
+    return
+  end
   local set = sets[part]
   if not set then set = {} sets[part] = set end
   set[member] = score
@@ -66,29 +70,30 @@ local function send(command, key, words)
   for from = 1, #words, 4000 do call(command, key, unpack(words, from, math.min(from + 3999, #words))) end
 end
 local function flush()
-  if not next(sets) then return end
   for part, set in pairs(sets) do
     local added, removed, a, r = {}, {}, 0, 0
     for member, score in pairs(set) do
       if score then added[a + 1], added[a + 2], a = score, member, a + 2 else r = r + 1 removed[r] = member end
     end
-    send('ZREM', base .. part, removed)
-    send('ZADD', base .. part, added)
+    if r > 0 then send('ZREM', base .. part, removed) end
+    if a > 0 then send('ZADD', base .. part, added) end
+    sets[part] = nil
   end
   if next(groups) then
     local filled, emptied = {}, {}
     for group, change in pairs(groups) do
-      if change == 'grown' or (change == 'mixed' and call('EXISTS', base .. 'ready:' .. group) == 1) then
-        filled[#filled + 1] = '0' filled[#filled + 1] = group
-      elseif change ~= 'shrunk' or call('EXISTS', base .. 'ready:' .. group) == 0 then emptied[#emptied + 1] = group end
+      local exists = change == 'grown' or (change ~= 'emptied' and call('EXISTS', base .. 'ready:' .. group) == 1)
+      if not exists then emptied[#emptied + 1] = group
+      elseif change ~= 'shrunk' then filled[#filled + 1] = '0' filled[#filled + 1] = group end
     end
-    send('ZREM', base .. 'groups', emptied)
-    send('ZADD', base .. 'groups', filled)
+    if #emptied > 0 then send('ZREM', base .. 'groups', emptied) end
+    if #filled > 0 then send('ZADD', base .. 'groups', filled) end
+    groups = {}
   end
   for group, by in pairs(busy) do
-    if by ~= 0 and call('HINCRBY', base .. 'busy', group, by) <= 0 then call('HDEL', base .. 'busy', group) end
+    if by ~= 0 and call('HINCRBY', base .. 'busy', group, whole(by)) <= 0 then call('HDEL', base .. 'busy', group) end
+    busy[group] = nil
   end
-  sets, busy, groups = {}, {}, {}
 end
 
 -- 43 bits number the jobs, and the 10 above them hold the priority.

@@ -23,7 +23,8 @@ redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 export const addScript: string = `${prelude}
 local function forName(request, nameKey)
   local jobs, others = request[2], {}
-  local seq = call('HINCRBY', nameKey, 'seq', #jobs) - #jobs
+  isBuffered = #jobs > 2
+  local seq = call('HINCRBY', nameKey, 'seq', whole(#jobs)) - #jobs
   for place, given in ipairs(jobs) do
     local id, delay, debounce = given[1], given[4], given[6]
     local input, meta = ARGV[given[10]], ARGV[given[10] + 1]

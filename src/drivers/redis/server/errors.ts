@@ -76,6 +76,10 @@ export function redisError(cause: unknown): HoldfastError {
   if (refusals.test(message) || neverSent.test(message)) {
     return new UnavailableError(`Redis refused: ${message}`, { cause })
   }
+  if (message.startsWith('ERR Protocol error: invalid bulk length')) {
+    const remedy = 'store less, or raise `proto-max-bulk-len` of the server'
+    return new InvalidArgumentError(`Redis refused a value as too long; ${remedy}`, { cause })
+  }
   if (message.startsWith('WRONGTYPE')) {
     return new InvalidArgumentError('this name is used in two ways', { cause })
   }

@@ -41,6 +41,11 @@ interface Member {
 /** With two, client and server work at the same time, and one slow round trip does not stop the other names. */
 const inFlightMax = 2
 const sizeMax = { names: 200, writes: 500 } as const
+/**
+ * A name in a round trip costs the server more than a job. So after a round trip of many names that had spare slots, the next
+ * waits for as long as that one took, and each name then has more jobs in it.
+ */
+const pacing = { namesMin: 8, pauseMaxMs: 10 } as const
 /** A member always has a timer, which keeps the process alive. */
 const sleepMaxMs = 60_000
 
@@ -62,6 +67,9 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
   let members = 0
   let inFlight = 0
   let isDeferred = false
+  let isPaused = false
+  /** Failing workers share one round trip in flight, so that they cannot hold up the others. */
+  let failing: Member | undefined
 
   function wake(member: Member): void {
     if (member.state !== 'idle') return
@@ -71,15 +79,24 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
 
   /** The handlers that can end in this turn do so first, and their results travel together. */
   function flushSoon(): void {
-    if (isDeferred || inFlight === inFlightMax) return
+    if (isDeferred || isPaused || inFlight === inFlightMax) return
     isDeferred = true
     defer(flush)
+  }
+
+  function pause(forMs: number): void {
+    if (isPaused) return
+    isPaused = true
+    timers.schedule(forMs, () => {
+      isPaused = false
+      flushSoon()
+    })
   }
 
   function flush(): void {
     isDeferred = false
     const nowMs = clock.monotonicMs()
-    while (inFlight < inFlightMax) {
+    while (!isPaused && inFlight < inFlightMax) {
       const requests = nextBatch(nowMs)
       if (requests.size === 0) return
       void send(requests, nowMs)
@@ -101,7 +118,8 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
         continue
       }
       const isAlone = participant.isFailing()
-      if (names.has(name) || (isAlone && names.size > 0)) continue
+      if (names.has(name) || (isAlone && (names.size > 0 || failing !== undefined))) continue
+      if (isAlone) failing = member
       const request = participant.nextRequest(nowMs)
       awake.delete(member)
       member.state = 'in-flight'
@@ -122,6 +140,7 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     sent[0]?.participant.watch(roundTrip)
     /** Their share of the bytes went to others, so they come first next time. */
     const starved: Member[] = []
+    let underused = 0
     for (const [index, result] of (await roundTrip).entries()) {
       const member = sent[index] as Member
       const outcome = result instanceof Promise ? await result.catch(asError) : result
@@ -129,10 +148,15 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
       member.state = 'idle'
       if (outcome instanceof Error) member.participant.onError(outcome, sentAtMs)
       else member.participant.onResponse(outcome, sentAtMs)
-      if (!(outcome instanceof Error) && outcome.isTruncated && outcome.taken.length === 0)
-        starved.push(member)
+      if (outcome instanceof Error) continue
+      const { take } = (requests.get(member) as NamedExchange).exchange
+      if (outcome.isTruncated && outcome.taken.length === 0) starved.push(member)
+      else if (take && 'limit' in take && outcome.taken.length < take.limit) underused += 1
     }
     inFlight -= 1
+    if (failing === sent[0]) failing = undefined
+    if (underused >= Math.max(pacing.namesMin, sent.length / 2))
+      pause(Math.min(pacing.pauseMaxMs, clock.monotonicMs() - sentAtMs))
     if (starved.length > 0) for (const member of sent) awake.delete(member)
     for (const member of starved) wake(member)
     for (const member of sent) wake(member)

@@ -31,7 +31,6 @@ export interface LeaseHolder {
 
 export class LeasedJob implements Claim {
   readonly job: StoredJob
-  readonly meta: JobMeta
   stopped: Error | undefined
   isDraining = false
   entries: number
@@ -39,6 +38,7 @@ export class LeasedJob implements Claim {
   /** The write that was sent. It is sent again as it is until the store answers. */
   #sent: { readonly write: JobWrite; readonly parts: readonly Pending[] } | undefined
   #pending: Pending[] = []
+  #meta: JobMeta | undefined
   #serial = 0
   /** The length of the journal by a heartbeat. It may include the write in flight, so it counts only after that. */
   #entriesByHeartbeat = 0
@@ -50,9 +50,14 @@ export class LeasedJob implements Claim {
   constructor(holder: LeaseHolder, job: StoredJob) {
     this.#holder = holder
     this.job = job
-    this.meta = metaOf(job.meta)
     this.entries = job.entries
     this.#progress = job.progress
+  }
+
+  /** Read within the work, so that damaged text fails only this job. */
+  get meta(): JobMeta {
+    this.#meta ??= metaOf(this.job.meta)
+    return this.#meta
   }
 
   get signal(): AbortSignal {

@@ -26,7 +26,7 @@ export async function jobsOfLostTake(
     fromMs: 0,
     toMs: neverMs,
     isNewestFirst: true,
-    limit: 50,
+    limit: 32,
   }
   const list = () =>
     runtime.clock.monotonicMs() - sentAtMs < ttlMs

@@ -126,7 +126,7 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
     const probe = (id: string, lease: string) =>
       write({ id, lease, move: { to: 'renew', inMs: 60_000, isProbe: true } })
     const running = { state: 'running', status: 'running', entries: 1 }
-    checkEqual<unknown>(
+    checkEqual(
       [await probe('a', 'L'), await probe('a', 'M'), await probe('b', 'L')],
       [
         { outcome: 'applied', ...running },

@@ -1,0 +1,40 @@
+/**
+ * How many jobs or entries to read at once, so that a response is limited in bytes as well as in count. A store cannot cut a
+ * lookup short, so the size follows what the last pages weighed.
+ */
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+
+export interface PageSize {
+  readonly current: number
+  /** Reads one page of at most `current` items, and learns from it. */
+  read<Page>(page: Promise<Page>, lengthsOf: (page: Page) => readonly number[]): Promise<Page>
+}
+
+const responseLengthMax = 8_000_000
+const firstSize = 32
+
+export function pageSize(sizeMax: number): PageSize {
+  let current = Math.min(sizeMax, firstSize)
+  return {
+    get current() {
+      return current
+    },
+    async read(reading, lengthsOf) {
+      const page = await reading.catch((error: unknown) => {
+        // It may have been too large to arrive in time.
+        current = Math.min(current, Math.max(8, Math.ceil(current / 4)))
+        throw error
+      })
+      const lengths = lengthsOf(page)
+      const total = lengths.reduce((sum, length) => sum + length, 0)
+      const fitting = Math.ceil((responseLengthMax * lengths.length) / Math.max(1, total))
+      // A few small items say little about many.
+      if (lengths.length > 0)
+        current = Math.min(sizeMax, fitting, Math.max(current, 16 * lengths.length))
+      return page
+    },
+  }
+}
+
+export const lengthsOfJobs = (jobs: readonly StoredJob[]): readonly number[] =>
+  jobs.map(({ input, result }) => input.length + (result?.length ?? 0))
