@@ -115,6 +115,20 @@ describe('an attempt', () => {
 })
 
 describe('a worker', () => {
+  test('gives back the jobs of the take that is in flight when it stops', async (fixture) => {
+    const { node, deploy, pass } = fixture
+    await job(node, 'a').beginAll(range(4).map((input) => ({ input })))
+    const worker = await deploy((own) => job(own, 'a').consume(() => pass(10), { concurrency: 2 }))
+    await onExchange(worker.node, async (requests, _options, send) => {
+      const results = await send()
+      if (requests[0].exchange.writes.length > 0) await pass(100)
+      return results
+    })
+    await pass(50)
+    await worker.node.stop({ drainMs: 0 })
+    expect(await job(node, 'a').stats()).toMatchObject({ completed: 2, waiting: 2, running: 0 })
+  })
+
   test('renews its leases while another round trip hangs', async ({
     node,
     deploy,

@@ -26,7 +26,6 @@ export interface Participant {
 export interface Membership {
   /** `dueAtMs` may have changed. */
   wake(): void
-  isInFlight(): boolean
   leave(): void
 }
 
@@ -173,7 +172,6 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     wake(member)
     return {
       wake: () => wake(member),
-      isInFlight: () => member.state === 'in-flight',
       leave() {
         if (member.state === 'left') return
         member.state = 'left'

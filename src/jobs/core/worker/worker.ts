@@ -85,6 +85,8 @@ function runWorker(
     onReleased: planner.markJobsAvailable,
   })
   let sent: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
+  /** Until all of the response has been handled, because it may bring jobs. */
+  let isInFlight = false
   let failures = 0
   let retryAtMs = 0
   /** It takes nothing while it looks for the jobs of a take whose response was lost. */
@@ -96,7 +98,7 @@ function runWorker(
 
   function onChange(): void {
     membership.wake()
-    if (onDrained && leased.isIdle && !isRecovering && !membership.isInFlight()) onDrained()
+    if (onDrained && leased.isIdle && !isRecovering && !isInFlight) onDrained()
   }
 
   async function recover(lease: string, sentAtMs: number): Promise<void> {
@@ -122,6 +124,7 @@ function runWorker(
       const freeSlots = mayFetch() ? concurrency - leased.slotsInUse + outgoing.freedSlots : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
       sent = { outgoing, fetch }
+      isInFlight = true
       return { writes: outgoing.writes, ...fetch }
     },
     onResponse(response, sentAtMs) {
@@ -132,10 +135,12 @@ function runWorker(
       for (const job of response.taken) leased.add(job, sentAtMs)
       for (const child of response.unreported)
         runtime.tasks.spawn(task, () => core.internals.report(child))
+      isInFlight = false
       if (onDrained) onChange()
     },
     onError(error, sentAtMs) {
       const { outgoing, fetch } = sent
+      isInFlight = false
       planner.markJobsAvailable()
       if (isRefusedValue(error) && outgoing.writes.length > 0) return outgoing.sendSeparately()
       failures += 1
