@@ -5,6 +5,7 @@
 import { ConfigurationError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import { guardClient } from '../../shared/connection/client-errors.ts'
 import { unref } from '../../shared/connection/process-hold.ts'
 import type { PgPool, PgPoolClient, PostgresClient, PostgresJs } from '../server/client-types.ts'
 import {
@@ -101,7 +102,7 @@ function copyOf(pool: CopyablePool): PgPool {
     maxLifetimeSeconds: 0,
     connectionTimeoutMillis: options.connectionTimeoutMillis || connectWithinMs,
   })
-  copy.on('error', () => {}) // the session reports it
+  guardClient(copy, 'acquire') // the session reports its errors
   // Where a `search_path` or a role is often set.
   copy.on('connect', (client) => {
     for (const prepare of pool.listeners('connect')) prepare.call(pool, client)

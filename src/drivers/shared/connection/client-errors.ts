@@ -30,7 +30,8 @@ export function guardClient(client: object, recoveredBy: string): ReportErrors {
       if ((emitter.listenerCount?.('error') ?? 1) > 1) return
       for (const outage of outages) outage.failed(error)
     })
-    emitter.on?.(recoveredBy, () => {
+    emitter.on?.(recoveredBy, (connection) => {
+      guardHandover(connection)
       for (const outage of outages) outage.recovered()
     })
   }
@@ -38,4 +39,19 @@ export function guardClient(client: object, recoveredBy: string): ReportErrors {
     outages.add(outage)
     return () => void outages.delete(outage)
   }
+}
+
+const handedOver = new WeakSet<object>()
+const ignore = (): void => {}
+
+/**
+ * A pool of pg removes its own listener from a new connection before the caller can add one. If the server ends the connection
+ * in the packet that completes the login, that error would end the process. The caller's first statement reports the loss.
+ */
+function guardHandover(connection: unknown): void {
+  if (typeof connection !== 'object' || connection === null || handedOver.has(connection)) return
+  handedOver.add(connection)
+  const emitter: Emitter & { off?(event: string, listener: () => void): unknown } = connection
+  emitter.on?.('error', ignore)
+  void Promise.resolve().then(() => emitter.off?.('error', ignore))
 }
