@@ -31,6 +31,7 @@ import {
 import { resolveAlias } from './outbox/aliases.ts'
 import { reporter } from './parents.ts'
 import { sameValue } from './same-value.ts'
+import { type PageSize, pageSize } from './store/page-size.ts'
 import { type JobMeta, type JobValues, jobValues } from './values.ts'
 import { waitersOf } from './waiters.ts'
 import { run, type WaitingPlan, wait, watch } from './waiting.ts'
@@ -40,7 +41,7 @@ export const statusesOf: Readonly<Record<JobKind, readonly StoredStatus[]>> = {
   job: ofJobs,
   workflow: [...ofJobs, 'compensating', 'parked'],
 }
-const journalPage = 500
+const journalPageMax = 500
 /** How long `wait` takes a missing job for one whose transaction or outbox has not got through, and of how many. */
 const expected = { forMs: 60_000, countMax: 10_000 } as const
 
@@ -58,6 +59,7 @@ export function jobCore(options: CoreOptions): JobCore {
   const localHints = subscribers<'ready' | 'interrupted'>()
   const report = reporter(node, name, opened, { values, write: batches.write })
   const expectedSince = new Map<string, number>()
+  const journalPage = pageSize(journalPageMax)
   const labels = { name }
   const requireOpen = (id: string): void => {
     requireKey(`id of ${subject}`, id)
@@ -123,7 +125,7 @@ export function jobCore(options: CoreOptions): JobCore {
       requireOpen(id)
       return batches.get(id)
     },
-    journal: async (id, after = 0) => wholeJournal(await opened(), name, id, after),
+    journal: async (id, after = 0) => wholeJournal(await opened(), name, id, after, journalPage),
     summaryOf: (job) => summaryOf(values, job),
     async *list(page = {}) {
       const pages = pagesOf(node, subject, statusesOf[kind], page)
@@ -252,12 +254,15 @@ export async function wholeJournal(
   name: string,
   id: string,
   after: number,
+  size: PageSize = pageSize(journalPageMax),
 ): Promise<JournalEntry[]> {
   const entries: JournalEntry[] = []
   for (;;) {
-    const page = await store.journal(name, id, after + entries.length, journalPage)
+    const limit = size.current
+    const reading = store.journal(name, id, after + entries.length, limit)
+    const page = await size.read(reading, (all) => all.map(({ value }) => value.length))
     entries.push(...page)
-    if (page.length < journalPage) return entries
+    if (page.length < limit) return entries
   }
 }
 

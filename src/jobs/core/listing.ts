@@ -15,6 +15,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './contract.ts'
 import { isImpossibleId, requireKey } from './options.ts'
+import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 import { type JobValues, jobErrorOf, metaOf } from './values.ts'
 
 const names = optionNames<ListOptions<unknown>>(
@@ -84,9 +85,11 @@ async function* jobsOf(
   first: JobPage,
   signal?: AbortSignal,
 ): AsyncGenerator<StoredJob, undefined> {
+  const size = pageSize(first.limit)
   for (let page = first; ; ) {
     if (signal?.aborted) throw cancelled(signal)
-    const { jobs, next } = await store.list(name, page)
+    const reading = store.list(name, { ...page, limit: size.current })
+    const { jobs, next } = await size.read(reading, (listing) => lengthsOfJobs(listing.jobs))
     yield* jobs
     if (next === undefined) return
     page = { ...page, after: next }
