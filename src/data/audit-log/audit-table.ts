@@ -68,7 +68,9 @@ export function upsertHead(dialect: SqlDialect, path: string): PartStatement {
     dialect === 'mysql'
       ? 'ON DUPLICATE KEY UPDATE number = number'
       : 'ON CONFLICT (name) DO UPDATE SET number = holdfast_audit_head.number RETURNING number, link'
-  const text = `INSERT INTO holdfast_audit_head (name, number, link) VALUES (?, 0, '') ${conflict}`
+  // With `EMPTY_STRING_IS_NULL`, MariaDB reads the empty literal as null.
+  const empty = dialect === 'mysql' ? 'space(0)' : "''"
+  const text = `INSERT INTO holdfast_audit_head (name, number, link) VALUES (?, 0, ${empty}) ${conflict}`
   return { text, values: [path] }
 }
 

@@ -33,6 +33,9 @@ export function checkedRun(check: OpenCheck): Run {
 /** Fails outside a transaction and in one that has failed. It takes no snapshot, and works for every role. */
 export const postgresProbe = 'LOCK TABLE pg_catalog.pg_type IN ACCESS SHARE MODE'
 
+/** Two checks can overlap in one transaction, and on MySQL a savepoint replaces another of its name. */
+let savepoints = 0
+
 async function isOpen({ dialect, run }: OpenCheck): Promise<boolean> {
   const ask = (text: string): Promise<PartAnswer> => run({ text, values: [] })
   if (dialect === 'sqlite') {
@@ -48,11 +51,14 @@ async function isOpen({ dialect, run }: OpenCheck): Promise<boolean> {
   }
   try {
     if (dialect === 'postgres') await ask(postgresProbe)
-    else for (const verb of ['', 'RELEASE ']) await ask(`${verb}SAVEPOINT holdfast_open`)
+    else {
+      const savepoint = `SAVEPOINT holdfast_open_${++savepoints % 10_000}`
+      for (const verb of ['', 'RELEASE ']) await ask(verb + savepoint)
+    }
     return true
   } catch (error) {
     const says =
-      /only be used in transaction blocks|holdfast_open does not exist|The transaction has ended/
+      /only be used in transaction blocks|holdfast_open_\d+ does not exist|The transaction has ended/
     if (hasErrorCode(error, /^(25P01|1305)$/) || says.test(messagesOf(error))) return false
     throw error
   }
