@@ -2,7 +2,7 @@
  * Compares this build with a release on the same servers. It tells a regression from a change of the peers, of Node or of the machine.
  * Each round is a new process, and a figure is the median of alternating rounds.
  *
- *   npm run build && node bench/releases/run.mjs [--release 0.2] [--rounds 5] [--only REGEXP]
+ *   npm run build && node bench/releases/run.mjs [--release 0.3] [--rounds 5] [--only REGEXP]
  */
 import { execFile } from 'node:child_process'
 import process from 'node:process'
@@ -14,11 +14,14 @@ import { median } from '../queue/workloads.mjs'
 
 const text = (value) => ({ type: 'string', default: value })
 const { release, rounds, only } = parseArgs({
-  options: { release: text('0.2'), rounds: text('5'), only: text('') },
+  options: { release: text('0.3'), rounds: text('5'), only: text('') },
 }).values
 const builds = [project, builtRelease(releases[release])]
 const program = fileURLToPath(new URL('workload.mjs', import.meta.url))
 const comparisons = [
+  ['jobs with results, 16 senders, Redis', 'job', redisServer],
+  ['jobs with results, 16 senders, Postgres', 'job', postgresServer],
+  ['five-step workflows, 64 at once, Postgres', 'workflow', postgresServer],
   ['messages sent and handled, 16 senders, Redis', 'queue', redisServer],
   ['lock cycles, 64 in flight, Redis', 'lock', redisServer],
   ['sagas of two empty steps, 64 at once, Postgres', 'saga', postgresServer],

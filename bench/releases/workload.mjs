@@ -1,6 +1,6 @@
 /**
  * `node workload.mjs BUILD NAME URL` prints the rate of one workload, with the Holdfast in the folder BUILD.
- * It uses only the API of release 0.2.
+ * Jobs and workflows need release 0.3; the others use only the API of 0.2.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -39,6 +39,19 @@ const workloads = {
     messages.consume(handle, { concurrency: 16 })
     const call = (id) => messages.send({ id, body })
     return { callers: 16, call, hasEnded: (sent) => handled >= sent }
+  },
+  async job() {
+    const jobs = (await load('jobs')).job(node, 'jobs')
+    let handled = 0
+    jobs.consume(({ id }) => ({ id, handled: ++handled }), { concurrency: 16 })
+    const call = (id) => jobs.begin({ id, body })
+    return { callers: 16, call, hasEnded: (sent) => handled >= sent }
+  },
+  async workflow() {
+    const { run } = (await load('jobs')).workflow(node, 'transfer', {}, async (input, flow) => {
+      for (const step of 'abcde') await flow.step(step, () => input.body.length)
+    })
+    return { callers: 64, call: () => run({ body }) }
   },
   async lock() {
     const locks = (await load('coordination')).lock(node, 'locks', { ttlMs: 10_000 })
