@@ -53,6 +53,7 @@ function pair(
     )
   return {
     ...deployed,
+    sides,
     start: async (name: Side, ...works: string[]) =>
       client(await deployed.start({ ...address, name, works, build: builds[sides[name]] })),
     starts: () => events('started'),
@@ -172,15 +173,18 @@ const cases: Record<string, (pair: Pair) => Promise<void>> = {
   },
 
   async 'the other takes over the jobs of one that is killed'({
+    sides,
     start,
     starts,
     open,
     expectSameReads,
   }) {
+    // On MySQL and MariaDB, 0.3 sees the lease of a large job of this checkout expire minutes late.
+    const value = sides.other === '0.3' ? 'small' : large
     const one = await start('one', 'task')
     await one.task(
       'beginAll',
-      ['a', 'b'].map((id) => ({ id, input: { gate: 'killed', value: large } })),
+      ['a', 'b'].map((id) => ({ id, input: { gate: 'killed', value } })),
     )
     await expect.poll(starts).toHaveLength(2)
     const other = await start('other', 'task')
@@ -191,9 +195,7 @@ const cases: Record<string, (pair: Pair) => Promise<void>> = {
 
     const reader = await start('one')
     for (const id of ['a', 'b']) {
-      expect(await reader.task('wait', id)).toEqual(
-        completed({ by: 'other', attempt: 2, value: large }),
-      )
+      expect(await reader.task('wait', id)).toEqual(completed({ by: 'other', attempt: 2, value }))
       expect(await reader.task('find', id)).toMatchObject({ attempts: [{ attempt: 1 }] })
       await expectSameReads(reader, other, (from) => from.task('find', id))
     }
