@@ -34,7 +34,7 @@ export async function recorded(execution, signal, work) {
   record({ type: 'started', ...execution })
   try {
     const result = await work()
-    record({ type: 'finished', ...execution, how: 'returned' })
+    record({ type: 'finished', ...execution, how: signal.aborted ? 'aborted' : 'returned' })
     return result
   } catch (error) {
     record({ type: 'finished', ...execution, how: signal.aborted ? 'aborted' : 'threw' })

@@ -15,6 +15,13 @@ export interface ProcessSettings {
   readonly [setting: string]: unknown
 }
 
+interface Reply {
+  /** 0 reports the start. */
+  readonly call: number
+  readonly value?: unknown
+  readonly error?: string
+}
+
 export interface TestProcess {
   readonly name: string
   readonly exited: Promise<'stopped' | 'killed' | 'failed'>
@@ -61,14 +68,14 @@ export function deployment(program: URL): Deployment {
       stdio: ['ignore', output, output, 'ipc'],
     })
     closeSync(output)
-    const calls = new Map<number, (reply: { value?: unknown; error?: string }) => void>()
+    const calls = new Map<number, (reply: Omit<Reply, 'call'>) => void>()
     const replyTo = <Value>(call: number): Promise<Value> =>
       new Promise((resolve, reject) =>
         calls.set(call, ({ value, error }) =>
           error === undefined ? resolve(value as Value) : reject(new Error(`${name}: ${error}`)),
         ),
       )
-    child.on('message', (reply: { call: number }) => calls.get(reply.call)?.(reply))
+    child.on('message', (reply: Reply) => calls.get(reply.call)?.(reply))
     const self: TestProcess = {
       name,
       exited: new Promise((resolve) =>
