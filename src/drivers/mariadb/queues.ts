@@ -1,6 +1,6 @@
 /**
- * Queues in MariaDB and MySQL: the statements for `shared/sql-queue`. The server has no notifications, so each idle consumer polls,
- * up to twice a second.
+ * Queues in MariaDB and MySQL: the statements for `shared/sql-queue`. The server has no notifications, so idle consumers poll
+ * together, about twice a second.
  */
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
@@ -19,12 +19,14 @@ import { isReset } from './procedure.ts'
 import { findStatement, isPausedStatement, listStatements, namesStatement } from './queue/admin.ts'
 import { cancelledStatement } from './queue/cancel.ts'
 import { mariadbConsumer } from './queue/consumer.ts'
+import { idleConsumers } from './queue/idle-consumers.ts'
 import {
   deadLettersStatement,
   expiredIdsStatement,
   isFullStatement,
   lastPositionStatement,
   lengthStatement,
+  paddedIds,
   rowsPerStatement,
   statsStatement,
   storedRowsStatement,
@@ -43,6 +45,7 @@ export function mariadbQueues(
 ): ClosableQueueStore {
   const { runtime } = options
   const { add: listen, notify } = topicSubscribers()
+  const idle = idleConsumers(connection, runtime)
 
   async function callForRow<Row>(procedure: string, values: readonly MariadbValue[]): Promise<Row> {
     const [rows = []] = await connection.call(procedure, values)
@@ -62,7 +65,7 @@ export function mariadbQueues(
   async function rowsAmong(text: string, rows: readonly string[]): Promise<ReadonlySet<string>> {
     const found = new Set<string>()
     for (let from = 0; from < rows.length; from += rowsPerStatement) {
-      const values = Array.from({ length: rowsPerStatement }, (_, at) => rows[from + at] ?? '0')
+      const values = paddedIds(rows.slice(from, from + rowsPerStatement))
       for (const { id } of await connection.urgent.query<{ id: string }>(text, values))
         found.add(id)
     }
@@ -105,7 +108,7 @@ export function mariadbQueues(
       for (let call = 0; call < calls; call++) await engine.publishChecked(queue, '[]', 0)
     },
     wake: ({ name }) => notify(name),
-    consumer: (ttlMs, find) => mariadbConsumer({ connection, runtime, ttlMs, find, listen }),
+    consumer: (ttlMs, find) => mariadbConsumer({ connection, runtime, ttlMs, find, listen, idle }),
     async stats(queue) {
       const [row] = await connection.query<StatsRow>(statsStatement, [await verifiedId(queue)])
       if (row === undefined) throw new Error('a declared queue has a row')

@@ -7,6 +7,7 @@
 import type { QueueStats } from '../../ports/queue-store.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
 import type { ListedRow } from '../shared/queue-admin/rows.ts'
+import { alignedWaits } from '../shared/sql-queue/aligned-waits.ts'
 import type {
   DeadLetterRow,
   QueueRow,
@@ -15,7 +16,7 @@ import type {
 } from '../shared/sql-queue/engine.ts'
 import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
 import type { PostgresArgument, PostgresConnection } from './client.ts'
-import { isLockTimeout, withLockTimeout } from './connection/local-settings.ts'
+import { isLockTimeout } from './connection/local-settings.ts'
 import {
   discardStatement,
   findStatement,
@@ -26,13 +27,14 @@ import {
   resumeStatement,
 } from './queue/admin-statements.ts'
 import { postgresConsumer } from './queue/consumer.ts'
+import { exchanges } from './queue/exchanges.ts'
+import { publishing } from './queue/publishing.ts'
 import {
   cancelledStatement,
   cancelStatement,
   deadLettersStatement,
   declareStatement,
   forgetIdsStatement,
-  isFullStatement,
   lastPositionStatement,
   statsStatement,
   unlockedRowsStatement,
@@ -46,11 +48,6 @@ export interface PostgresQueuesOptions extends SqlQueuesOptions {
 }
 
 const statements = {
-  isFull: checked(isFullStatement),
-  publish: checked('select holdfast_queue_publish($1::int, $2::text::json)::text'),
-  publishChecked: checked(
-    `select array_to_json(holdfast_queue_publish_checked($1::int, ${withLockTimeout('$2::text::json', '$3')}))::text as stored`,
-  ),
   stats: checked(statsStatement),
   cancel: checked(cancelStatement),
   cancelled: checked(cancelledStatement),
@@ -72,7 +69,13 @@ export function postgresQueues(
   options: PostgresQueuesOptions,
 ): ClosableQueueStore {
   const { runtime } = options
-  const sleepers = wakeUps(connection, `holdfast_queue_${runtime.random.id('channel')}`)
+  const sleepers = wakeUps(
+    connection,
+    runtime.timers,
+    `holdfast_queue_${runtime.random.id('channel')}`,
+  )
+  const send = exchanges(connection, runtime.timers)
+  const wait = alignedWaits(runtime)
 
   const ask = <Row>(text: string, { id, name }: SqlQueue, ...values: PostgresArgument[]) =>
     connection.query<Row>(text, [id, ...values, name])
@@ -97,20 +100,7 @@ export function postgresQueues(
       if (row === undefined) throw new Error('an upsert returns its row')
       return row
     },
-    async isFull(queue) {
-      const [row] = await ask<{ is_full: boolean }>(statements.isFull, queue)
-      return row?.is_full ?? false
-    },
-    publish: (queue, json) => ask(statements.publish, queue, json),
-    async publishChecked(queue, json, lockTimeoutMs) {
-      const [row] = await ask<{ stored: string }>(
-        statements.publishChecked,
-        queue,
-        json,
-        lockTimeoutMs,
-      )
-      return JSON.parse(row?.stored ?? '[]') as number[]
-    },
+    ...publishing(connection, runtime.timers),
     hasLockTimeouts: true,
     isLockTimeout,
     async unlockedRows(rows) {
@@ -119,7 +109,7 @@ export function postgresQueues(
     },
     forgetIds: (_, count) => connection.query(forgetIdsStatement, [count]),
     wake: (queue) => sleepers.wake(queue.id),
-    consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, sleepers }),
+    consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, sleepers, send, wait }),
     async stats(queue) {
       const [row] = await ask<QueueStats>(statements.stats, queue)
       if (row === undefined) throw new Error('statistics are always one row')

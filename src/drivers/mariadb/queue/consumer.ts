@@ -5,12 +5,14 @@ import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlConsumerEngine, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
 import type { MariadbConnection } from '../client.ts'
-import { pollStatement } from './statements.ts'
+import type { IdleConsumers } from './idle-consumers.ts'
+import { idleTtlMs } from './statements.ts'
 
 export interface MariadbConsumerOptions {
   readonly connection: MariadbConnection
   readonly runtime: Runtime
   readonly ttlMs: number
+  readonly idle: IdleConsumers
   find(): Promise<SqlQueue>
   /** Calls back when this process has made a message ready. @returns a function that unsubscribes. */
   listen(queue: string, woken: () => void): () => void
@@ -22,9 +24,12 @@ type MessageRow = Omit<TakenRow, 'key'> & { readonly lane: string | null }
 const pollMs = { first: 10, most: 500 } as const
 
 export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEngine {
-  const { connection, runtime, ttlMs, find, listen } = options
+  const { connection, runtime, ttlMs, find, listen, idle } = options
   const woken = notifier(runtime.timers)
   let isWoken = false
+  /** The last rest ran out without a sign of work, and no exchange has followed. */
+  let isQuiet = false
+  let firstPollMs: number = pollMs.first
   let stopListening: (() => void) | undefined
 
   return {
@@ -35,10 +40,20 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
       })
       // After a failover, `auto_increment` can repeat the id of a running consumer. A negative id does not move it.
       const me = String(-1 - Number.parseInt(runtime.random.id('consumer').slice(0, 13), 16))
-      await connection.urgent.call('holdfast_queue_begin', [id, name, me, Math.max(ttlMs, 15_000)])
+      await connection.urgent.call('holdfast_queue_begin', [
+        id,
+        name,
+        me,
+        Math.max(ttlMs, idleTtlMs),
+      ])
       return me
     },
     async exchange({ id }, { consumer, take, left, done, others, known }) {
+      const needsOnlyHeartbeat = isQuiet && left === 0 && done.length === 0 && others === null
+      isQuiet = false
+      if (needsOnlyHeartbeat && (await idle.heartbeat(consumer)))
+        return { rows: [], hasMore: false }
+      firstPollMs = pollMs.first
       const values = [id, consumer, ttlMs, take, left, `[${done}]`, others, known && `[${known}]`]
       const [[state] = [], rows = []] = await connection.urgent.call(
         'holdfast_queue_exchange_unless_paused',
@@ -55,15 +70,18 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
     async rest(maxMs, signal) {
       const { clock, random } = runtime
       const { id } = await find()
-      const endMs = clock.monotonicMs() + maxMs
-      for (let delayMs: number = pollMs.first; clock.monotonicMs() < endMs; delayMs *= 1.5) {
-        const jittered = Math.min(pollMs.most, delayMs) * (0.75 + random.fraction('queue-look') / 4)
+      // At a multiple, so that the heartbeats of all idle consumers are due after the same poll.
+      const endMs = (Math.floor(clock.monotonicMs() / maxMs) + 1) * maxMs
+      let hasWork = false
+      for (let delayMs = firstPollMs; !hasWork && clock.monotonicMs() < endMs; delayMs *= 1.5) {
+        const jittered =
+          Math.min(pollMs.most, maxMs, delayMs) * (0.75 + random.fraction('queue-look') / 4)
         woken.clear()
-        if (!isWoken) await woken.wait({ timeoutMs: jittered, signal, background: true })
-        if (isWoken || signal.aborted) break
-        const [row] = await connection.query<{ found: number }>(pollStatement, [id, id, id, id])
-        if (Number(row?.found) === 1) break
+        if (!isWoken) await idle.wait(woken, jittered, signal)
+        hasWork = isWoken || signal.aborted || (await idle.poll(id))
+        firstPollMs = hasWork ? pollMs.first : Math.min(pollMs.most, delayMs)
       }
+      isQuiet = !hasWork && !isWoken
       isWoken = false
     },
     leave: (consumer) => connection.call('holdfast_queue_leave', [consumer]),

@@ -39,11 +39,37 @@ export const pollStatement: string = `select
   or exists (select 1 from holdfast_queue_message where queue = ? and state = 'l' and since <= ${nowUs})
   or exists (select 1 from holdfast_queue_consumer where queue = ? and alive_until < ${nowUs}) as found`
 
+// A scalar subquery, because the optimizer may turn a correlated `exists` into a scan of the whole table.
+const hasRow = (rows: string): string => `(select 1 from ${rows} limit 1) is not null`
+
+/** Those queues of a JSON array for which `pollStatement` would find something. */
+export const sharedPollStatement: string = `select a.id from json_table(?, '$[*]' columns (id int path '$')) as a
+  where ${hasRow("holdfast_queue_message force index (holdfast_queue_ready) where queue = a.id and state = 'r'")}
+    and not (${hasRow("holdfast_queue_key where queue = a.id and name = ''")})
+  or (select since from holdfast_queue_message force index (holdfast_queue_due)
+    where queue = a.id and state = 'l' order by since limit 1) <= ${nowUs}
+  or ${hasRow(`holdfast_queue_consumer where queue = a.id and alive_until < ${nowUs}`)}`
+
 export const expiredIdsStatement: string = `select count(*) as expired from (
   select 1 from holdfast_queue_seen where queue = ? and ends <= ${nowUs} limit ?) as ids`
 
 /** A fixed number, so that the server prepares one statement. */
 export const rowsPerStatement = 100
+const idList = `(${Array(rowsPerStatement).fill('cast(? as signed)')})`
+/** The values for one list of ids. No row has the id 0. */
+export const paddedIds = (ids: readonly string[]): string[] =>
+  Array.from({ length: rowsPerStatement }, (_, at) => ids[at] ?? '0')
+
 export const storedRowsStatement: string = `select cast(row_id as char) as id from holdfast_queue_message force index (primary)
-  where row_id in (${Array(rowsPerStatement).fill('cast(? as signed)')})`
+  where row_id in ${idList}`
 export const unlockedRowsStatement: string = `${storedRowsStatement} for update skip locked`
+
+/** The least time that the row of a consumer without messages lasts. Released routines contain this number. */
+export const idleTtlMs = 15_000
+export const emptyConsumersStatement: string = `select cast(c.id as char) as id from holdfast_queue_consumer c force index (primary)
+  where c.id in ${idList}
+    and not (${hasRow('holdfast_queue_message m force index (holdfast_queue_in_flight) where m.consumer = c.id')})
+  for update skip locked`
+/** Needs no procedure: it finds its rows by primary key, so it works at every isolation level. */
+export const idleHeartbeatStatement: string = `update holdfast_queue_consumer force index (primary)
+  set alive_until = greatest(alive_until, ${nowUs} + ${idleTtlMs * 1_000}) where id in ${idList}`

@@ -4,11 +4,11 @@
 
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlConsumerEngine, TakenRow } from '../../shared/sql-queue/engine.ts'
+import type { AlignedWait } from '../../shared/sql-queue/aligned-waits.ts'
+import type { SqlConsumerEngine } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
-import { withLockTimeout } from '../connection/local-settings.ts'
 import { checkingId } from '../server/row-ids.ts'
-import { isPausedSql } from './admin-statements.ts'
+import type { SendExchange } from './exchanges.ts'
 import { beginStatement } from './statements.ts'
 import type { WakeUps } from './wake-ups.ts'
 
@@ -17,26 +17,17 @@ export interface PostgresConsumerOptions {
   readonly runtime: Runtime
   readonly ttlMs: number
   readonly sleepers: WakeUps
-}
-
-/** Returned with the messages, unless the consumer has expired. */
-interface StateRow {
-  readonly row_id: null
-  readonly look_in_ms: number | null
-  readonly has_more: boolean | null
+  readonly send: SendExchange
+  readonly wait: AlignedWait
 }
 
 const checkedBegin = checkingId('holdfast_queue', beginStatement)
 // After the tables were emptied or restored, the id of this consumer may be that of another. Hence the conditions.
 const leaveStatement = `select holdfast_queue_leave(c.id)::text from holdfast_queue_consumer c
   where c.id = $1::bigint and c.channel = $2::text`
-const exchangeStatement = `select * from holdfast_queue_exchange($1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
-  case when ${isPausedSql('$1::int')} then 0 else $4::int end, $5::int, $6::bigint[], $7::text::json, $8::bigint[])
-  where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
-    where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`
 
 export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerEngine {
-  const { connection, runtime, ttlMs, sleepers } = options
+  const { connection, runtime, ttlMs, sleepers, send, wait } = options
   const woken = notifier(runtime.timers)
   let channel = ''
   return {
@@ -47,36 +38,18 @@ export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerE
       await sleepers.listen(consumer, () => woken.notify())
       return consumer
     },
-    async exchange({ id, name }, { consumer, take, left, done, others, known, lockTimeoutMs }) {
-      const values = [
-        id,
-        consumer,
-        ttlMs,
-        take,
-        left,
-        done,
-        others,
-        known,
-        channel,
-        name,
-        lockTimeoutMs,
-      ]
-      // A consumer that holds nothing has no heartbeat to lose.
-      const isUrgent = left > 0 || done.length > 0 || others !== null
-      const rows = await (isUrgent ? connection.urgent : connection).query<TakenRow | StateRow>(
-        exchangeStatement,
-        values,
-      )
+    async exchange(queue, request) {
+      const rows = await send({ queue, channel, ttlMs, ...request })
       const state = rows.find((row) => row.row_id === null)
       if (state === undefined) return undefined
       return {
         rows: rows.filter((row) => row.row_id !== null),
         // Capacity that stays unused although there is more: the queue is paused.
-        hasMore: state.has_more === true && (take === 0 || rows.length > 1),
+        hasMore: state.has_more === true && (request.take === 0 || rows.length > 1),
         lookInMs: state.look_in_ms ?? undefined,
       }
     },
-    rest: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
+    rest: (maxMs, signal) => wait(woken, maxMs, signal),
     leave: (consumer) => connection.urgent.query(leaveStatement, [consumer, channel]),
     forget: sleepers.forget,
   }

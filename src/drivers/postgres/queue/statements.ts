@@ -37,10 +37,28 @@ from holdfast_queue q, lateral (
     limit q.length_max) others) counted
 where q.id = $1::int`
 
+const countedMax = 100
+
+/** Those of the queues that are certainly not full, at a bounded cost for each. The others need `isFullStatement`. */
+export const hasRoomStatement: string = `
+select q.id, q.name from holdfast_queue q, lateral (
+  select count(*) as count from (
+    (select from ${ready('q.id', true)} limit ${countedMax})
+    union all (select from holdfast_queue_message m where m.queue = q.id and m.state = 'b'
+      order by m.key, m.row_id limit ${countedMax})) others) counted
+where q.id = any($1::int[]) and counted.count < ${countedMax} and q.length_max > counted.count + coalesce(
+  (select m.row_id from ${ready('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
+    - (select m.row_id from ${ready('q.id', false)} limit 1) + 1, 0)`
+
 /** After the commit of what it announces: an idle consumer that lies down now looks once more. */
 export const wakeStatement = `
 select pg_notify(one.channel, one.id::text)::text from (
   select c.channel, c.id from holdfast_queue_consumer c where c.queue = $1::int and c.is_idle
+  order by c.alive_until desc limit 1) one`
+
+export const sharedWakeStatement = `
+select pg_notify(one.channel, one.id::text)::text from unnest($1::int[]) as asked (queue), lateral (
+  select c.channel, c.id from holdfast_queue_consumer c where c.queue = asked.queue and c.is_idle
   order by c.alive_until desc limit 1) one`
 
 export const beginStatement = `

@@ -1,8 +1,10 @@
 /**
  * Wakes idle consumers of queues in Postgres with `NOTIFY`.
  */
+import type { Timers } from '../../../runtime/clock.ts'
 import type { PostgresConnection } from '../client.ts'
-import { wakeStatement } from './statements.ts'
+import { type QueueRequest, sharedStatement } from './shared-statement.ts'
+import { sharedWakeStatement, wakeStatement } from './statements.ts'
 
 export interface WakeUps {
   listen(consumer: string, woken: () => void): Promise<string>
@@ -12,10 +14,18 @@ export interface WakeUps {
 }
 
 /** One channel for all consumers of this store. Those who ask for a wake-up while one travels share the next. */
-export function wakeUps(connection: PostgresConnection, channel: string): WakeUps {
+export function wakeUps(connection: PostgresConnection, timers: Timers, channel: string): WakeUps {
   const sleepers = new Map<string, () => void>()
   const waking = new Map<number, 'once' | 'again'>()
   let listening: Promise<() => void> | undefined
+  const send = sharedStatement<QueueRequest, unknown>({
+    timers,
+    sendAlone: ({ queue }) => connection.query(wakeStatement, [queue.id]),
+    async sendShared(all) {
+      await connection.query(sharedWakeStatement, [all.map(({ queue }) => queue.id)])
+      return all.map(() => true)
+    },
+  })
 
   async function wake(queueId: number): Promise<void> {
     if (waking.has(queueId)) {
@@ -25,7 +35,7 @@ export function wakeUps(connection: PostgresConnection, channel: string): WakeUp
     do {
       waking.set(queueId, 'once')
       // Lost, it costs a delay: who is idle looks from time to time.
-      await connection.query(wakeStatement, [queueId]).catch(() => {})
+      await send({ queue: { id: queueId } }).catch(() => {})
     } while (waking.get(queueId) === 'again')
     waking.delete(queueId)
   }

@@ -1,0 +1,56 @@
+/**
+ * The polls and heartbeats of the idle queue consumers of a store. Those of one turn share their statements.
+ */
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { type AlignedWait, alignedWaits } from '../../shared/sql-queue/aligned-waits.ts'
+import { turnBatch } from '../../shared/turn-batch.ts'
+import type { MariadbConnection } from '../client.ts'
+import {
+  emptyConsumersStatement,
+  idleHeartbeatStatement,
+  paddedIds,
+  pollStatement,
+  rowsPerStatement,
+  sharedPollStatement,
+} from './statements.ts'
+
+export interface IdleConsumers {
+  readonly wait: AlignedWait
+  /** Whether an exchange on this queue would find something to do. */
+  poll(queueId: number): Promise<boolean>
+  /** @returns `false` if the consumer needs an exchange instead: its row is gone or locked, or has messages. */
+  heartbeat(consumer: string): Promise<boolean>
+}
+
+export function idleConsumers(connection: MariadbConnection, runtime: Runtime): IdleConsumers {
+  const batching = { defer: runtime.timers.defer, inFlightMax: Number.POSITIVE_INFINITY }
+  return {
+    wait: alignedWaits(runtime),
+    poll: turnBatch<number, boolean>({
+      ...batching,
+      sizeMax: 1_000,
+      async ask(queueIds) {
+        const distinct = [...new Set(queueIds)]
+        if (distinct.length === 1) {
+          const values = Array<number>(4).fill(distinct[0] as number)
+          const [row] = await connection.query<{ found: number }>(pollStatement, values)
+          return queueIds.map(() => Number(row?.found) === 1)
+        }
+        const rows = await connection.query<{ id: number }>(sharedPollStatement, [`[${distinct}]`])
+        const found = new Set(rows.map(({ id }) => Number(id)))
+        return queueIds.map((id) => found.has(id))
+      },
+    }),
+    heartbeat: turnBatch<string, boolean>({
+      ...batching,
+      sizeMax: rowsPerStatement,
+      async ask(consumers) {
+        const { query } = connection.urgent
+        const rows = await query<{ id: string }>(emptyConsumersStatement, paddedIds(consumers))
+        const empty = rows.map(({ id }) => id)
+        if (empty.length > 0) await query(idleHeartbeatStatement, paddedIds(empty))
+        return consumers.map((consumer) => empty.includes(consumer))
+      },
+    }),
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * Sends the exchanges of all queue consumers of a store. Those of one turn share a statement.
+ */
+import type { Timers } from '../../../runtime/clock.ts'
+import type { SqlExchange, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
+import type { PostgresConnection } from '../client.ts'
+import { withLockTimeout } from '../connection/local-settings.ts'
+import { isPausedSql } from './admin-statements.ts'
+import { sharedStatement } from './shared-statement.ts'
+
+export interface Exchange extends SqlExchange {
+  readonly queue: SqlQueue
+  readonly channel: string
+  readonly ttlMs: number
+}
+
+/** Returned with the messages, unless the consumer has expired. */
+interface StateRow {
+  readonly row_id: null
+  readonly look_in_ms: number | null
+  readonly has_more: boolean | null
+}
+
+type ExchangeRow = TakenRow | StateRow
+export type SendExchange = (exchange: Exchange) => Promise<readonly ExchangeRow[]>
+
+// After the tables were emptied or restored, the id of a consumer may be that of another. Hence the conditions.
+const exchangeStatement = `select * from holdfast_queue_exchange($1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
+  case when ${isPausedSql('$1::int')} then 0 else $4::int end, $5::int, $6::bigint[], $7::text::json, $8::bigint[])
+  where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
+    where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`
+
+const sharedExchangeStatement = `select a.n, e.* from json_to_recordset(${withLockTimeout('$1::text::json', '$2')})
+  as a (n int, queue int, name text, consumer bigint, channel text, ttl int, take int, held int,
+    done bigint[], others text, known bigint[]),
+  lateral holdfast_queue_exchange(a.queue,
+    (select c.id from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
+      where c.id = a.consumer and c.channel = a.channel and q.id = a.queue and q.name = a.name),
+    a.ttl, case when ${isPausedSql('a.queue')} then 0 else a.take end, a.held, a.done, a.others::json, a.known) e`
+
+/** A consumer that holds nothing has no heartbeat to lose. */
+const isIdle = ({ left, done, others }: Exchange): boolean =>
+  left === 0 && done.length === 0 && others === null
+
+/** In messages. A poll of an idle consumer mostly finds none, and a hundred characters of settlements count as one. */
+const weight = {
+  of: (one: Exchange): number =>
+    isIdle(one) ? 1 : one.take + one.done.length + (one.others?.length ?? 0) / 100,
+  max: 2_000,
+}
+
+export function exchanges(connection: PostgresConnection, timers: Timers): SendExchange {
+  return sharedStatement<Exchange, readonly ExchangeRow[]>({
+    timers,
+    weight,
+    sharesWithinQueue: isIdle,
+    // A queue's keys are locked in order, and before its row. So only its first exchange in a statement may settle keys.
+    keyOf: ({ queue, consumer, others }) => (others === null ? consumer : `queue ${queue.id}`),
+    rankOf: ({ others }) => (others === null ? 1 : 0),
+    sendAlone(one) {
+      const { queue, consumer, ttlMs, take, left, done, others, known, channel } = one
+      return (isIdle(one) ? connection : connection.urgent).query<ExchangeRow>(exchangeStatement, [
+        ...[queue.id, consumer, ttlMs, take, left, done, others, known],
+        ...[channel, queue.name, one.lockTimeoutMs],
+      ])
+    },
+    async sendShared(all, lockTimeoutMs) {
+      const asked = all.map(
+        ({ queue, consumer, channel, ttlMs, take, left, done, others, known }, n) => ({
+          ...{ n, queue: queue.id, name: queue.name, consumer, channel },
+          ...{ ttl: ttlMs, take, held: left, done, others, known },
+        }),
+      )
+      const rows = await (all.every(isIdle) ? connection : connection.urgent).query<
+        ExchangeRow & { readonly n: number }
+      >(sharedExchangeStatement, [JSON.stringify(asked), lockTimeoutMs])
+      const responses = all.map((): ExchangeRow[] => [])
+      for (const row of rows) responses[row.n]?.push(row)
+      return responses
+    },
+  })
+}

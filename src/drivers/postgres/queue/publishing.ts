@@ -1,0 +1,105 @@
+/**
+ * Sends the inserts and length checks of all queues of a store. Those of one turn share a statement.
+ */
+import type { Timers } from '../../../runtime/clock.ts'
+import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
+import type { SqlQueue, SqlQueueEngine } from '../../shared/sql-queue/engine.ts'
+import type { PostgresConnection } from '../client.ts'
+import { withLockTimeout } from '../connection/local-settings.ts'
+import { checkingId } from '../server/row-ids.ts'
+import { sharedStatement } from './shared-statement.ts'
+import { hasRoomStatement, isFullStatement } from './statements.ts'
+
+interface Insert {
+  readonly queue: SqlQueue
+  readonly json: string
+  /** Absent: no message has a key or an id to check. */
+  readonly lockTimeoutMs?: number
+}
+
+const checked = (text: string): string => checkingId('holdfast_queue', text)
+
+const statements = {
+  isFull: checked(isFullStatement),
+  publish: checked('select holdfast_queue_publish($1::int, $2::text::json)::text'),
+  publishChecked: checked(
+    `select array_to_json(holdfast_queue_publish_checked($1::int, ${withLockTimeout('$2::text::json', '$3')}))::text as stored`,
+  ),
+  // `stored` is null for a stale id.
+  publishShared: `select a.n::int, case
+      when (select q.name from holdfast_queue q where q.id = a.queue) is distinct from a.name then null
+      when a.is_checked = 1 then array_to_json(holdfast_queue_publish_checked(a.queue, a.messages::json))::text
+      else holdfast_queue_publish(a.queue, a.messages::json)::text || '[]' end as stored
+    from unnest(${withLockTimeout('$1::int[]', '$5')}, $2::text[], $3::int[], $4::text[])
+      with ordinality as a (queue, name, is_checked, messages, n)`,
+}
+
+/** In characters. A larger insert gains nothing from sharing. */
+const sharedLengthMax = { insert: 100_000, statement: 1_000_000 } as const
+
+/**
+ * A retry of a blocked send would block the others. Ids that coalesce take advisory locks that all queues have in
+ * common, so two queues in one transaction could take them out of order. Inside a value, these quotes would be escaped.
+ */
+const mayShare = ({ json, lockTimeoutMs = lockTimeoutsMs.batch }: Insert): boolean =>
+  lockTimeoutMs === lockTimeoutsMs.batch &&
+  json.length <= sharedLengthMax.insert &&
+  !json.includes('"o":"while-waiting"')
+
+export function publishing(
+  connection: PostgresConnection,
+  timers: Timers,
+): Pick<SqlQueueEngine, 'isFull' | 'publish' | 'publishChecked'> {
+  async function insertAlone({ queue, json, lockTimeoutMs }: Insert): Promise<readonly number[]> {
+    const [row] = await (lockTimeoutMs === undefined
+      ? connection.query<{ stored?: string }>(statements.publish, [queue.id, json, queue.name])
+      : connection.query<{ stored?: string }>(statements.publishChecked, [
+          ...[queue.id, json, lockTimeoutMs, queue.name],
+        ]))
+    return JSON.parse(row?.stored ?? '[]') as number[]
+  }
+
+  const insert = sharedStatement<Insert, readonly number[]>({
+    timers,
+    mayShare,
+    keyOf: ({ queue }) => String(queue.id),
+    weight: { of: ({ json }) => json.length, max: sharedLengthMax.statement },
+    sendAlone: insertAlone,
+    async sendShared(all, lockTimeoutMs) {
+      const rows = await connection.query<{ n: number; stored: string | null }>(
+        statements.publishShared,
+        [
+          all.map(({ queue }) => queue.id),
+          all.map(({ queue }) => queue.name),
+          all.map((one) => Number(one.lockTimeoutMs !== undefined)),
+          all.map(({ json }) => json),
+          lockTimeoutMs,
+        ],
+      )
+      return rows
+        .toSorted((a, b) => a.n - b.n)
+        .map(({ stored }) => (stored === null ? undefined : (JSON.parse(stored) as number[])))
+    },
+  })
+
+  const isFull = sharedStatement<{ readonly queue: SqlQueue }, boolean>({
+    timers,
+    async sendAlone({ queue: { id, name } }) {
+      const [row] = await connection.query<{ is_full: boolean }>(statements.isFull, [id, name])
+      return row?.is_full ?? false
+    },
+    async sendShared(all) {
+      const rows = await connection.query<SqlQueue>(hasRoomStatement, [
+        all.map(({ queue }) => queue.id),
+      ])
+      const names = new Map(rows.map(({ id, name }) => [id, name]))
+      return all.map(({ queue }) => (names.get(queue.id) === queue.name ? false : undefined))
+    },
+  })
+
+  return {
+    isFull: (queue) => isFull({ queue }),
+    publish: (queue, json) => insert({ queue, json }),
+    publishChecked: (queue, json, lockTimeoutMs) => insert({ queue, json, lockTimeoutMs }),
+  }
+}
