@@ -68,6 +68,7 @@ const endDebounce = `
           where scope = one.scope and job_id = one.id and due > in_now limit 1 for update skip locked;
         update holdfast_job_debounce set due = 0 where scope = one.scope and name = its_key;`
 
+/** A job's own writes can keep renewals from its row, so they move `due` along, by which release 0.3 reclaims it. */
 const apply = `
       set new_seq = its_seq, new_state = case one.move
           when 'release' then if(one.ms = 0, 'waiting', 'delayed')
@@ -101,6 +102,7 @@ const apply = `
         end if;
         if has_lease_rows then delete from holdfast_job_lease where job_scope = one.scope and job_id = one.id; end if;
       end if;
+      if new_state = 'running' then select ${leaseExpiry} into its_expiry from holdfast_job ${ofJob}; end if;
       ${updateJob} set seq = new_seq, state = new_state, status = new_status, entries = its_entries,
         changed = if(new_status = its_status, changed, in_now),
         pinned = one.pin is not null or (is_pinned and one.move <> 'retry'),
@@ -115,6 +117,7 @@ const apply = `
           when one.move = 'end' then in_now + if(is_child, ${reportWithinMs}, one.ms)
           when one.move = 'reported' then in_now + retain_ms
           when new_state <> its_state then in_now
+          when new_state = 'running' then greatest(due, coalesce(its_expiry, 0))
           else due end,
         retain_ms = if(one.move = 'end', one.ms, retain_ms)
         ${ofJob};
