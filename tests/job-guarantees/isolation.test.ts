@@ -1,4 +1,5 @@
 /** One job's trouble stays with that job, and names share round trips. */
+import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { tokenBucket } from 'holdfast/resilience'
 import { describe, expect } from 'vitest'
@@ -69,6 +70,22 @@ describe('a job that kills its process', () => {
     expect(await runs.stats()).toMatchObject({ completed: 4, parked: 1 })
   })
 
+  test('does not send its neighbours behind a backlog', async ({ node, deploy, pass }) => {
+    const order = []
+    const options = { concurrency: 4, attemptsMax: 2, ttlMs: 1_000 }
+    await job(node, 'a').beginAll(range(4).map(() => ({ input: 'crashed' })))
+    const first = await deploy((own) => job(own, 'a').consume(hang, options))
+    await pass(100)
+    first.kill()
+    await job(node, 'a').beginAll(range(200).map(() => ({ input: 'backlog' })))
+    await pass(2_000)
+    await deploy((own) =>
+      job(own, 'a').consume((input) => pass(50).then(() => order.push(input)), options),
+    )
+    await pass(10_000)
+    expect([order.length, order.lastIndexOf('crashed') < 60]).toEqual([204, true])
+  })
+
   test('does not slow the retries after a single crash', async ({ node, deploy, pass }) => {
     await job(node, 'a').beginAll(range(20).map((input) => ({ input })))
     const define = (own) => job(own, 'a').consume(hang, { concurrency: 20, ttlMs: 1_000 })
@@ -115,6 +132,78 @@ describe('an attempt', () => {
 })
 
 describe('a worker', () => {
+  test('keeps a result while the server refuses every write', async (fixture) => {
+    const { node, deploy, pass, events, nowMs } = fixture
+    let [calls, untilMs] = [0, 0]
+    const handler = () => {
+      untilMs = nowMs() + 2_000
+      return ++calls
+    }
+    const worker = await deploy((own) => job(own, 'a').consume(handler))
+    await onExchange(worker.node, async (_requests, _options, send) => {
+      await pass(1)
+      if (nowMs() < untilMs) throw new InvalidArgumentError('a trigger forbids all updates')
+      return send()
+    })
+    expect(await job(node, 'a').run(1)).toEqual({ status: 'completed', result: 1 })
+    expect([events('jobWriteRefused'), events('backgroundFailed').length]).toEqual([[], 1])
+  })
+
+  test('keeps the lease of a job whose own writes lock its row', async (fixture) => {
+    const { node, deploy, pass, events } = fixture
+    const worker = await deploy((own) =>
+      job(own, 'a').consume(
+        async (_, { progress }) => {
+          for (const at of range(100)) await progress(at)
+        },
+        { ttlMs: 3_000 },
+      ),
+    )
+    await onExchange(worker.node, async (requests, { isHeartbeat }, send) =>
+      isHeartbeat
+        ? [{ written: requests[0].exchange.writes.map(() => ({ outcome: 'locked' })) }]
+        : pass(100).then(send),
+    )
+    const { id } = await job(node, 'a').begin(1)
+    await job(node, 'a').wait(id)
+    expect([
+      events('jobLeaseLost'),
+      events('jobRowLocked'),
+      (await job(node, 'a').find(id)).attempt,
+    ]).toEqual([[], [], 1])
+  })
+
+  for (const [title, lockedAtMs] of Object.entries({
+    'has returned': 500,
+    'is about to be called': 0,
+  })) {
+    test(`does not fail a job whose handler ${title} during an outage longer than the lease`, async (fixture) => {
+      const { node, deploy, pass, events, nowMs } = fixture
+      const calls = []
+      const define = (own) =>
+        job(own, 'a').consume(() => pass(1_000).then(() => calls.push(1)), {
+          attemptsMax: 1,
+          ttlMs: 3_000,
+        })
+      let lock = { fromMs: Number.POSITIVE_INFINITY }
+      for (const _ of range(3)) {
+        await onExchange((await deploy(define)).node, async (_requests, _options, send) => {
+          if (nowMs() >= lock.fromMs && nowMs() < lock.fromMs + 9_000)
+            throw new UnavailableError('locked')
+          const results = await send()
+          if (results[0].taken.length > 0 && lock.fromMs > nowMs() + 1_000)
+            lock = { fromMs: nowMs() + lockedAtMs }
+          return results
+        })
+      }
+      expect([(await job(node, 'a').run(1)).status, calls, events('jobHandlerAbandoned')]).toEqual([
+        'completed',
+        [1],
+        [],
+      ])
+    })
+  }
+
   test('gives back the jobs of the take that is in flight when it stops', async (fixture) => {
     const { node, deploy, pass } = fixture
     await job(node, 'a').beginAll(range(4).map((input) => ({ input })))
@@ -226,6 +315,36 @@ describe('a worker', () => {
       expect(started).toEqual(['first', 'second'])
     })
   }
+})
+
+describe('signals that have met a locked row', () => {
+  test('are stored in order, and in batches', async ({ node, pass }) => {
+    const cart = workflow(node, 'cart', { concurrency: 0 }, hang)
+    await cart.begin(0, { id: 'x' })
+    let [isLocked, calls] = [true, 0]
+    await onExchange(node, async (requests, _options, send) => {
+      await pass(5)
+      calls += isLocked ? 0 : 1
+      return isLocked
+        ? [{ written: requests[0].exchange.writes.map(() => ({ outcome: 'locked' })) }]
+        : send()
+    })
+    const sent = range(300).map((at) => pass(at).then(() => cart.signal('x', 'added', at)))
+    await pass(400)
+    isLocked = false
+    await Promise.all(sent)
+    expect((await cart.find('x')).signals.map(({ payload }) => payload)).toEqual(range(300))
+    expect(calls).toBeLessThan(6)
+  })
+
+  test('fail as not-applied after 30 seconds', async ({ node, pass, nowMs, events }) => {
+    const cart = workflow(node, 'cart', { concurrency: 0 }, hang)
+    await cart.begin(0, { id: 'x' })
+    await onExchange(node, () => pass(5).then(() => [{ written: [{ outcome: 'locked' }] }]))
+    const fromMs = nowMs()
+    await expect(cart.signal('x', 'added')).rejects.toMatchObject({ outcome: 'not-applied' })
+    expect([Math.round((nowMs() - fromMs) / 1_000), events('jobRowLocked').length]).toEqual([30, 1])
+  })
 })
 
 describe('names', () => {

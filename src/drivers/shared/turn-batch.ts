@@ -111,8 +111,15 @@ export function turnBatch<Request, Response>(
 }
 
 /** The server has refused a value, so sending it again would fail too. */
-export const isRefusedValue = (error: unknown): boolean =>
-  isHoldfastError(error) && error.code === 'invalid-argument'
+export function isRefusedValue(error: unknown): boolean {
+  if (!isHoldfastError(error) || error.code !== 'invalid-argument') return false
+  const { sqlState, code } = Object(error.cause) as { sqlState?: unknown; code?: unknown }
+  const state = sqlState ?? code
+  return typeof state !== 'string' || !statementErrors.test(state)
+}
+
+/** The SQLSTATE classes for a missing right, table, routine or feature. They say nothing about a value, and may pass. */
+const statementErrors = /^(0A|28|3D|42)...$/
 
 /**
  * Splits a batch that the server refuses until the cause is alone, so that only its caller gets the error. The halves are sent

@@ -137,7 +137,7 @@ export interface Claim {
    */
   release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult>
   /** Gives back a job that was not started. It costs no attempt, and does not count against a rate limit. */
-  putBack(inMs: number): Promise<void>
+  putBack(inMs: number, requeue?: boolean): Promise<void>
   /** Ends the job, and tells its parent. @param end from `values.end`. */
   end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult>
 }

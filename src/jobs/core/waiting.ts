@@ -2,7 +2,7 @@
  * `wait`, `run` and `watch`.
  */
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import { InvalidArgumentError, OutcomeUnknownError } from '../../errors.ts'
+import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { requireOptions } from '../../ports/arguments.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredStatus } from '../../ports/jobs/stored-job.ts'
@@ -56,7 +56,11 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
   async function onMiss(): Promise<void> {
     isMissing = false
     if (wasSeen || isResolved) throw absent(subject, id, wasSeen)
-    const to = await plan.resolveAlias(id)
+    const to = await plan.resolveAlias(id).catch((error: unknown) => {
+      // The next poll asks again.
+      if (outcomeOf(error) === 'invalid' || !plan.isExpected(id)) throw error
+      return undefined
+    })
     if (wasSeen) return
     if (to === undefined) {
       if (!plan.isExpected(id)) throw absent(subject, id, false)

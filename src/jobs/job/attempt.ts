@@ -259,5 +259,5 @@ async function leaveToOthers(core: JobCore, claim: Claim, reason: string): Promi
   const aimMs = Math.min(unreadableMs.max, Math.max(unreadableMs.min, ageMs * unreadableMs.share))
   const retryMs = Math.round(spreadMs(aimMs, 0.2, node.runtime.random, 'job-unreadable'))
   node.observer.event('jobUnreadable', { name, id, reason, retryMs })
-  await claim.putBack(retryMs)
+  await claim.putBack(retryMs, true)
 }

@@ -15,7 +15,7 @@ export const jobs: Section = {
   },
   jobUnreadable: warn('job {name}: {id} is left to another process[, because {reason}][; {next}]'),
   jobLeaseLost: warn(
-    '{kind} {name}: lost the lease on {id}, because the event loop was blocked or the store did not answer; another worker may run it',
+    '{kind} {name}: lost the lease on {id}, because the event loop was blocked, or the store was locked or did not answer; another worker may run it',
   ),
   jobInterrupted: warn('{kind} {name}: work on {id} was interrupted[: {error}][; {next}]'),
   jobRowLocked: warn(
@@ -23,7 +23,7 @@ export const jobs: Section = {
   ),
   jobWriteRefused: error('{kind} {name}: the store has refused a value of {id}[: {error}]'),
   jobHandlerAbandoned: warn(
-    '{kind} {name}: the work on {id} has ignored its aborted signal for {afterMs} ms; its slot goes to the next job',
+    '{kind} {name}: the work on {id} has ignored its aborted signal for {afterMs}; its slot goes to the next job',
   ),
   jobSequenceAdvanced: warn(
     'the sequence of jobs in Postgres was behind their table, as after a move by logical replication, and has been advanced',

@@ -223,6 +223,20 @@ engineSuite('redis', 'isolation of jobs on Redis', () => {
     ])
   })
 
+  test('a result above the limit of the server fails only its job', async () => {
+    const { node } = nodeOn('redis', server.url)
+    const report = job(node, 'report')
+    report.consume((length) => '€'.repeat(length), { concurrency: 4 })
+    await admin().config('SET', 'proto-max-bulk-len', '1mb')
+    await node.start()
+    const ids = await report.beginAll([1, 500_000, 2].map((input) => ({ input })))
+    expect(await Promise.all(ids.map(({ id }) => report.wait(id)))).toMatchObject([
+      { status: 'completed' },
+      { status: 'failed', error: { message: expect.stringContaining('proto-max-bulk-len') } },
+      { status: 'completed' },
+    ])
+  })
+
   test('a full server refuses new work, and accepts the children of old work', async () => {
     const { node } = nodeOn('redis', server.url)
     const mail = job(node, 'mail')

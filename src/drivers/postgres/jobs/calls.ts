@@ -78,7 +78,8 @@ function writeRow(scope: string, write: JobWrite, route: Route): object {
     attempt,
     pin: write.status,
     statuses: write.from?.join(),
-    states: stateListFor(write),
+    // On the other routes the lease implies the state.
+    states: route === 'single' ? stateListFor(write) : undefined,
     key: repeatKeyOf(write),
     entries: entries?.length ? entries.map(({ value, key }) => [value, key]) : undefined,
     move: move?.to,

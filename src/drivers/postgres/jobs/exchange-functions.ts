@@ -174,7 +174,8 @@ end $admit$;
 
 /**
  * Returns the leased jobs in their order, each as its take's place and its fields, and how long all offered inputs are. If the
- * last group with waiting jobs is the empty one, it is the only one.
+ * last group with waiting jobs is the empty one, it is the only one. A take under limits has spent its rate, so it always gets
+ * one job, by which its worker knows to correct that.
  */
 const leaseFunction = `
 create or replace function holdfast_job_lease(p_takes json, p_admitted bigint[], p_now bigint) returns json
@@ -183,7 +184,7 @@ declare
   v_result json;
 begin
   with offered as (
-    select t.ordinality as take, t.lease, t.ttl, t.pins, t.counted, job.*, share.place
+    select t.ordinality as take, t.lease, t.ttl, t.pins, t.counted, t.most, job.*, share.place
     from rows from (json_to_recordset(p_takes) as (
         scope text, lease text, ttl bigint, pins boolean, counted int, most int, after text, groups text[], counts int[]))
       with ordinality as t,
@@ -210,7 +211,7 @@ begin
       attempt = case when j.attempt >= o.counted then j.attempt else j.attempt + 1 end,
       status = case when pinned then status else 'running' end, changed = case when pinned then changed else p_now end,
       pinned = pinned or o.pins
-    from ranked o where j.key = o.key and o.total - o.size < ${takeLengthMax}
+    from ranked o where j.key = o.key and (o.total - o.size < ${takeLengthMax} or (o.most is null and o.turn = 1 and o.place = 1))
     returning o.rank, json_build_array(
       o.take, id, status, input, meta, grp, priority, o.attempt + 1, entries, progress, created, started, changed, due, o.total) as job)
   select json_agg(job order by rank) into v_result from leased;

@@ -11,6 +11,7 @@ import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shar
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
+import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
@@ -22,11 +23,16 @@ import { nowMs } from './tables.ts'
 type Row = Readonly<Record<string, unknown>>
 
 const DECLARE = `
-  insert into holdfast_job_name as n (scope, namespace, name, kind, paused)
-  values ($1::text, $2::text, $3::text, $4::text, coalesce($5::boolean, false))
-  on conflict (scope) do update set paused = coalesce($5::boolean, n.paused)
-  returning kind, nextval('holdfast_job_seq') <= greatest(
-    (select max(job) from holdfast_job_entry), (select seq from holdfast_job limit 1)) as is_behind`
+  with declared as (
+    insert into holdfast_job_name as n (scope, namespace, name, kind)
+    select scope, $1::text, name, kind from unnest($2::text::text[], $3::text::text[], $4::text::text[]) as given (scope, name, kind)
+    order by scope collate "C"
+    on conflict (scope) do update set kind = n.kind returning name, kind)
+  select name, kind, (select nextval('holdfast_job_seq')) <= greatest(
+    (select max(job) from holdfast_job_entry), (select seq from holdfast_job limit 1)) as is_behind from declared`
+const PAUSE = `
+  insert into holdfast_job_name (scope, namespace, name, kind, paused) values ($1::text, $2::text, $3::text, $4::text, $5::boolean)
+  on conflict (scope) do update set paused = excluded.paused`
 /** Sequences are not replicated. The margin covers what processes that started meanwhile have added. */
 const ADVANCE_SEQUENCE = `
   select setval('holdfast_job_seq', max(seq) + 1000000) from holdfast_job having max(seq) >= nextval('holdfast_job_seq')`
@@ -104,12 +110,20 @@ export function postgresJobs(
     }
   }
 
-  async function declare(name: string, paused: boolean | null): Promise<JobKind> {
-    const values = [scope(name), namespace, name, kinds.get(name) ?? 'job', paused]
-    const [row] = await ask(DECLARE, values)
-    if (row?.is_behind === true) await advanceSequence()
-    return row?.kind as JobKind
-  }
+  const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
+  /** Together, so that a node with many names does not open its whole pool at the start. */
+  const declare = turnBatch<string, JobKind>({
+    defer: context.runtime.timers.defer,
+    sizeMax: 1_000,
+    inFlightMax: 2,
+    keyOf: (name) => name,
+    ask: splitOnRefusal(async (names) => {
+      const rows = await ask(DECLARE, [namespace, names.map(scope), names, names.map(kindOf)])
+      if (rows[0]?.is_behind === true) await advanceSequence()
+      const stored = new Map(rows.map(({ name, kind }) => [name, kind as JobKind]))
+      return names.map((name) => stored.get(name) as JobKind)
+    }),
+  })
 
   async function advanceSequence(): Promise<void> {
     await connection.migrate(ADVANCE_SEQUENCE).catch((cause: unknown) => {
@@ -136,7 +150,7 @@ export function postgresJobs(
         const { written, isUndeclared } = results[index] as PostgresExchangeResult
         if (written.length > 0) hints.give(scope(name), possibleHints(exchange.writes, written))
         // The results must not be lost over it, and the next survey finds out whether it has failed.
-        if (isUndeclared) await declare(name, null).catch(() => {})
+        if (isUndeclared) await declare(name).catch(() => {})
       }
       return results
     },
@@ -148,7 +162,7 @@ export function postgresJobs(
     async declare(name, kind) {
       await tables()
       kinds.set(name, kind)
-      return declare(name, null)
+      return declare(name)
     },
     async names() {
       if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
@@ -161,7 +175,7 @@ export function postgresJobs(
       }))
     },
     async pause(name, isPaused) {
-      await declare(name, isPaused)
+      await ask(PAUSE, [scope(name), namespace, name, kindOf(name), isPaused])
       hints.give(scope(name), ['ready'])
     },
     ...withSingleName(batch),

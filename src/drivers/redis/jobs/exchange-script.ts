@@ -130,6 +130,7 @@ local function sharesOf(take, nameKey)
   return take.shares
 end
 local function lease(take, nameKey)
+  if takenLength >= ${takeLengthMax} then return {}, 1 end
   if next(groups) then flush() end
   local shares, offers, turns, taken = sharesOf(take, nameKey), {}, 0, {}
   for place, share in ipairs(shares) do

@@ -67,9 +67,13 @@ local function put(part, member, score)
   set[member] = score
 end
 local function send(command, key, words)
-  for from = 1, #words, 4000 do call(command, key, unpack(words, from, math.min(from + 3999, #words))) end
+  local count = 0
+  for from = 1, #words, 4000 do count = count + call(command, key, unpack(words, from, math.min(from + 3999, #words))) end
+  return count
 end
+-- Returns whether a group has got its first waiting job.
 local function flush()
+  local isNewGroup = false
   for part, set in pairs(sets) do
     local added, removed, a, r = {}, {}, 0, 0
     for member, score in pairs(set) do
@@ -87,13 +91,14 @@ local function flush()
       elseif change ~= 'shrunk' then filled[#filled + 1] = '0' filled[#filled + 1] = group end
     end
     if #emptied > 0 then send('ZREM', base .. 'groups', emptied) end
-    if #filled > 0 then send('ZADD', base .. 'groups', filled) end
+    if #filled > 0 then isNewGroup = send('ZADD', base .. 'groups', filled) > 0 end
     groups = {}
   end
   for group, by in pairs(busy) do
     if by ~= 0 and call('HINCRBY', base .. 'busy', group, whole(by)) <= 0 then call('HDEL', base .. 'busy', group) end
     busy[group] = nil
   end
+  return isNewGroup
 end
 
 -- 43 bits number the jobs, and the 10 above them hold the priority.

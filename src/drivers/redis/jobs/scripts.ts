@@ -23,10 +23,12 @@ redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 export const addScript: string = `${prelude}
 local function forName(request, nameKey)
   local jobs, others = request[2], {}
+  local isDelayed = false
   isBuffered = #jobs > 2
   local seq = call('HINCRBY', nameKey, 'seq', whole(#jobs)) - #jobs
   for place, given in ipairs(jobs) do
     local id, delay, debounce = given[1], given[4], given[6]
+    isDelayed = isDelayed or delay > 0
     local input, meta = ARGV[given[10]], ARGV[given[10] + 1]
     local delayed = debounce ~= '' and call('HGET', base .. 'debounce', debounce)
     local job = delayed and read(delayed)
@@ -56,8 +58,8 @@ local function forName(request, nameKey)
       end
     end
   end
-  flush()
-  hint(request[1], 'ready')
+  -- If the group has had waiting jobs, the workers know of those, and will come back for it.
+  if flush() or isDelayed then hint(request[1], 'ready') end
   return others
 end
 ${forEachName}`

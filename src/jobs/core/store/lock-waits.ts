@@ -2,7 +2,7 @@
  * Batches whose items share a round trip but no failure. An item that the server refuses gets its own error, and one that meets a
  * locked row leaves the batch and waits alone.
  */
-import { splitOnRefusal, turnBatch } from '../../../drivers/shared/turn-batch.ts'
+import { type SendBatch, splitOnRefusal, turnBatch } from '../../../drivers/shared/turn-batch.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { BatchOptions, Locked } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -33,98 +33,153 @@ export interface IsolatedBatch<Item, Result> {
   sendLocked(item: Item): Promise<Result>
 }
 
+interface Waiter<Item, Result> {
+  readonly item: Item
+  readonly sinceMs: number
+  resolve(result: Result | Promise<Result>): void
+}
+
 const lockWaitMaxMs = 30_000
 const warnAfterMs = 1_000
-/** Items that wait in the server's queue for a lock, each on a connection. The others poll, together on one more. */
-const serverWaitsMax = 1
 const pollBackoff = { baseMs: 5, capMs: 250, jitter: 'equal' } as const
 
 export function isolatedBatch<Item, Result extends { readonly outcome: string }>(
-  { runtime, observer }: HoldfastNode,
+  node: HoldfastNode,
   options: IsolatedBatchOptions<Item, Result>,
 ): IsolatedBatch<Item, Result> {
-  const { clock, timers, random } = runtime
+  const { clock, timers, random } = node.runtime
   const { keyOf } = options
-  /** The last waiting item of each key. */
-  const waiting = new Map<string, Promise<unknown>>()
-  let serverWaits = 0
-  const batching = {
+  const waiting = new Map<string, Waiter<Item, Result>[]>()
+  const sendNow = senderOf(options, {})
+  const retry = retrier(node, options)
+
+  /** Retries the items of one key, in order and in batches, until none is left. */
+  async function drain(key: string, queue: Waiter<Item, Result>[]): Promise<void> {
+    for (let misses = 0, hasWarned = false; queue.length > 0; ) {
+      if (misses > 0) await sleep(timers, backoffMs(pollBackoff, random, 'job-locked', misses))
+      const results = await retry(queue.map(({ item }) => item))
+      const stillLocked = queue.splice(0, results.length).filter(({ resolve }, index) => {
+        const result = results[index] as Result | Locked
+        if (!isLocked(result)) resolve(result)
+        return isLocked(result)
+      })
+      queue.unshift(...stillLocked)
+      misses = stillLocked.length === 0 ? 0 : misses + 1
+      if (stillLocked[0] === undefined) continue
+      const nowMs = clock.monotonicMs()
+      const { name, id } = options.describe(stillLocked[0].item)
+      if (!hasWarned && nowMs - stillLocked[0].sinceMs >= warnAfterMs) {
+        hasWarned = true
+        node.observer.event('jobRowLocked', { name, id })
+      }
+      while (queue[0] !== undefined && nowMs - queue[0].sinceMs >= lockWaitMaxMs) {
+        const late = queue.shift() as Waiter<Item, Result>
+        late.resolve(failure(lockTimeoutError(options.describe(late.item))))
+      }
+    }
+    waiting.delete(key)
+  }
+
+  function sendLocked(item: Item): Promise<Result> {
+    return new Promise((resolve) => {
+      const key = keyOf(item)
+      const queue = waiting.get(key) ?? []
+      queue.push({ item, sinceMs: clock.monotonicMs(), resolve })
+      if (waiting.has(key)) return
+      waiting.set(key, queue)
+      // After the other items of this batch have joined it.
+      timers.defer(() => void drain(key, queue))
+    })
+  }
+
+  const send = turnBatch<Item, Result>({
     defer: timers.defer,
     inFlightMax: 1,
     sizeMax: options.sizeMax,
     weight: { of: options.lengthOf, max: requestLengthMax },
     ...(options.areKeysUnique && { keyOf }),
-  }
-  const sender = (how: BatchOptions) =>
-    splitOnRefusal<Item, Result | Locked>(async (items) =>
-      (await options.send(items, how)).map((one) => (one instanceof Error ? failure(one) : one)),
-    )
-  const [sendNow, sendWaiting] = [sender({}), sender({ waitsForLocks: true })]
-  const poll = turnBatch({ ...batching, ask: sendNow })
-
-  async function tryAgain(item: Item, round: number): Promise<Result | Locked> {
-    if (round > 0) await sleep(timers, backoffMs(pollBackoff, random, 'job-locked', round))
-    if (serverWaits === serverWaitsMax) return poll(item)
-    serverWaits += 1
-    try {
-      return await ((await sendWaiting([item]))[0] as Result | Locked)
-    } finally {
-      serverWaits -= 1
-    }
-  }
-
-  async function waitAlone(item: Item, earlier: Promise<unknown> | undefined): Promise<Result> {
-    const sinceMs = clock.monotonicMs()
-    await earlier
-    for (let round = 0, hasWarned = false; ; round += 1) {
-      // Each item of a long queue for one key is tried, but only the first few wait in the server.
-      const isLate = clock.monotonicMs() - sinceMs >= lockWaitMaxMs
-      const result = await (isLate ? poll(item) : tryAgain(item, round))
-      if (!isLocked(result)) return result
-      const { name, id } = options.describe(item)
-      if (isLate) {
-        throw new UnavailableError(
-          `"${id}" of "${name}" has waited ${lockWaitMaxMs / 1_000} s for a lock in the database; end the transaction that has begun or changed a job with this id or debounce key`,
-          { details: { id } },
-        )
-      }
-      if (hasWarned || clock.monotonicMs() - sinceMs < warnAfterMs) continue
-      hasWarned = true
-      observer.event('jobRowLocked', { name, id })
-    }
-  }
-
-  function sendLocked(item: Item): Promise<Result> {
-    const key = keyOf(item)
-    const result = waitAlone(item, waiting.get(key))
-    const forget = (): void => void (waiting.get(key) === settled && waiting.delete(key))
-    const settled: Promise<unknown> = result.then(forget, forget)
-    waiting.set(key, settled)
-    return result
-  }
-
-  const send = turnBatch<Item, Result>({
-    ...batching,
     async ask(items) {
       const isBehind = waiting.size === 0 ? [] : items.map((item) => waiting.has(keyOf(item)))
+      const early = items.map((item, index) =>
+        isBehind[index] ? handled(sendLocked(item)) : undefined,
+      )
       const free = items.filter((_, index) => !isBehind[index])
       const results = free.length === 0 ? [] : await sendNow(free)
       let next = 0
       return items.map((item, index) => {
-        const result = isBehind[index] ? locked : (results[next++] as Result | Locked)
-        return isLocked(result) ? sendLocked(item) : result
+        const result = early[index] ?? (results[next++] as Result | Locked)
+        return result instanceof Promise || !isLocked(result) ? result : sendLocked(item)
       })
     },
   })
   return { send, sendLocked }
 }
 
+function senderOf<Item, Result>(
+  { send }: IsolatedBatchOptions<Item, Result>,
+  how: BatchOptions,
+): SendBatch<Item, Result | Locked> {
+  return splitOnRefusal<Item, Result | Locked>(async (items) =>
+    (await send(items, how)).map((one) => (one instanceof Error ? failure(one) : one)),
+  )
+}
+
+/**
+ * Sends the first items of one key again, and gives their results. One key at a time waits in the server's queue for its lock,
+ * where a busy row cannot starve it. The others poll, together on one more connection.
+ */
+function retrier<Item, Result>(
+  { runtime }: HoldfastNode,
+  options: IsolatedBatchOptions<Item, Result>,
+): SendBatch<Item, Result | Locked> {
+  const [sendNow, sendWaiting] = [senderOf(options, {}), senderOf(options, { waitsForLocks: true })]
+  // Half of a batch, because a poll can take one more key when it is almost full.
+  const shareOf = (item: Item): number =>
+    Math.max(2 / options.sizeMax, (2 * options.lengthOf(item)) / requestLengthMax)
+  const poll = turnBatch({
+    defer: runtime.timers.defer,
+    inFlightMax: 1,
+    sizeMax: options.sizeMax,
+    weight: {
+      of: (items: readonly Item[]) => items.reduce((sum, item) => sum + shareOf(item), 0),
+      max: 0.99,
+    },
+    async ask(groups) {
+      const results = [...(await sendNow(groups.flat() as Item[]))]
+      return groups.map(({ length }) => results.splice(0, length))
+    },
+  })
+  let isWaitingInServer = false
+  return async (queue) => {
+    let room = 0.99
+    const items = queue
+      .slice(0, options.areKeysUnique ? 1 : options.sizeMax)
+      .filter((item, index) => {
+        room -= shareOf(item)
+        return index === 0 || room > 0
+      })
+    if (isWaitingInServer) return poll(items)
+    isWaitingInServer = true
+    const results = await sendWaiting(items)
+    isWaitingInServer = false
+    return results
+  }
+}
+
+function lockTimeoutError({ name, id }: { name: string; id: string }): UnavailableError {
+  return new UnavailableError(
+    `"${id}" of "${name}" has waited ${lockWaitMaxMs / 1_000} s for a lock in the database; end the transaction that has begun or changed a job with this id or debounce key`,
+    { details: { id } },
+  )
+}
+
 export const isLocked = (result: { readonly outcome: string }): result is Locked =>
   result.outcome === 'locked'
 
 /** Its caller may get it only after other parts of the batch have been sent. */
-function failure(error: Error): Promise<never> {
-  const rejected = Promise.reject(error)
-  rejected.catch(() => {})
-  return rejected
+function handled<Value>(promise: Promise<Value>): Promise<Value> {
+  promise.catch(() => {})
+  return promise
 }
+
+const failure = (error: Error): Promise<never> => handled(Promise.reject(error))

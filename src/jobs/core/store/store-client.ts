@@ -76,10 +76,18 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
           : batch.add(jobs, options),
     })
   // A store that is full refuses new work, but accepts the children that old work needs in order to end.
-  const [newWork, children] = [adds(), adds()]
+  const children = adds()
+  // Names are spread over two batches, so that client and server work at the same time. Each name keeps its order.
+  const newWork = [adds(), adds()]
+  const byName = new Map<string, IsolatedBatch<NamedJob, AddResult>>()
+  function batchFor(name: string): IsolatedBatch<NamedJob, AddResult> {
+    const found = byName.get(name) ?? (newWork[byName.size % newWork.length] as typeof children)
+    byName.set(name, found)
+    return found
+  }
   return {
     batch,
-    add: (named) => (named.job.hasParent ? children : newWork).send(named),
+    add: (named) => (named.job.hasParent ? children : batchFor(named.name)).send(named),
     writes: isolatedBatch<NamedWrite, WriteResult>(node, {
       sizeMax: writesMax,
       keyOf: ({ name, write }) => `${name}\0${write.id}`,

@@ -137,8 +137,6 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     const sent = [...requests.keys()]
     const roundTrip = exchange([...requests.values()])
     sent[0]?.participant.watch(roundTrip)
-    /** Their share of the bytes went to others, so they come first next time. */
-    const starved: Member[] = []
     let underused = 0
     for (const [index, result] of (await roundTrip).entries()) {
       const member = sent[index] as Member
@@ -149,16 +147,18 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
       else member.participant.onResponse(outcome, sentAtMs)
       if (outcome instanceof Error) continue
       const { take } = (requests.get(member) as NamedExchange).exchange
-      if (outcome.isTruncated && outcome.taken.length === 0) starved.push(member)
-      else if (take && 'limit' in take && outcome.taken.length < take.limit) underused += 1
+      const isShort = take && 'limit' in take && outcome.taken.length < take.limit
+      if (isShort && !outcome.isTruncated) underused += 1
     }
     inFlight -= 1
     if (failing === sent[0]) failing = undefined
     if (underused >= Math.max(pacing.namesMin, sent.length / 2))
       pause(Math.min(pacing.pauseMaxMs, clock.monotonicMs() - sentAtMs))
-    if (starved.length > 0) for (const member of sent) awake.delete(member)
-    for (const member of starved) wake(member)
-    for (const member of sent) wake(member)
+    // The first names of a round trip can use up its bytes and its time for maintenance, so the order rotates.
+    for (const member of [...sent.slice(1), sent[0] as Member]) {
+      awake.delete(member)
+      wake(member)
+    }
     if (awake.size > 0) flushSoon()
   }
 

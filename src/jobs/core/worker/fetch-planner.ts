@@ -25,7 +25,11 @@ export interface FetchPlanner {
   /** @param releasesLeases the exchange ends leases, which may admit other jobs. */
   nextRequest(freeSlots: number, releasesLeases: boolean, nowMs: number): FetchRequest
   onResponse(request: FetchRequest, response: BatchExchangeResult): void
+  onFailure(): void
 }
+
+/** The longest pause between two attempts at an exchange. */
+export const retryMaxMs = (ttlMs: number): number => Math.min(5_000, ttlMs / 6)
 
 /** Due jobs are looked for at most this often, unless there are more than one call can handle. */
 const maintenanceEveryMs = 20
@@ -56,6 +60,13 @@ export function fetchPlanner(
   /** Lower after a take of large inputs, so that the store does not look at many jobs to lease a few. */
   let limitMax = takeMax
   let isMarkedSinceRequest = false
+  let respondedAtMs = clock.monotonicMs()
+  /**
+   * No worker could renew a lease or store a result during an outage. So after a long one, expired leases are left alone until
+   * their holders have had time to retry.
+   */
+  let reclaimFromMs = 0
+  const isInOutage = (): boolean => reclaimFromMs === Number.POSITIVE_INFINITY
 
   function markJobsAvailable(): void {
     isMarkedSinceRequest = true
@@ -70,14 +81,14 @@ export function fetchPlanner(
     waitsForStarts: (starting) =>
       starting > 0 && limits?.hasRate === true && clock.monotonicMs() < tookAtMs + blockedPollMs,
     dueAtMs(freeSlots) {
-      if (hasMoreDue) return 0
-      const atMs = Math.min(maintainAtMs, hints.dueAtMs())
+      if (hasMoreDue || isInOutage()) return 0
+      const atMs = Math.min(Math.max(maintainAtMs, reclaimFromMs), hints.dueAtMs())
       if (freeSlots > 0) return Math.min(takeAtMs, atMs)
       return Math.max(atMs, maintainedAtMs + blockedPollMs)
     },
     nextRequest(freeSlots, releasesLeases, nowMs) {
       if (hints.follow(nowMs)) markJobsAvailable()
-      const tends = hasMoreDue || nowMs >= maintainAtMs
+      const tends = hasMoreDue || nowMs >= Math.max(maintainAtMs, reclaimFromMs)
       if (tends) {
         maintainedAtMs = nowMs
         maintainAtMs = nextMultiple(nowMs, Math.min(store.pollMs, worker.ttlMs))
@@ -95,10 +106,17 @@ export function fetchPlanner(
       if (request.take !== undefined) tookAtMs = nowMs
       return { tends, ...request }
     },
+    onFailure() {
+      if (clock.monotonicMs() - respondedAtMs < worker.ttlMs / 2) return
+      hasMoreDue = false
+      reclaimFromMs = Number.POSITIVE_INFINITY
+    },
     onResponse(request, response) {
       const { tends, take, survey } = request
       const { taken, nextInMs } = response
       const nowMs = clock.monotonicMs()
+      if (isInOutage()) reclaimFromMs = nowMs + 1.5 * retryMaxMs(worker.ttlMs)
+      respondedAtMs = nowMs
       if (tends) hasMoreDue = response.hasMoreDue === true
       if (nextInMs !== undefined) {
         const earliestMs = maintainedAtMs + maintenanceEveryMs

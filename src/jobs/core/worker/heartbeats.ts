@@ -2,7 +2,8 @@
  * Renews the leases of one worker, and notices when one has expired. It also probes them, which tells a handler of a
  * cancellation or a signal.
  */
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
+import type { JobStore, Locked } from '../../../ports/jobs/job-store.ts'
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
 import {
   type Deadline,
@@ -29,7 +30,7 @@ interface Lease {
   /** The next renewal, and while that is in flight, the time at which the lease may be given away. */
   readonly deadline: Deadline
   validUntilMs: number
-  /** How often its row was locked. */
+  /** How often in a row a renewal has found its row locked. */
   lockedCount: number
   /** `stale`: the probe in flight may have missed a change. */
   probe: 'none' | 'in-flight' | 'stale'
@@ -37,6 +38,8 @@ interface Lease {
 
 /** Leases are probed at most this often, however many signals and cancellations there are. */
 const probeEveryMs = 20
+/** A statement that waits for a lock can take effect this long after it was sent. */
+const statementMaxMs = 6_000
 
 export class Heartbeats {
   readonly #core: JobCore
@@ -46,6 +49,7 @@ export class Heartbeats {
   readonly #outage: Outage
   readonly #nextProbe = deadlineOf(Number.POSITIVE_INFINITY, (nowMs) => this.#probeAll(nowMs))
   #probedAtMs = Number.NEGATIVE_INFINITY
+  #areRenewalsFailing = false
   #hintedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(core: JobCore, options: HeartbeatOptions) {
@@ -81,6 +85,24 @@ export class Heartbeats {
     if (lease !== undefined && nowMs >= lease.validUntilMs) this.#onDue(job, lease, nowMs)
   }
 
+  /**
+   * The renewal that must travel with this write of the job, if any. A job's own writes can keep its row locked for its
+   * heartbeats. And a write that counts an attempt must not leave an expired lease behind, or the job could fail unrun.
+   */
+  renewalFor(job: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
+    if (write.move !== undefined) return undefined
+    const lease = this.#leases.get(job)
+    const mayExpire = (lease?.validUntilMs ?? 0) < nowMs + statementMaxMs
+    const isNeeded = lease?.lockedCount || (write.attempt !== undefined && mayExpire)
+    return isNeeded ? this.renewalOf(job) : undefined
+  }
+
+  /** @param result of what `renewalFor` gave. */
+  onRenewed(job: LeasedJob, result: WriteResult | Locked, sentAtMs: number): void {
+    const lease = this.#leases.get(job)
+    if (lease !== undefined && result.outcome === 'applied') this.#extend(lease, sentAtMs)
+  }
+
   /** Another process has changed a running job, perhaps one whose take is still in flight. */
   probeSoon(): void {
     this.#hintedAtMs = this.#nowMs()
@@ -100,7 +122,8 @@ export class Heartbeats {
   /** After about a third of the lease, at a time that many leases share. */
   #extend(lease: Lease, sentAtMs: number): void {
     const { ttlMs } = this.#options
-    lease.validUntilMs = sentAtMs + ttlMs * (1 - leaseDriftMargin)
+    lease.lockedCount = 0
+    lease.validUntilMs = Math.max(lease.validUntilMs, sentAtMs + ttlMs * (1 - leaseDriftMargin))
     lease.deadline.atMs = nextMultiple(sentAtMs + ttlMs / 4, ttlMs / 12)
     this.#deadlines.add(lease.deadline)
   }
@@ -150,22 +173,25 @@ export class Heartbeats {
     lease.probe = 'none'
   }
 
+  renewalOf({ job: { id, lease } }: LeasedJob, isProbe = false): JobWrite {
+    return { id, lease, move: { to: 'renew', inMs: this.#options.ttlMs, isProbe } }
+  }
+
   /** Never rejects. @returns whether the store has confirmed the lease. */
   async #send(job: LeasedJob, lease: Lease, isProbe: boolean): Promise<boolean> {
     const { node, name } = this.#core.options
     const { id } = job.job
-    const write = {
-      id,
-      lease: job.job.lease,
-      move: { to: 'renew', inMs: this.#options.ttlMs, isProbe },
-    } as const
+    const write = this.renewalOf(job, isProbe)
     try {
       const result = await this.#outage.watch(this.#options.client.renew({ name, write }))
       if (result instanceof Error) throw result
-      this.#outage.recovered()
+      // A probe only reads, so it succeeds while a lock on the table holds renewals up.
+      if (!isProbe) this.#areRenewalsFailing = false
+      if (!this.#areRenewalsFailing) this.#outage.recovered()
       if (!isLocked(result)) return job.onHeartbeat(result)
       if (++lease.lockedCount === 3) node.observer.event('jobRowLocked', { name, id })
     } catch (error) {
+      this.#areRenewalsFailing ||= !isProbe
       this.#outage.failed(error)
     }
     return false

@@ -90,10 +90,9 @@ export class LeasedJob implements Claim {
     return this.write({ ...write, move })
   }
 
-  async putBack(inMs: number): Promise<void> {
+  async putBack(inMs: number, requeue?: boolean): Promise<void> {
     this.#holder.onNotStarted(this.job)
-    const isJob = this.#holder.core.options.kind === 'job'
-    await this.release(inMs, { attempt: this.job.attempt - 1 }, isJob && inMs > 0)
+    await this.release(inMs, { attempt: this.job.attempt - 1 }, requeue)
   }
 
   async end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult> {

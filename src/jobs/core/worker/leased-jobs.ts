@@ -3,13 +3,15 @@
  */
 import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
+import { outcomeOf } from '../../../errors.ts'
 import { handlerTurnsOf } from '../../../messaging/dispatch/handler-turns.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { Locked } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { sleep } from '../../../runtime/sleep.ts'
 import type { JobCore, WorkerOptions } from '../core-contract.ts'
 import { isLocked, requestLengthMax } from '../store/lock-waits.ts'
-import { lengthOfWrite, type NamedWrite, writesMax } from '../store/store-client.ts'
+import { lengthOfWrite, writesMax } from '../store/store-client.ts'
 import { isolationTurn } from './crash-isolation.ts'
 import { type HeartbeatOptions, Heartbeats } from './heartbeats.ts'
 import { LeasedJob, type LeaseHolder } from './leased-job.ts'
@@ -20,6 +22,8 @@ export interface WorkerContext extends Pick<HeartbeatOptions, 'store' | 'client'
   onNotStarted(job: StoredJob): void
   /** A job has been given back, so it is due or will be. */
   onReleased(): void
+  /** A write that was sent apart has failed, and is in the next exchange again. */
+  onFailure(error: unknown): void
 }
 
 /** The writes of one exchange. Without a response, the next exchange has them again. */
@@ -34,6 +38,7 @@ export interface OutgoingWrites {
 
 /** A job whose work threw is tried again after this time. */
 const faultDelayMs = 5_000
+const reconnect = { tries: 10, pauseMs: 200 } as const
 /** Work that goes on after its job was cancelled or lost keeps its slot for this long. */
 const cleanupMs = 3_000
 
@@ -116,35 +121,39 @@ export class LeasedJobs implements LeaseHolder {
     this.#heartbeats.probeSoon()
   }
 
-  outgoing(): OutgoingWrites {
+  outgoing(nowMs: number): OutgoingWrites {
     const jobs: LeasedJob[] = []
     const writes: JobWrite[] = []
+    const renewals: (readonly [LeasedJob, JobWrite])[] = []
     let [length, freedSlots] = [0, 0]
     for (const job of this.#writing) {
-      if (writes.length === writesMax || length >= requestLengthMax) break
+      if (writes.length + renewals.length >= writesMax - 1 || length >= requestLengthMax) break
       const write = job.nextWrite() as JobWrite
       jobs.push(job)
       writes.push(write)
       length += lengthOfWrite(write)
+      const renewal = this.#heartbeats.renewalFor(job, write, nowMs)
+      if (renewal !== undefined) renewals.push([job, renewal])
       if (write.move !== undefined && this.#usingSlot.has(job)) freedSlots += 1
     }
-    const { send, sendLocked } = this.#context.client.writes
     return {
-      writes,
+      writes: renewals.length === 0 ? writes : [...writes, ...renewals.map(([, write]) => write)],
       freedSlots,
       onResponse: (results) => {
+        for (const [index, [job]] of renewals.entries())
+          this.#heartbeats.onRenewed(job, results[writes.length + index] as WriteResult, nowMs)
         for (const [index, job] of jobs.entries()) {
           const [write, result] = [
             writes[index] as JobWrite,
             results[index] as WriteResult | Locked,
           ]
-          if (isLocked(result)) void this.#writeSeparately(job, write, sendLocked)
+          if (isLocked(result)) void this.#writeSeparately(job, write, 'lock')
           else this.#onWritten(job, write, result)
         }
       },
       sendSeparately: () => {
         for (const [index, job] of jobs.entries())
-          void this.#writeSeparately(job, writes[index] as JobWrite, send)
+          void this.#writeSeparately(job, writes[index] as JobWrite, 'refusal')
       },
     }
   }
@@ -181,24 +190,42 @@ export class LeasedJobs implements LeaseHolder {
     if (job.hasWrites) this.#writing.add(job)
   }
 
+  /** @param reason what the shared exchange has met. */
   async #writeSeparately(
     job: LeasedJob,
     write: JobWrite,
-    send: (named: NamedWrite) => Promise<WriteResult>,
+    reason: 'lock' | 'refusal',
   ): Promise<void> {
     if (job.isGone) return
     this.#writing.delete(job)
     this.#writingSeparately.add(job)
     if (write.move !== undefined) this.#usingSlot.delete(job)
+    const { send, sendLocked } = this.#context.client.writes
+    let isValueAtFault = false
     try {
-      this.#onWritten(job, write, await send({ name: this.core.options.name, write }))
+      if (reason === 'refusal') await this.#requireWritable(job)
+      isValueAtFault = reason === 'refusal'
+      const named = { name: this.core.options.name, write }
+      this.#onWritten(job, write, await (reason === 'lock' ? sendLocked(named) : send(named)))
     } catch (error) {
-      // Any other error is reported by the shared exchange, which has this write again.
-      if (isRefusedValue(error)) job.onValueRefused(error)
+      if (isValueAtFault && isRefusedValue(error)) job.onValueRefused(error)
+      else this.#context.onFailure(error)
       if (job.hasWrites) this.#writing.add(job)
     }
     this.#writingSeparately.delete(job)
     this.#context.onChange()
+  }
+
+  /** A server that refuses even a renewal refuses every write, perhaps only for now. One may also disconnect with its refusal. */
+  async #requireWritable(job: LeasedJob, triesLeft: number = reconnect.tries): Promise<void> {
+    const { node, name } = this.core.options
+    try {
+      await this.#context.client.writes.send({ name, write: this.#heartbeats.renewalOf(job) })
+    } catch (error) {
+      if (triesLeft === 1 || outcomeOf(error) === 'invalid') throw error
+      await sleep(node.runtime.timers, reconnect.pauseMs)
+      await this.#requireWritable(job, triesLeft - 1)
+    }
   }
 
   #onExpired(job: LeasedJob): void {
@@ -212,7 +239,13 @@ export class LeasedJobs implements LeaseHolder {
   #freeSlotLater(job: LeasedJob): void {
     const { node, kind, name } = this.core.options
     const free = (): void => {
-      if (!this.#working.has(job) || !this.#usingSlot.delete(job)) return
+      if (!this.#working.has(job) || !this.#usingSlot.has(job)) return
+      // It may be the store that it waits for.
+      if (job.hasWrites) {
+        this.#freeSlotLater(job)
+        return
+      }
+      this.#usingSlot.delete(job)
       node.observer.event('jobHandlerAbandoned', { kind, name, id: job.job.id, afterMs: cleanupMs })
       this.#context.onChange()
     }

@@ -48,6 +48,6 @@ export async function jobsOfLostTake(
 function asTaken(job: StoredJob, countedAttemptsMax: number): StoredJob {
   const { attempt, startedAtMs, changedAtMs } = job
   const isFirstLease = attempt === 1 && startedAtMs === changedAtMs
-  const isCounted = attempt < countedAttemptsMax || (attempt === countedAttemptsMax && isFirstLease)
+  const isCounted = attempt < countedAttemptsMax || isFirstLease
   return isCounted ? job : { ...job, attempt: attempt + 1 }
 }

@@ -14,7 +14,7 @@ import { settledWithin } from '../../../runtime/sleep.ts'
 import type { JobCore, WorkerOptions } from '../core-contract.ts'
 import { storeClientOf } from '../store/store-client.ts'
 import { dispatcherOf } from './dispatcher.ts'
-import { type FetchRequest, fetchPlanner } from './fetch-planner.ts'
+import { type FetchRequest, fetchPlanner, retryMaxMs } from './fetch-planner.ts'
 import { LeasedJobs, type OutgoingWrites } from './leased-jobs.ts'
 import { jobsOfLostTake } from './lost-take.ts'
 
@@ -77,10 +77,10 @@ function runWorker(
   const { concurrency, ttlMs } = options
   const client = storeClientOf(node, store, name)
   const health = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
-  const backoff = { baseMs: 50, capMs: Math.min(5_000, ttlMs / 6), jitter: 'equal' } as const
+  const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
   const planner = fetchPlanner(core.options, options, store)
   const leased = new LeasedJobs(core, options, {
-    ...{ store, client, signal, onChange },
+    ...{ store, client, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
     onReleased: planner.markJobsAvailable,
   })
@@ -99,6 +99,14 @@ function runWorker(
   function onChange(): void {
     membership.wake()
     if (onDrained && leased.isIdle && !isRecovering && !isInFlight) onDrained()
+  }
+
+  function onFailure(error: unknown): void {
+    failures += 1
+    planner.onFailure()
+    const retryMs = backoffMs(backoff, runtime.random, 'job-worker', failures)
+    retryAtMs = runtime.clock.monotonicMs() + retryMs
+    health.failed(error, { retryMs: Math.round(retryMs) })
   }
 
   async function recover(lease: string, sentAtMs: number): Promise<void> {
@@ -120,7 +128,7 @@ function runWorker(
       return Math.max(retryAtMs, planner.dueAtMs(mayFetch() ? concurrency - leased.slotsInUse : 0))
     },
     nextRequest(nowMs) {
-      const outgoing = leased.outgoing()
+      const outgoing = leased.outgoing(nowMs)
       const freeSlots = mayFetch() ? concurrency - leased.slotsInUse + outgoing.freedSlots : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
       sent = { outgoing, fetch }
@@ -143,10 +151,7 @@ function runWorker(
       isInFlight = false
       planner.markJobsAvailable()
       if (isRefusedValue(error) && outgoing.writes.length > 0) return outgoing.sendSeparately()
-      failures += 1
-      const retryMs = backoffMs(backoff, runtime.random, 'job-worker', failures)
-      retryAtMs = runtime.clock.monotonicMs() + retryMs
-      health.failed(error, { retryMs: Math.round(retryMs) })
+      onFailure(error)
       const { take } = fetch
       // A workflow only waits for the lease to expire: listing its running runs would read all that sleep.
       if (take && kind === 'job' && outcomeOf(error) === 'unknown')
