@@ -74,7 +74,7 @@ export function postgresQueues(
     runtime.timers,
     `holdfast_queue_${runtime.random.id('channel')}`,
   )
-  const send = exchanges(connection, runtime.timers)
+  const send = exchanges(connection, runtime.timers, sleepers.countConsumers)
   const wait = alignedWaits(runtime)
 
   const ask = <Row>(text: string, { id, name }: SqlQueue, ...values: PostgresArgument[]) =>

@@ -49,11 +49,15 @@ const weight = {
   max: 2_000,
 }
 
-export function exchanges(connection: PostgresConnection, timers: Timers): SendExchange {
+export function exchanges(
+  connection: PostgresConnection,
+  timers: Timers,
+  countConsumers: () => number,
+): SendExchange {
   return sharedStatement<Exchange, readonly ExchangeRow[]>({
     timers,
     weight,
-    sharesWithinQueue: isIdle,
+    sharesWithinQueue: (one) => isIdle(one) && countConsumers() > 1,
     // A queue's keys are locked in order, and before its row. So only its first exchange in a statement may settle keys.
     keyOf: ({ queue, consumer, others }) => (others === null ? consumer : `queue ${queue.id}`),
     rankOf: ({ others }) => (others === null ? 1 : 0),

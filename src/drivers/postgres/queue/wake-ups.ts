@@ -9,6 +9,7 @@ import { sharedWakeStatement, wakeStatement } from './statements.ts'
 export interface WakeUps {
   listen(consumer: string, woken: () => void): Promise<string>
   forget(consumer: string): void
+  countConsumers(): number
   wake(queueId: number): void
   end(): void
 }
@@ -56,6 +57,7 @@ export function wakeUps(connection: PostgresConnection, timers: Timers, channel:
       return channel
     },
     forget: (consumer) => void sleepers.delete(consumer),
+    countConsumers: () => sleepers.size,
     wake: (queueId) => void wake(queueId),
     end: () =>
       void listening?.then(

@@ -13,8 +13,8 @@ export function alignedWaits({ clock, timers }: Pick<Runtime, 'clock' | 'timers'
 
   function onTimeout(woken: Notifier): void {
     const nowMs = clock.monotonicMs()
-    woken.notify()
-    for (const [other, atMs] of halfOverAtMs) if (atMs <= nowMs) other.notify()
+    // Once each: a second notification would end the next wait too.
+    for (const [one, atMs] of halfOverAtMs) if (one === woken || atMs <= nowMs) one.notify()
   }
 
   return async (woken, maxMs, signal) => {
