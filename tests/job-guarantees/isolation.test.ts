@@ -57,6 +57,19 @@ describe('a job that kills its process', () => {
     })
   }
 
+  test('does not fail a neighbour that runs for minutes', async (fixture) => {
+    const { node, pass } = fixture
+    await job(node, 'a').beginAll(['long', 'poison'].map((id) => ({ input: id, id })))
+    crashLoop(fixture, (own, crash) =>
+      job(own, 'a').consume((input) => (input === 'long' ? pass(200_000) : pass(200).then(crash)), {
+        concurrency: 2,
+        attemptsMax: 2,
+      }),
+    )
+    const ends = [await job(node, 'a').wait('long'), await job(node, 'a').wait('poison')]
+    expect(ends.map(({ status }) => status)).toEqual(['completed', 'failed'])
+  })
+
   test('is parked alone if it is a workflow', async (fixture) => {
     const { node, pass } = fixture
     const define = (own, crash, options) =>

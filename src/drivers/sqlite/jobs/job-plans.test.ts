@@ -4,7 +4,7 @@ import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
 import { adding } from './add.ts'
 import { sqliteJobSchema } from './tables.ts'
-import { surveying, taking, maintaining } from './take.ts'
+import { maintaining, surveying, taking } from './take.ts'
 import { writing } from './write.ts'
 
 const database = loadSqlite().open(':memory:')

@@ -9,7 +9,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 export type IsolationTurn = { end(): void } | { readonly retryInMs: number }
 
 interface Isolation {
-  current: { readonly sinceMs: number; readonly untilMs: number } | undefined
+  readonly running: Set<{ readonly sinceMs: number; readonly forMs: number }>
   /** When the job that was turned away last comes back. The next comes later, so that they do not all ask at once. */
   returnAtMs: number
 }
@@ -19,31 +19,30 @@ const retryMaxMs = 5_000
 
 const byRuntime = processWide('jobs.crash-isolation', () => new WeakMap<object, Isolation>())
 
-/** @param forMs a longer job no longer keeps the others waiting after this time. */
+/** @param forMs two jobs run together only once the first has run for the longer of their two times. */
 export function isolationTurn(runtime: Runtime, forMs: number): IsolationTurn {
-  const isolation = byRuntime.get(runtime) ?? { current: undefined, returnAtMs: 0 }
+  const isolation: Isolation = byRuntime.get(runtime) ?? { running: new Set(), returnAtMs: 0 }
   byRuntime.set(runtime, isolation)
   const nowMs = runtime.clock.monotonicMs()
-  const { current } = isolation
-  if (current !== undefined && nowMs < current.untilMs) {
-    const gapMs = Math.min(spacingMs.max, Math.max(spacingMs.min, nowMs - current.sinceMs))
+  const other = [...isolation.running].find(
+    (one) => nowMs < one.sinceMs + Math.max(one.forMs, forMs),
+  )
+  if (other !== undefined) {
+    const gapMs = Math.min(spacingMs.max, Math.max(spacingMs.min, nowMs - other.sinceMs))
     isolation.returnAtMs = Math.min(
       nowMs + retryMaxMs,
       Math.max(isolation.returnAtMs, nowMs) + gapMs,
     )
     return { retryInMs: isolation.returnAtMs - nowMs }
   }
-  const own = { sinceMs: nowMs, untilMs: nowMs + forMs }
-  isolation.current = own
-  return {
-    end() {
-      if (isolation.current === own) isolation.current = undefined
-    },
-  }
+  const own = { sinceMs: nowMs, forMs }
+  isolation.running.add(own)
+  return { end: () => void isolation.running.delete(own) }
 }
 
-export const isolationMaxMs = 30_000
+/** So that a handler that never ends does not hold up the other jobs for good. */
+export const isolationMaxMs = 3_600_000
 
-/** The time for a job that has crashed so often: it doubles, so that a cause that takes longer to crash is found too. */
+/** The time for a job that has crashed so often. It grows quickly, so that a cause that takes longer to crash is found too. */
 export const isolationAfter = (crashes: number): number =>
-  Math.min(isolationMaxMs, 1_000 * 2 ** Math.min(crashes, 10))
+  Math.min(isolationMaxMs, 250 * 4 ** Math.min(crashes, 10))

@@ -107,7 +107,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
       }
     },
     isolationMs: ({ job: { attempt } }) =>
-      attempt > crashesBeforeIsolation ? isolationAfter(attempt - 1) : 0,
+      attempt > crashesBeforeIsolation ? isolationAfter(attempt - crashesBeforeIsolation + 1) : 0,
     close() {
       shared.deadlines.close()
       kept.clear()
