@@ -1,7 +1,7 @@
 /**
  * Stored procedures and statements on MariaDB or MySQL, over the user's own pool of mysql2.
  *
- * Every write is a procedure. It sets READ COMMITTED for its own transaction and ends that, so a call is one round trip
+ * A write of several statements is a procedure. It sets READ COMMITTED for its own transaction and ends that, so a call is one round trip
  * and the pool's connections keep the settings that the user gave them.
  */
 import { isMysqlReadOnly } from '../../errors/mysql-outcome.ts'
@@ -51,7 +51,7 @@ export type MariadbValue = string | number | bigint | null
 
 /** @throws {UnavailableError} the statement had no effect. @throws {OutcomeUnknownError} it may have. */
 export interface MariadbStatements {
-  /** One statement that reads. */
+  /** One statement, with autocommit. */
   query<Row>(text: string, values?: readonly MariadbValue[]): Promise<readonly Row[]>
   /** Calls a procedure, and again if a deadlock rolled it back. @returns a list of rows for each of its selects. */
   call(procedure: string, values: readonly MariadbValue[]): Promise<readonly (readonly unknown[])[]>
