@@ -378,6 +378,17 @@ describe('names', () => {
     expect(polls).toEqual([4, 4])
   })
 
+  test('take turns at being first while they have more due jobs than a call promotes', async (fixture) => {
+    const { node } = await fixture.deploy(consumeAll(3))
+    const firsts = []
+    await onExchange(node, async (requests, _options, send) => {
+      const hasMoreDue = firsts.push(requests[0].name) < 6
+      return (await send()).map((result) => ({ ...result, hasMoreDue }))
+    })
+    await fixture.pass(6_000)
+    expect(new Set(firsts.slice(0, 6)).size).toBe(3)
+  })
+
   test('go on while the exchanges of one of them fail', async ({ node, deploy, events }) => {
     const worker = await deploy(consumeAll(3))
     await onExchange(worker.node, async (requests, _options, send) => {

@@ -257,4 +257,34 @@ export const beginCases: Cases = {
     })
     expect((await idsOf(mail.list())).sort()).toEqual(['a', 'b', 'c'])
   }),
+
+  'beginAll: a job sees the input that an earlier one has replaced': through(
+    'beginAll',
+    async (way) => {
+      const { mail, expect } = way
+      const debounce = { key: 'page', delayMs: dayMs }
+      await mail.begin(1, { id: 'x', debounce })
+      const x = { id: 'x' }
+      expect(
+        await mail.beginAll([
+          { input: 2, debounce },
+          { input: 2, id: 'x' },
+        ]),
+      ).toEqual([x, x])
+      expect(
+        await mail.beginAll([
+          { input: 2, id: 'x' },
+          { input: 3, debounce },
+        ]),
+      ).toEqual([x, x])
+      await expect(
+        mail.beginAll([
+          { input: 4, debounce },
+          { input: 3, id: 'x' },
+        ]),
+      ).rejects.toMatchObject({
+        cause: { code: 'id-reused' },
+      })
+    },
+  ),
 }

@@ -58,6 +58,19 @@ function lockCases({ open, connect }: JobsOnServer): void {
     expect(ids((await exchange({ take })).taken)).toEqual(['new'])
   })
 
+  test('moves the due time that 0.3 reads with a write, if a renewal found the row locked', async () => {
+    const [{ add, exchange, scope }, tx] = [await open(), await connect()]
+    await add([newJob('x')])
+    const [{ lease, dueAtMs }] = (await exchange({ take: takeOf(1) })).taken
+    await begin(tx)
+    await tx.query(lockJob, [scope, 'x'])
+    await exchange({ writes: [renew('x', 900_000)] })
+    await tx.query('commit')
+    await exchange({ writes: [{ id: 'x', lease, progress: '1' }] })
+    const [[{ due }]] = await tx.query('select due from holdfast_job where scope = ?', [scope])
+    expect(Number(due)).toBeGreaterThan(dueAtMs + 800_000)
+  })
+
   test('with waitsForLocks, gives up after a while or gets the row, and restores the session', async () => {
     const [{ add, addIn, exchange, scope, pool }, tx] = [
       await open({ connectionLimit: 1 }),

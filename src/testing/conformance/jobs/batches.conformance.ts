@@ -97,6 +97,21 @@ export const batchCases: readonly ConformanceCase<JobStore>[] = [
       'the takes',
     )
   }),
+  batchCase('spends no rate on a take that gets no bytes', async (fixture, batch) => {
+    const { store, name, unique, add } = fixture
+    const limited = unique('jobs')
+    await store.declare(limited, 'job')
+    await store.add(limited, [{ ...plain, id: 'a' }])
+    for (const id of 'abcde') await add({ id, input: 'x'.repeat(takeLengthMax / 4) })
+    const take = { ...terms, gate: 0, rate: 'r', shares: [{ group: '', count: 1 }], rateMs: 1 }
+    const survey = { after: '', groupsMax: 1, waitingMax: 1 }
+    const shares = [{ group: '', count: 5 }]
+    const [, result] = await exchangeAll(batch, [
+      [name, { take: { ...take, shares } }],
+      [limited, { take, survey }],
+    ])
+    checkEqual(result?.surveyed?.gate, result?.taken.length, 'the gate moves only with a job')
+  }),
   batchCase('does not count an attempt beyond countedAttemptsMax', async (fixture, batch) => {
     const { name, add, get, write } = fixture
     await add('a')

@@ -35,8 +35,8 @@ const readJob = `select seq, entries, state, status, lease, receipt, pinned, chi
 const storeRenewal = storeExpiry('one.scope', 'one.id', 'one.lease', 'new_expiry')
 
 /**
- * Without the job's lock, a renewal counts only if the lease is still valid after the renewal is stored: whoever reclaims the
- * job later finds it.
+ * Without the job's lock, a renewal counts only if the lease is still valid after the renewal is stored: a worker that reclaims
+ * the job later finds it.
  */
 const renew = `
       set new_expiry = least(${neverMs}, in_now + one.ms), is_large = false;
