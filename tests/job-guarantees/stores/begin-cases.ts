@@ -129,7 +129,11 @@ const cases: Record<string, (way: Way) => Promise<void>> = {
     expect(found).toMatchObject({ status: 'delayed', input: 2, group: 'g', priority: 3 })
     expect(found.dueAtMs - dayMs).toBeGreaterThanOrEqual(beforeMs - roundingMs)
     expect(found.dueAtMs - dayMs).toBeLessThanOrEqual(Date.now() + roundingMs)
-    expect([await mail.find('second'), (await mail.find('other')).input]).toEqual([undefined, 1])
+    // Through the outbox, the id of the repeat is an alias.
+    await expect
+      .poll(async () => (await mail.find('second'))?.id)
+      .toBe(isRelayed ? 'first' : undefined)
+    expect((await mail.find('other')).input).toBe(1)
     // The key is checked before the id.
     await add([{ id: 'first', input: 3, debounce }])
     expect((await mail.find('first')).input).toBe(3)

@@ -230,6 +230,8 @@ engineSuite('redis', 'isolation of jobs on Redis', () => {
     await admin().config('SET', 'proto-max-bulk-len', '1mb')
     await node.start()
     const ids = await report.beginAll([1, 500_000, 2].map((input) => ({ input })))
+    // Redis closes the connection with its refusal, which fails the reads in flight.
+    await expect.poll(() => report.stats()).toMatchObject({ completed: 2, failed: 1 })
     expect(await Promise.all(ids.map(({ id }) => report.wait(id)))).toMatchObject([
       { status: 'completed' },
       { status: 'failed', error: { message: expect.stringContaining('proto-max-bulk-len') } },
