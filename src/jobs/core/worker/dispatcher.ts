@@ -142,9 +142,10 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
       const member = sent[index] as Member
       const outcome = result instanceof Promise ? await result.catch(asError) : result
       if (member.state === 'left') continue
-      member.state = 'idle'
       if (outcome instanceof Error) member.participant.onError(outcome, sentAtMs)
       else member.participant.onResponse(outcome, sentAtMs)
+      // Only now, so that the next flush comes after the handlers that this response has started.
+      if (member.state === 'in-flight') member.state = 'idle'
       if (outcome instanceof Error) continue
       const { take } = (requests.get(member) as NamedExchange).exchange
       const isShort = take && 'limit' in take && outcome.taken.length < take.limit
