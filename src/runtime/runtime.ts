@@ -37,7 +37,23 @@ export interface Runtime {
    * @throws {ConfigurationError} the module does not load, or has no such function.
    */
   readonly startHandlerThread?: (moduleUrl: string) => Promise<HandlerThread>
+  /**
+   * Marks a turn of a workflow function: until the returned function is called, nothing but that function runs. Meanwhile an
+   * unhandled rejection or uncaught exception goes to the listener, and does not end the process.
+   */
+  readonly guardTurn?: (listener: TurnListener) => () => void
+  /** Only a test node has it. Its clock can repeat, so the ids of a run's steps also get this text, which differs for each run. */
+  readonly runSalt?: () => string
   readonly probe: Probe
+}
+
+export interface TurnListener {
+  /** The run that the turn belongs to. */
+  readonly about: { readonly workflow: string; readonly id: string }
+  onUnhandledRejection(promise: unknown, reason: unknown): void
+  /** The function has awaited such a promise after all. */
+  onRejectionHandled(promise: unknown): void
+  onUncaughtException(error: unknown): void
 }
 
 export interface ProcessIdentity {

@@ -5,7 +5,14 @@
  * start, and takes those `shares` on the condition that no other worker has done so since. So no engine knows about permits
  * or rate limits.
  */
-import type { EndStatus, JobState, JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
+import type {
+  EndStatus,
+  JobState,
+  JobTags,
+  JournalEntry,
+  StoredJob,
+  StoredStatus,
+} from './stored-job.ts'
 
 export interface Exchange {
   /** Up to 200, applied in order. Several may name the same job. One that renews changes nothing else. */
@@ -57,8 +64,17 @@ export interface JobWrite {
 
   /** Empties the journal before `entries` are appended. */
   readonly clears?: boolean | undefined
+  /**
+   * With `clears` and `seen`: the journal may be longer than `seen`. Only the first `seen` entries are removed, and `entries` go
+   * before the later ones, whose keys they do not repeat. A store that ignores this option answers `behind`.
+   */
+  readonly keepsLater?: boolean | undefined
   /** Only the first may have a key that is in the journal already. */
   readonly entries?: readonly JournalEntry[] | undefined
+  /** Under a lease: appended to the job's output. See `JobStore.output`. */
+  readonly output?: readonly string[] | undefined
+  /** Under a lease: replaces all tags of the job. */
+  readonly tags?: JobTags | undefined
   readonly progress?: string | undefined
   readonly attempt?: number | undefined
   /** Sets the status and pins it. */

@@ -14,7 +14,7 @@ import type { HoldsValues } from '../data/stored-values.ts'
 import type { DatabaseStore } from '../database-store.ts'
 import type { TransactionPart } from '../transaction.ts'
 import type { Exchange, ExchangeResult, WriteResult } from './job-exchange.ts'
-import type { JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
+import type { JobTags, JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
 
 export interface JobStore extends HoldsValues {
   /** The longest time between two polls that keeps latency low. It is short while `watch` cannot deliver hints. */
@@ -45,6 +45,11 @@ export interface JobStore extends HoldsValues {
   get(name: string, ids: readonly string[]): Promise<readonly StoredJob[]>
   /** Entries in the order in which they were appended, without the first `after`. `limit` is 1 to 1_000. */
   journal(name: string, id: string, after: number, limit: number): Promise<readonly JournalEntry[]>
+  /**
+   * A second list of each job, which only grows and is deleted with the job. It does not count in `entries`, and neither `clears`
+   * nor `retry` empties it. Arguments are as for `journal`. A store without this method keeps neither output nor tags.
+   */
+  output?(name: string, id: string, after: number, limit: number): Promise<readonly string[]>
   list(name: string, page: JobPage): Promise<JobListing>
   counts(name: string): Promise<JobCounts>
 
@@ -106,7 +111,7 @@ export interface JobName {
 
 /**
  * `ready`: a job was added or became `waiting` or `delayed`, or the name was resumed. `interrupted`: a write without a lease
- * was applied to a job that had one. `changed`: a write set the status or the progress, or moved the job other than by `renew`.
+ * was applied to a job that had one. `changed`: a write set the status or the progress, appended output, or moved the job other than by `renew`.
  * Taking a job need not give a hint.
  */
 export type JobHint = 'ready' | 'interrupted' | 'changed'
@@ -131,6 +136,8 @@ export interface NewJob {
   readonly debounce?: { readonly key: string; readonly delayMaxMs: number } | undefined
   /** The first entry of its journal. Not together with `debounce`. */
   readonly entry?: JournalEntry | undefined
+  /** Absent rather than empty. A job that `debounce` replaces gets these in place of its own. */
+  readonly tags?: JobTags | undefined
 }
 
 export type AddResult =
@@ -148,6 +155,8 @@ export interface JobPosition {
 export interface JobPage {
   readonly status: StoredStatus
   readonly group?: string | undefined
+  /** Only jobs that have all of these, at least one. They are found through an index, not by reading the name's other jobs. */
+  readonly tags?: JobTags | undefined
   /** Bounds of `changedAtMs`, both included. */
   readonly fromMs: number
   readonly toMs: number

@@ -34,6 +34,9 @@ export interface JournalEntry {
   readonly key?: string | undefined
 }
 
+/** Up to 8 pairs, stored in the clear. A name has 1 to 50 characters and a value 1 to 200, without NUL. They compare by their bytes. */
+export type JobTags = Readonly<Record<string, string>>
+
 export interface StoredJob {
   readonly id: string
   readonly state: JobState
@@ -42,6 +45,8 @@ export interface StoredJob {
   readonly meta: string
   readonly group: string
   readonly priority: number
+  /** Absent if it has none. */
+  readonly tags?: JobTags | undefined
   /** Grows by one with each lease. */
   readonly attempt: number
   /** While it is `running`. */
