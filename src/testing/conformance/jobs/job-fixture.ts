@@ -24,8 +24,11 @@ export interface JobFixture extends ConformanceBench<JobStore> {
   /** Adds a job and leases it under `L`. */
   held(job: Partial<NewJob> & { id: string }, pins?: boolean): Promise<void>
   listed(page: Partial<JobPage> & Pick<JobPage, 'status'>): Promise<readonly string[]>
+  /** The first 1_000 values of a job's output, by default. */
+  output(id: string, after?: number, limit?: number): Promise<readonly string[] | undefined>
 }
 
+export const oddText = 'a\'"\\ {x}:, ?$1 \n ä😀 '
 export const idsOf = (jobs: readonly StoredJob[]): readonly string[] => jobs.map(({ id }) => id)
 export const ended = (inMs = 60_000): JobMove => ({
   to: 'end',
@@ -40,6 +43,12 @@ export function jobCase(
 ): ConformanceCase<JobStore> {
   return { name, shows: [], run: async (bench) => run(await fixtureOf(bench)) }
 }
+
+/** A case of output, tags or `keepsLater`. A driver that was written for release 0.3 has none of them. */
+export const optionalJobCase: typeof jobCase = (name, run) => ({
+  ...jobCase(name, run),
+  skip: (store) => (store.output ? undefined : 'the store keeps neither output nor tags'),
+})
 
 async function fixtureOf(bench: ConformanceBench<JobStore>): Promise<JobFixture> {
   const { store } = bench
@@ -68,6 +77,7 @@ async function fixtureOf(bench: ConformanceBench<JobStore>): Promise<JobFixture>
       await fixture.add(job)
       await fixture.take(1, { pins })
     },
+    output: async (id, after = 0, limit = 1_000) => store.output?.(name, id, after, limit),
     async listed(wanted) {
       const ids: string[] = []
       for (

@@ -8,6 +8,8 @@ import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { batchCases } from './batches.conformance.ts'
 import { ended, idsOf, jobCase } from './job-fixture.ts'
+import { keepsLaterCases, outputCases } from './output.conformance.ts'
+import { tagCases } from './tags.conformance.ts'
 import { addCases, writeCases } from './writes.conformance.ts'
 
 const grouped = (...ids: string[]) => ids.map((id) => ({ id, group: id.slice(0, -1) }))
@@ -241,4 +243,7 @@ export const jobStoreCases: readonly ConformanceCase<JobStore>[] = [
   ...batchCases,
   ...takeCases,
   ...readCases,
+  ...keepsLaterCases,
+  ...outputCases,
+  ...tagCases,
 ]

@@ -5,9 +5,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { ended, idsOf, jobCase } from './job-fixture.ts'
-
-const odd = 'a\'"\\ {x}:, ?$1 \n ä😀 '
+import { ended, idsOf, jobCase, oddText as odd } from './job-fixture.ts'
 
 export const addCases: readonly ConformanceCase<JobStore>[] = [
   jobCase(
