@@ -11,6 +11,7 @@ import type {
 import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import {
   type JobState,
+  type JobTags,
   neverMs,
   type StoredJob,
   type StoredStatus,
@@ -39,12 +40,12 @@ export function addRequestOf(
   argument: AddArgument,
 ): unknown {
   const tuples = jobs.map(
-    ({ id, input, meta, group, priority, delayMs, hasParent, debounce, entry }) => {
+    ({ id, input, meta, group, priority, delayMs, hasParent, debounce, entry, tags }) => {
       const index = argument(input)
       argument(meta)
       if (entry !== undefined) argument(entry.value)
       const [key, delayMaxMs] = [debounce?.key ?? '', debounce?.delayMaxMs ?? 0]
-      return [
+      const tuple = [
         id,
         group,
         priority,
@@ -56,6 +57,7 @@ export function addRequestOf(
         entry?.key ?? '',
         index,
       ]
+      return tags === undefined ? tuple : [...tuple, tags]
     },
   )
   return [channel, tuples]
@@ -81,13 +83,15 @@ export function exchangeRequestOf(
   channel: string,
   { writes, tends, take, survey }: Exchange,
   argument: AddArgument,
+  sweepsTags: true | undefined,
 ): unknown {
-  if (writes.length === 0) return { tends, take, survey }
-  return { channel, writes: writes.map((write) => writeOf(write, argument)), tends, take, survey }
+  if (writes.length === 0) return { tends, take, survey, sweepsTags }
+  const encoded = writes.map((write) => writeOf(write, argument))
+  return { channel, writes: encoded, tends, take, survey, sweepsTags }
 }
 
 function writeOf(write: JobWrite, argument: AddArgument): object {
-  const { id, lease, receipt, seen, clears, attempt, entries, progress, move } = write
+  const { id, lease, receipt, seen, clears, attempt, entries, output, tags, progress, move } = write
   const end = move?.to === 'end' ? move : undefined
   return {
     id,
@@ -95,7 +99,9 @@ function writeOf(write: JobWrite, argument: AddArgument): object {
     receipt,
     seen,
     clears,
+    keepsLater: (write.keepsLater && clears && seen !== undefined) || undefined,
     attempt,
+    tags,
     pin: write.status,
     from: write.from?.join(),
     states: stateListFor(write),
@@ -104,6 +110,7 @@ function writeOf(write: JobWrite, argument: AddArgument): object {
     entries: entries?.length
       ? entries.map(({ value, key = '' }) => [argument(value), key])
       : undefined,
+    output: output?.length ? [output.map((value) => argument(value))[0], output.length] : undefined,
     move: move?.to,
     ms: move && 'inMs' in move ? move.inMs : undefined,
     probe: move?.to === 'renew' ? move.isProbe : undefined,
@@ -118,7 +125,12 @@ export type ExchangeReply = readonly [
   taken: readonly JobReply[],
   isTruncated: number,
   maintenance:
-    | readonly [unreported: readonly JobReply[], nextDue: string, hasMoreDue: number]
+    | readonly [
+        unreported: readonly JobReply[],
+        nextDue: string,
+        hasMoreDue: number,
+        hasStaleTags: number,
+      ]
     | Absent,
   survey: string | Absent,
 ]
@@ -157,7 +169,7 @@ function writeResultOf(text: string): WriteResult {
   ) as WriteResult
 }
 
-/** The first fields of a job's `r`, in the order of `rowFields` in `prelude.ts`. */
+/** A job's `r`, in the order of `rowFields` in `prelude.ts`. */
 type Row = readonly [
   state: JobState,
   status: StoredStatus,
@@ -170,6 +182,15 @@ type Row = readonly [
   started: string,
   changed: string,
   due: string,
+  order: string,
+  pinned: boolean,
+  child: boolean,
+  receipt: string,
+  retain: string,
+  debounce: string,
+  latest: string,
+  tags?: JobTags | false,
+  output?: number,
 ]
 
 export function jobOf([id, text, input, meta, progress, result, attempt]: JobReply): StoredJob {
@@ -182,6 +203,7 @@ export function jobOf([id, text, input, meta, progress, result, attempt]: JobRep
     meta,
     group: row[2],
     priority: row[3],
+    tags: row[18] || undefined,
     attempt: attempt ?? row[4],
     lease: row[5] || undefined,
     entries: row[6],
@@ -193,3 +215,7 @@ export function jobOf([id, text, input, meta, progress, result, attempt]: JobRep
     dueAtMs: Number(row[10]),
   }
 }
+
+/** Leaves out the jobs whose retention is over at the server's time `now`. */
+export const liveJobs = (now: string, jobs: readonly JobReply[]): readonly StoredJob[] =>
+  jobs.map(jobOf).filter(({ state, dueAtMs }) => state !== 'ended' || dueAtMs > Number(now))

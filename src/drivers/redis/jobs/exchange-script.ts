@@ -14,15 +14,31 @@ local function outcomeOf(w, job)
   if w.lease and w.lease ~= job[LEASE] then return 'refused' end
   if w.from and not string.find(w.from, job[STATUS], 1, true) then return 'refused' end
   if not string.find(w.states, job[STATE], 1, true) then return 'refused' end
+  if w.keepsLater and w.seen < job[ENTRIES] then return 'applied' end
   return w.seen and w.seen ~= job[ENTRIES] and 'behind' or 'applied'
+end
+local function appendOutput(key, job, first, count)
+  local length, fields = job[OUTPUT] or 0, {}
+  for at = 0, count - 1 do fields[2 * at + 1], fields[2 * at + 2] = 'o' .. (length + at), ARGV[first + at] end
+  send('HSET', key, fields)
+  job[TAGS], job[OUTPUT] = job[TAGS] or false, length + count
 end
 local function apply(w, job, hints)
   local id, to, key = w.id, w.move, base .. 'job:' .. w.id
   if not w.lease and job[STATE] == 'running' then hints.interrupted = true end
-  if w.pin or w.progress or (to and to ~= 'renew') then hints.changed = true end
+  if w.pin or w.progress or w.output or (to and to ~= 'renew') then hints.changed = true end
   if to == 'delete' then return forget(id, job) end
+  local later = w.keepsLater and call('LRANGE', base .. 'log:' .. id, whole(w.seen), '-1')
   if w.clears then call('DEL', base .. 'log:' .. id, base .. 'keys:' .. id) job[ENTRIES] = 0 end
   if w.entries then for _, entry in ipairs(w.entries) do append(id, job, ARGV[entry[1]], entry[2]) end end
+  if later then
+    for _, text in ipairs(later) do
+      local entryKey, value = splitEntry(text)
+      append(id, job, value, entryKey)
+    end
+  end
+  if w.output then appendOutput(key, job, w.output[1], w.output[2]) end
+  if w.tags then setTags(id, job, w.tags) end
   if to == 'renew' then move(id, job, 'running', whole(now + w.ms))
   elseif to == 'end' then
     job[RETAIN] = whole(w.ms)
@@ -60,6 +76,8 @@ end
 
 /** Once a script has changed so many due jobs, the names that have not had their turn are left for the next. */
 const maintainedMax = 2 * tendedMax
+/** The members of `tags` that one sweep checks. */
+const sweptTagsMax = 500
 
 const maintain = `
 local states, maintained = { 'reporting', 'delayed', 'running', 'ended' }, 0
@@ -84,7 +102,22 @@ local function changeDue(state, unreported)
   end
   flush()
 end
-local function maintain()
+-- Removes members whose job release 0.3 has deleted. Returns whether it found any, and has more to check.
+local function sweepTags(nameKey)
+  if call('EXISTS', base .. 'tags') == 0 then return false end
+  local from, stale = call('HGET', nameKey, 'swept') or '-', {}
+  local members = call('ZRANGEBYLEX', base .. 'tags', from, '+', 'LIMIT', '0', '${sweptTagsMax}')
+  for _, member in ipairs(members) do
+    local name, value, id = string.match(member, '^(%Z*)%z(%Z*)%z(.*)$')
+    local job = read(id)
+    if not (job and job[TAGS] and job[TAGS][name] == value) then stale[#stale + 1] = member end
+  end
+  send('ZREM', base .. 'tags', stale)
+  local last = members[${sweptTagsMax}]
+  if last then call('HSET', nameKey, 'swept', '(' .. last) else call('HDEL', nameKey, 'swept') end
+  return last and #stale > 0
+end
+local function maintain(sweepsTags, nameKey)
   local hasTurn, unreported, nextDue, hasMoreDue = maintained < ${maintainedMax}, {}, ${neverMs}, 0
   flush()
   for _, state in ipairs(states) do
@@ -96,7 +129,7 @@ local function maintain()
   local expired = call('ZRANGEBYSCORE', base .. 'rate-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
   send('HDEL', base .. 'rates', expired)
   send('ZREM', base .. 'rate-ends', expired)
-  return { unreported, whole(nextDue), hasMoreDue }
+  return { unreported, whole(nextDue), hasMoreDue, sweepsTags and sweepTags(nameKey) and 1 or 0 }
 end
 `
 
@@ -189,7 +222,7 @@ export const exchangeScript: string = whenFull(`${prelude}${write}${maintain}${t
 local function forName(request, nameKey)
   isBuffered = request.writes and #request.writes > 2
   local written = request.writes and write(request.writes, request.channel) or ''
-  local maintenance = request.tends and maintain() or false
+  local maintenance = request.tends and maintain(request.sweepsTags, nameKey) or false
   local taken, isTruncated = {}, 0
   if request.take then taken, isTruncated = lease(request.take, nameKey) end
   flush()

@@ -3,10 +3,10 @@
  * on one primary, and different names spread over all.
  */
 
+import type { ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
-import type { StoredJob, StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { pageStart } from '../../shared/jobs/job-rows.ts'
+import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { Clock, Timers } from '../../../runtime/clock.ts'
 import { byName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { keptSubscription } from '../../shared/kept-subscription.ts'
 import { escapedName, scopeOf } from '../../shared/names.ts'
@@ -17,12 +17,14 @@ import {
   type AddReply,
   addRequestOf,
   addResultsOf,
+  type ExchangeReply,
   exchangeRequestOf,
   exchangeResultOf,
   type JobReply,
-  jobOf,
+  liveJobs,
 } from './calls.ts'
 import { exchangeScript } from './exchange-script.ts'
+import { listJobs } from './listing.ts'
 import {
   addChildrenScript,
   addScript,
@@ -31,7 +33,7 @@ import {
   getScript,
   journalScript,
   keepFirstScript,
-  listScript,
+  outputScript,
   pauseScript,
 } from './scripts.ts'
 import { redisJobValues } from './stored-values.ts'
@@ -54,9 +56,18 @@ const statuses: readonly StoredStatus[] = [
   'cancelled',
 ]
 
+/** How often a worker checks a part of a name's index of tags, unless the last check found stale members. */
+const sweepEveryMs = 60_000
+
+interface RedisJobsOptions {
+  readonly namespace: string
+  readonly timers: Timers
+  readonly runtime: { readonly clock: Clock }
+}
+
 export function redisJobs(
   connection: RedisConnection,
-  { namespace, timers }: { readonly namespace: string; readonly timers: Timers },
+  { namespace, timers, runtime }: RedisJobsOptions,
 ): JobStore {
   const tags = new Map<string, string>()
   function tag(name: string): string {
@@ -64,7 +75,7 @@ export function redisJobs(
     if (!tags.has(name)) tags.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
     return tags.get(name) as string
   }
-  const batch = redisBatch(connection, tag)
+  const batch = redisBatch(connection, tag, runtime.clock)
   const namesKey = [`{holdfast:jobs:${scopeOf(namespace, '')}}:names`]
   const run = <Answer>(
     script: string,
@@ -99,27 +110,8 @@ export function redisJobs(
       ])
       return entries.map(([key, value]) => (key === '' ? { value } : { value, key }))
     },
-    async list(name, page) {
-      const { status, group, isNewestFirst, fromMs, toMs, limit } = page
-      const values = [
-        status,
-        Number(isNewestFirst),
-        ...pageStart(page),
-        isNewestFirst ? fromMs : toMs,
-        limit,
-        Number(group !== undefined),
-        group ?? '',
-      ]
-      const [now, jobs, changed, id] = await run<[string, JobReply[], string?, string?]>(
-        listScript,
-        name,
-        values,
-      )
-      return {
-        jobs: liveJobs(now, jobs),
-        next: id === undefined ? undefined : { changedAtMs: Number(changed), id },
-      }
-    },
+    output: (name, id, after, limit) => run(outputScript, name, [id, after, limit]),
+    list: (name, page) => listJobs((script, values) => run(script, name, values), page),
     async counts(name) {
       const [ready = 0, oldestMs = 0, leased = 0, paused, ...counts] = await run<number[]>(
         countsScript,
@@ -137,11 +129,21 @@ export function redisJobs(
   return { ...store, storedValues: redisJobValues(connection, store, tag) }
 }
 
-const liveJobs = (now: string, jobs: readonly JobReply[]): readonly StoredJob[] =>
-  jobs.map(jobOf).filter(({ state, dueAtMs }) => state !== 'ended' || dueAtMs > Number(now))
-
-function redisBatch(connection: RedisConnection, tag: (name: string) => string): JobBatchStore {
+function redisBatch(
+  connection: RedisConnection,
+  tag: (name: string) => string,
+  clock: Clock,
+): JobBatchStore {
   let sharesScripts = true
+  const sweepsAtMs = new Map<string, number>()
+
+  /** @returns whether a sweep is due. Then it plans the next. */
+  function claimSweep(name: string): boolean {
+    const nowMs = clock.monotonicMs()
+    if (nowMs < (sweepsAtMs.get(name) ?? nowMs)) return false
+    sweepsAtMs.set(name, nowMs + sweepEveryMs)
+    return true
+  }
 
   async function runShared<Reply, Result>(
     script: string,
@@ -190,14 +192,24 @@ function redisBatch(connection: RedisConnection, tag: (name: string) => string):
       const areChildren = jobs.every(({ job }) => job.hasParent)
       return inOrder(await run(areChildren ? addChildrenScript : addScript, parts))
     },
-    exchange: (requests) =>
-      run(
+    exchange(requests) {
+      // One name at most, which keeps the script short.
+      const swept = requests.find(({ name, exchange }) => exchange.tends && claimSweep(name))?.name
+      return run(
         exchangeScript,
-        requests.map(({ name, exchange }) => ({
-          name,
-          request: (argument: AddArgument) => exchangeRequestOf(tag(name), exchange, argument),
-          result: exchangeResultOf,
-        })),
-      ),
+        requests.map(
+          ({ name, exchange }): ScriptPart<ExchangeReply, ExchangeResult> => ({
+            name,
+            request: (argument) =>
+              exchangeRequestOf(tag(name), exchange, argument, name === swept || undefined),
+            result(reply, nowMs) {
+              const [, , , maintenance] = reply
+              if (maintenance && maintenance[3] === 1) sweepsAtMs.delete(name)
+              return exchangeResultOf(reply, nowMs)
+            },
+          }),
+        ),
+      )
+    },
   }
 }

@@ -5,16 +5,20 @@
  *
  * | part | type | contents |
  * | --- | --- | --- |
- * | `name` | hash | `paused`, `gate`, `rate`, and `seq`, which numbers the jobs |
- * | `job:ID` | hash | `r`, the small fields as one JSON array; and `input`, `meta`, `progress`, `result` |
+ * | `name` | hash | `paused`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags` |
+ * | `job:ID` | hash | `r`, the small fields as one JSON array; `input`, `meta`, `progress`, `result`; and the output as `o0`, `o1`, … |
  * | `log:ID`, `keys:ID` | list, hash | the journal, and the keys of its entries |
  * | `due:STATE` | sorted set | ids by `dueAtMs` |
  * | `at:STATUS` | sorted set | ids by `changedAtMs` |
  * | `ready:GROUP` | sorted set | waiting ids by priority and number |
  * | `groups` | sorted set | the groups with waiting jobs, all with the score 0 |
  * | `busy` | hash | the number of running jobs in each group |
+ * | `tags` | sorted set | name, value and id of every tag of every job, separated by NUL, all with the score 0 |
  * | `debounce` | hash | the delayed job of each key |
  * | `rates`, `rate-ends` | hash, sorted set | the rate state of each group, and when it expires |
+ *
+ * Release 0.3 runs its own scripts on these keys. It keeps the fields of `r` that it does not know, and deletes `job:ID` with the
+ * tags and the output in it. It does not update `tags`, so that index has no status or time, and readers verify its members.
  *
  * Changes of sorted sets are collected, and sent as one command for each key. For a single job that costs more than it saves.
  */
@@ -35,6 +39,8 @@ const rowFields = [
     'due',
   ],
   ...['order', 'pinned', 'child', 'receipt', 'retain', 'debounce', 'latest'],
+  // Absent until a job uses them: an object or `false`, and the length of the output.
+  ...['tags', 'output'],
 ] as const
 
 const places = rowFields
@@ -134,10 +140,19 @@ local function label(id, job, status)
   put('at:' .. status, id, nowText)
   job[STATUS], job[CHANGED] = status, nowText
 end
+local function tagPrefix(name, value) return name .. '\\0' .. value .. '\\0' end
+local function indexTags(id, tags, score)
+  for name, value in pairs(tags) do put('tags', tagPrefix(name, value) .. id, score) end
+end
+local function setTags(id, job, tags)
+  if job[TAGS] then indexTags(id, job[TAGS], false) job[TAGS] = false end
+  if tags and next(tags) then indexTags(id, tags, '0') job[TAGS] = tags end
+end
 local function forget(id, job)
   leave(id, job)
   put('at:' .. job[STATUS], id, false)
-  call('DEL', base .. 'job:' .. id, base .. 'log:' .. id, base .. 'keys:' .. id)
+  setTags(id, job, false)
+  call(job[OUTPUT] and 'UNLINK' or 'DEL', base .. 'job:' .. id, base .. 'log:' .. id, base .. 'keys:' .. id)
 end
 
 -- An entry is the length of its key in bytes, a colon, the key and the value.
@@ -145,6 +160,11 @@ local function append(id, job, value, key)
   call('RPUSH', base .. 'log:' .. id, #key .. ':' .. key .. value)
   if key ~= '' then call('HSET', base .. 'keys:' .. id, key, '') end
   job[ENTRIES] = job[ENTRIES] + 1
+end
+local function splitEntry(text)
+  local colon = string.find(text, ':', 1, true)
+  local last = colon + tonumber(string.sub(text, 1, colon - 1))
+  return string.sub(text, colon + 1, last), string.sub(text, last + 1)
 end
 -- A job for the client: its id, r, input, meta, progress and result.
 local function shown(id)

@@ -18,7 +18,8 @@ redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 
 /**
  * The request of a name is its channel and its jobs, each `[id, group, priority, delayMs, child, debounce, delayMaxMs, has an
- * entry, its key, the index in ARGV of its input]`. Its meta and entry follow the input. The result has those that were not added.
+ * entry, its key, the index in ARGV of its input, tags]`. Its meta and entry follow the input. The result has those that were
+ * not added.
  */
 export const addScript: string = `${prelude}
 local function forName(request, nameKey)
@@ -34,6 +35,7 @@ local function forName(request, nameKey)
     local job = delayed and read(delayed)
     if job and tonumber(job[DUE]) > now then
       move(delayed, job, 'delayed', whole(math.min(tonumber(job[LATEST]), now + delay)))
+      setTags(delayed, job, given[11])
       call('HSET', base .. 'job:' .. delayed, 'r', encode(job), 'input', input, 'meta', meta)
       others[#others + 1] = { place, delayed }
     else
@@ -53,6 +55,7 @@ local function forName(request, nameKey)
         enter(id, job, state, delay == 0 and nowText or whole(now + delay))
         put('at:' .. state, id, nowText)
         if debounce ~= '' then job[LATEST] = whole(now + given[7]) call('HSET', base .. 'debounce', debounce, id) end
+        if given[11] then setTags(id, job, given[11]) end
         if given[8] then append(id, job, ARGV[given[10] + 2], given[9]) end
         call('HSET', base .. 'job:' .. id, 'r', encode(job), 'input', input, 'meta', meta)
       end
@@ -77,47 +80,21 @@ return { nowText, jobs }`
 export const journalScript: string = `${prelude}
 local job, entries = read(ARGV[1]), {}
 if not job or isExpired(job) then return entries end
-for _, text in ipairs(call('LRANGE', base .. 'log:' .. ARGV[1], ARGV[2], ARGV[3])) do
-  local colon = string.find(text, ':', 1, true)
-  local last = colon + tonumber(string.sub(text, 1, colon - 1))
-  entries[#entries + 1] = { string.sub(text, colon + 1, last), string.sub(text, last + 1) }
-end
+for _, text in ipairs(call('LRANGE', base .. 'log:' .. ARGV[1], ARGV[2], ARGV[3])) do entries[#entries + 1] = { splitEntry(text) } end
 return entries`
 
-/**
- * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, 1 to filter by group, the group.
- * Returns the time, the jobs, and the time and id at which to go on.
- */
-export const listScript: string = `${prelude}
-local key, isBackwards, limit = base .. 'at:' .. ARGV[1], ARGV[2] == '1', tonumber(ARGV[6])
-local function isBefore(one, other)
-  for at = 1, math.min(#one, #other) do
-    local a, b = string.byte(one, at), string.byte(other, at)
-    if a ~= b then return a < b end
-  end
-  return #one < #other
-end
--- The rank of the first member that is not before the start, by bisection among those of the same time.
-local low = call('ZCOUNT', key, '-inf', '(' .. ARGV[3])
-local high = low + call('ZCOUNT', key, ARGV[3], ARGV[3])
-while low < high do
-  local middle = math.floor((low + high) / 2)
-  local id = call('ZRANGE', key, middle, middle)[1]
-  if isBefore(id, ARGV[4]) or (id == ARGV[4] and not isBackwards) then low = middle + 1 else high = middle end
-end
-local reach = ARGV[7] == '1' and 1000 or limit
-local members = {}
-if not isBackwards then members = call('ZRANGE', key, low, low + reach - 1, 'WITHSCORES')
-elseif low > 0 then members = call('ZRANGE', key, math.max(0, low - reach), low - 1, 'WITHSCORES') end
-local jobs, count, last = {}, #members / 2, tonumber(ARGV[5])
-for step = 1, count do
-  local at = 2 * (isBackwards and count - step + 1 or step)
-  local id, changed = members[at - 1], tonumber(members[at])
-  if (isBackwards and changed < last) or (not isBackwards and changed > last) then break end
-  if ARGV[7] ~= '1' or (read(id) or {})[GROUP] == ARGV[8] then jobs[#jobs + 1] = shown(id) or nil end
-  if #jobs == limit or step == reach then return { nowText, jobs, whole(changed), id } end
-end
-return { nowText, jobs }`
+/** ARGV: id, the number of values to skip, and the limit. */
+export const outputScript: string = `${prelude}
+local job, fields = read(ARGV[1]), {}
+if not job or isExpired(job) then return fields end
+for at = tonumber(ARGV[2]), math.min(ARGV[2] + ARGV[3], job[OUTPUT] or 0) - 1 do fields[#fields + 1] = 'o' .. at end
+return #fields > 0 and call('HMGET', base .. 'job:' .. ARGV[1], unpack(fields)) or fields`
+
+/** ARGV: ids. Returns the length of each job's output. */
+export const outputLengthsScript: string = `${prelude}
+local lengths = {}
+for place, id in ipairs(ARGV) do lengths[place] = (read(id) or {})[OUTPUT] or 0 end
+return lengths`
 
 /** ARGV: statuses. Returns ready, oldestMs, leased, paused, and the count of each status. */
 export const countsScript: string = `${prelude}

@@ -7,6 +7,7 @@ import { inputPlace } from '../../shared/stored-values/job-places.ts'
 import type { RedisConnection } from '../client.ts'
 import { literal } from '../namespace/prefix-move.ts'
 import { whenFull } from '../server/when-full.ts'
+import { outputLengthsScript } from './scripts.ts'
 
 /** ARGV: the field, its old and its new value. */
 const replaceField = whenFull(`
@@ -22,7 +23,24 @@ export function redisJobValues(
   store: JobStore,
   tag: (name: string) => string,
 ): StoredValues {
+  async function* ofOutputs(name: string, ids: readonly string[]): AsyncIterable<StoredValue> {
+    const nameKey = [`${tag(name)}name`]
+    const lengths = (await connection.script(outputLengthsScript, nameKey, ids)) as number[]
+    for (const [place, id] of ids.entries()) {
+      for (let after = 0; after < (lengths[place] ?? 0); after += pageMax) {
+        const values = (await store.output?.(name, id, after, pageMax)) ?? []
+        for (const [index, stored] of values.entries()) {
+          const field = `o${after + index}`
+          const replace = (text: string) =>
+            connection.script(replaceField, [`${tag(name)}job:${id}`], [field, stored, text])
+          yield { place: ['job', name, id, 'entry'], stored, replace }
+        }
+      }
+    }
+  }
+
   async function* ofJobs(name: string, ids: readonly string[]): AsyncIterable<StoredValue> {
+    yield* ofOutputs(name, ids)
     for (const job of await store.get(name, ids)) {
       const { id } = job
       for (const field of ['input', 'progress', 'result'] as const) {

@@ -11,9 +11,9 @@ import { isDenied, isWithheld } from './errors.ts'
 /** The commands of the stores, by the number of their arguments in the check. */
 const commandsByArguments: readonly string[] = [
   'time ping',
-  'get del exists pttl incr llen lpop hlen hgetall zcard mget subscribe',
-  'set expire pexpire incrby lindex lpos lpush rpush hget hmget hdel zscore zrank zrem blpop publish',
-  'lrange lrem hset hsetnx hincrby zadd zcount zrange zrangebyscore zrangebylex zremrangebyscore zremrangebylex xrange xrevrange xtrim',
+  'get del unlink exists pttl incr llen lpop hlen hgetall zcard mget subscribe',
+  'set expire pexpire incrby lindex lpos lpush rpush hget hmget hdel zscore zmscore zrank zrem blpop publish',
+  'lrange lrem hset hsetnx hincrby zadd zcount zlexcount zrange zrangebyscore zrangebylex zremrangebyscore zremrangebylex xrange xrevrange xtrim',
   'xadd',
 ]
 

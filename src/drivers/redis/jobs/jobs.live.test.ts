@@ -1,0 +1,167 @@
+/** What output and tags cost in Redis, counted in commands, and what they leave behind. */
+import { Redis } from 'ioredis'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { silentObserver } from '../../../observability/index.ts'
+import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
+import { engineSuiteWith, redisServer } from '../../../testing/engines/index.ts'
+import { redis } from '../index.ts'
+
+const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+const take = { lease: 'L', ttlMs: 600_000, pins: false, after: '', limit: 1_000 }
+const end = (inMs: number) => ({ to: 'end', inMs, status: 'completed', result: '' })
+const range = (length: number) => Array.from({ length }, (_, index) => index)
+
+engineSuiteWith(describe, { controlled: true })('redis', 'output and tags in Redis', () => {
+  let server: Awaited<ReturnType<typeof redisServer>>
+  beforeAll(async () => {
+    server = await redisServer()
+  })
+  afterAll(() => server?.stop())
+
+  async function open() {
+    const [admin, real] = [new Redis(server.url), nodeRuntime()]
+    await admin.flushall()
+    let skippedMs = 0
+    const clock = { ...real.clock, monotonicMs: () => real.clock.monotonicMs() + skippedMs }
+    const context = { runtime: { ...real, clock }, namespace: 'test', observer: silentObserver }
+    const { jobs: store, close } = await redis(server.url).open({ ...context, ports: ['jobs'] })
+    onTestFinished(async () => {
+      admin.disconnect()
+      await close()
+      await real.close()
+    })
+    await store.declare('a', 'job')
+    return {
+      ...{ admin, store },
+      exchange: (exchange) => store.exchange('a', { writes: [], ...exchange }),
+      skipMs(durationMs: number) {
+        skippedMs += durationMs
+      },
+      async add(prefix: string, count: number, tagsOf = (_: number) => undefined) {
+        const jobs = range(count).map((at) => ({ ...plain, id: prefix + at, tags: tagsOf(at) }))
+        while (jobs.length > 0) await store.add('a', jobs.splice(0, 1_000))
+      },
+      list: (tags, page = {}) =>
+        store.list('a', {
+          ...{ status: 'waiting', fromMs: 0, toMs: 9e15, isNewestFirst: true, limit: 100 },
+          ...{ tags, ...page },
+        }),
+      keys: async () => (await admin.keys('{holdfast:jobs:*:a}:*')).sort(),
+      /** The commands that scripts send for the keys of the name. */
+      async commandsOf(work: () => Promise<unknown>): Promise<string[][]> {
+        const monitor = await admin.monitor()
+        const commands: string[][] = []
+        const ended = new Promise((resolve) =>
+          monitor.on('monitor', (_, [command, key = '', ...rest], source) => {
+            if (key === 'the end') resolve(undefined)
+            const [, part] = key.split(':a}:')
+            if (source === 'lua' && part) commands.push([command, part, ...rest])
+          }),
+        )
+        await work()
+        await admin.echo('the end')
+        await ended
+        monitor.disconnect()
+        return commands
+      },
+    }
+  }
+
+  test('a job without them sends no command for them', async () => {
+    const { add, exchange, commandsOf } = await open()
+    await add('tagged', 1, () => ({ customer: 'c' }))
+    await exchange({ tends: true, take })
+    const commands = await commandsOf(async () => {
+      await add('plain', 1)
+      await exchange({ tends: true, take })
+      await exchange({ writes: [{ id: 'plain0', lease: 'L', move: end(0) }], tends: true })
+    })
+    expect(commands.filter(([, key]) => key === 'job:plain0').map(([name]) => name)).toEqual([
+      ...['HGET', 'HSET', 'HMGET', 'HSET', 'HGET', 'HSET', 'HGET', 'DEL'],
+    ])
+    expect(commands.filter(([, key]) => key.includes('tag'))).toEqual([])
+  })
+
+  test('a long output takes one command to append, and is freed in the background', async () => {
+    const { store, add, exchange, commandsOf, keys } = await open()
+    await add('', 1, () => ({ customer: 'c' }))
+    await exchange({ take })
+    const write = (change) => exchange({ writes: [{ id: '0', lease: 'L', ...change }] })
+    const append = () => commandsOf(() => write({ output: ['value'] }))
+    const first = await append()
+    for (const _ of range(10)) await write({ output: range(10_000).map(String) })
+    const late = await append()
+    expect(late.map(([name]) => name)).toEqual(first.map(([name]) => name))
+    expect(await store.output('a', '0', 100_000, 9)).toEqual(['9999', 'value'])
+    const deletion = await commandsOf(async () => {
+      await write({ move: end(0) })
+      await exchange({ tends: true })
+    })
+    expect(deletion.filter(([name]) => ['DEL', 'UNLINK'].includes(name))).toMatchObject([
+      { 0: 'UNLINK', 1: 'job:0' },
+    ])
+    expect(await keys()).toEqual([expect.stringMatching(/:name$/)])
+  })
+
+  test.each([20, 1_200])(
+    'a page of a tag with %i jobs takes no more commands among more jobs',
+    async (count) => {
+      const { add, list, commandsOf } = await open()
+      await add('ours', count, () => ({ customer: 'c', kind: 'mail' }))
+      const counts: number[] = []
+      for (const others of [2_000, 20_000]) {
+        await add(`other-${others}-`, others, (at) => ({ customer: `${at}`, kind: 'mail' }))
+        const commands = await commandsOf(async () => {
+          const { jobs } = await list({ kind: 'mail', customer: 'c' }, { limit: 20 })
+          expect(jobs.map(({ tags }) => tags.customer)).toEqual(Array(20).fill('c'))
+        })
+        counts.push(commands.length)
+      }
+      expect(counts[1]).toBeLessThanOrEqual(counts[0])
+    },
+  )
+
+  test('a page of a common tag does not read all its jobs', async () => {
+    const { add, list, commandsOf } = await open()
+    await add('', 6_000, (at) => ({ kind: `${at % 2}` }))
+    const commands = await commandsOf(async () =>
+      expect((await list({ kind: '0' }, { limit: 10 })).jobs).toHaveLength(10),
+    )
+    expect(commands.length).toBeLessThan(200)
+  })
+
+  test('workers sweep the tags of jobs that were deleted without them', async () => {
+    const { admin, add, exchange, list, keys, skipMs } = await open()
+    await add('', 1_200, (at) => ({ customer: at < 1_190 ? 'gone' : 'here' }))
+    await exchange({ tends: true })
+    const index = (await keys()).find((key) => key.endsWith(':tags'))
+    await admin.del(range(1_190).map((id) => index.replace(/tags$/, `job:${id}`)))
+    await add('', 5, () => ({ customer: 'new' }))
+    expect((await list({ customer: 'gone' })).jobs).toEqual([])
+    await exchange({ tends: true })
+    expect(await admin.zcard(index), 'within a minute of the last sweep').toBe(1_205)
+    for (const _ of range(2)) {
+      skipMs(60_000)
+      for (const _ of range(2)) await exchange({ tends: true })
+    }
+    expect(await admin.zcard(index)).toBe(15)
+    expect((await list({ customer: 'new' })).jobs).toHaveLength(5)
+    expect((await list({ customer: 'here' })).jobs).toHaveLength(10)
+  })
+
+  test('a full server stores the output and tags of old work, and lists them', async () => {
+    const { admin, store, add, exchange, list } = await open()
+    await add('', 3)
+    await admin.config('SET', 'maxmemory', 1)
+    try {
+      await exchange({ tends: true, take })
+      const tags = { stage: 'open' }
+      await exchange({ writes: [{ id: '0', lease: 'L', output: ['value'], tags }] })
+      expect(await store.output('a', '0', 0, 9)).toEqual(['value'])
+      expect((await list(tags, { status: 'running' })).jobs).toMatchObject([{ id: '0', tags }])
+      await expect(add('new', 1, () => tags)).rejects.toMatchObject({ outcome: 'not-applied' })
+    } finally {
+      await admin.config('SET', 'maxmemory', 0)
+    }
+  })
+})

@@ -1,0 +1,189 @@
+/**
+ * `list` in Redis. Without tags, a page is a range of the status's sorted set.
+ *
+ * The index of tags has no order (see `prelude.ts`). A page with tags therefore comes from the cheaper of two scans: that of the
+ * status, which checks each job, or that of the rarest tag, which looks up each job's time and keeps the first. Either way a
+ * page costs at most about as much as that tag has jobs, and no script reads more than `scannedMax` of them.
+ */
+import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
+import { utf8Order } from '../../../runtime/text/utf8-order.ts'
+import { pageStart } from '../../shared/jobs/job-rows.ts'
+import { type JobReply, liveJobs } from './calls.ts'
+import { prelude } from './prelude.ts'
+
+/** Runs a script on the keys of one name. */
+export type RunScript = <Reply>(
+  script: string,
+  values: readonly (string | number)[],
+) => Promise<Reply>
+
+const scannedMax = 1_000
+
+/** A filter is the JSON of a page's `group` and `tags`. */
+const filter = `
+local function matches(id, filter)
+  local job = read(id)
+  if not job or (filter.group and filter.group ~= job[GROUP]) then return false end
+  for name, value in pairs(filter.tags or {}) do
+    if not job[TAGS] or job[TAGS][name] ~= value then return false end
+  end
+  return true
+end
+`
+
+/**
+ * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter.
+ * Returns the time, the jobs, and the time and id at which to go on.
+ */
+const statusPageScript = `${prelude}${filter}
+local key, isBackwards, limit = base .. 'at:' .. ARGV[1], ARGV[2] == '1', tonumber(ARGV[6])
+local function isBefore(one, other)
+  for at = 1, math.min(#one, #other) do
+    local a, b = string.byte(one, at), string.byte(other, at)
+    if a ~= b then return a < b end
+  end
+  return #one < #other
+end
+-- The rank of the first member that is not before the start, by bisection among those of the same time.
+local low = call('ZCOUNT', key, '-inf', '(' .. ARGV[3])
+local high = low + call('ZCOUNT', key, ARGV[3], ARGV[3])
+while low < high do
+  local middle = math.floor((low + high) / 2)
+  local id = call('ZRANGE', key, middle, middle)[1]
+  if isBefore(id, ARGV[4]) or (id == ARGV[4] and not isBackwards) then low = middle + 1 else high = middle end
+end
+local filter = decode(ARGV[7])
+local reach = next(filter) and ${scannedMax} or limit
+local members = {}
+if not isBackwards then members = call('ZRANGE', key, low, low + reach - 1, 'WITHSCORES')
+elseif low > 0 then members = call('ZRANGE', key, math.max(0, low - reach), low - 1, 'WITHSCORES') end
+local jobs, count, last = {}, #members / 2, tonumber(ARGV[5])
+for step = 1, count do
+  local at = 2 * (isBackwards and count - step + 1 or step)
+  local id, changed = members[at - 1], tonumber(members[at])
+  if (isBackwards and changed < last) or (not isBackwards and changed > last) then break end
+  if not next(filter) or matches(id, filter) then jobs[#jobs + 1] = shown(id) or nil end
+  if #jobs == limit or step == reach then return { nowText, jobs, whole(changed), id } end
+end
+return { nowText, jobs }`
+
+/** ARGV: status, the first and last time, the tags. Returns the time, the status's count in that range, the rarest tag, and its count. */
+const estimateScript = `${prelude}
+local rarest, fewest = '', math.huge
+for name, value in pairs(decode(ARGV[4])) do
+  local prefix = tagPrefix(name, value)
+  local count = call('ZLEXCOUNT', base .. 'tags', '(' .. prefix, '(' .. prefix .. '\\255')
+  if count < fewest then rarest, fewest = name, count end
+end
+return { nowText, call('ZCOUNT', base .. 'at:' .. ARGV[1], ARGV[2], ARGV[3]), rarest, fewest }`
+
+/**
+ * ARGV: status, the first and last time, the filter, the name of one of its tags, the id after which to go on.
+ * Returns the time and id of each matching job, and the id at which it stopped.
+ */
+const tagScanScript = `${prelude}${filter}
+local first, last, filter, ids, found = tonumber(ARGV[2]), tonumber(ARGV[3]), decode(ARGV[4]), {}, {}
+local prefix = tagPrefix(ARGV[5], filter.tags[ARGV[5]])
+local members = call('ZRANGEBYLEX', base .. 'tags', '(' .. prefix .. ARGV[6], '(' .. prefix .. '\\255', 'LIMIT', '0', '${scannedMax}')
+if #members == 0 then return { found } end
+for place, member in ipairs(members) do ids[place] = string.sub(member, #prefix + 1) end
+for place, score in ipairs(call('ZMSCORE', base .. 'at:' .. ARGV[1], unpack(ids))) do
+  local changed = tonumber(score)
+  if changed and changed >= first and changed <= last and matches(ids[place], filter) then
+    found[#found + 1] = { changed, ids[place] }
+  end
+end
+return { found, ids[${scannedMax}] }`
+
+/** ARGV: status, the filter, and the time and id of each job. Returns the time, and the jobs that are still there. */
+const unchangedJobsScript = `${prelude}${filter}
+local filter, jobs = decode(ARGV[2]), {}
+for at = 3, #ARGV, 2 do
+  local id = ARGV[at + 1]
+  if tonumber(call('ZSCORE', base .. 'at:' .. ARGV[1], id)) == tonumber(ARGV[at]) and matches(id, filter) then
+    jobs[#jobs + 1] = shown(id)
+  end
+end
+return { nowText, jobs }`
+
+const filterOf = ({ group, tags }: JobPage): string => JSON.stringify({ group, tags })
+
+export async function listJobs(run: RunScript, page: JobPage): Promise<JobListing> {
+  const { status, tags = {}, isNewestFirst, limit } = page
+  if (Object.keys(tags).length === 0) return scanStatus(run, page)
+  const [startMs] = pageStart(page)
+  const [fromMs, toMs] = isNewestFirst
+    ? [page.fromMs, Math.min(startMs, page.toMs)]
+    : [startMs, page.toMs]
+  const [now, inRange, rarest, tagged] = await run<[string, number, string, number]>(
+    estimateScript,
+    [status, fromMs, toMs, JSON.stringify(tags)],
+  )
+  if (inRange === 0 || tagged === 0) return { jobs: [] }
+  if (inRange <= tagged) return scanStatus(run, page)
+  if (tagged < scannedMax) return scanTag(run, page, { name: rarest, fromMs, toMs })
+  const sample = await scanStatus(run, page)
+  const fillsPageSooner = sample.jobs.length * tagged >= limit * scannedMax
+  if (fillsPageSooner || sample.next === undefined) return sample
+  // Several scripts would see only some of the jobs that arrive meanwhile, and `next` would skip the others.
+  return scanTag(run, page, { name: rarest, fromMs, toMs: Math.min(toMs, Number(now)) })
+}
+
+async function scanStatus(run: RunScript, page: JobPage): Promise<JobListing> {
+  const { status, isNewestFirst, fromMs, toMs, limit } = page
+  const [now, jobs, changed, id] = await run<[string, JobReply[], string?, string?]>(
+    statusPageScript,
+    [
+      ...[status, Number(isNewestFirst), ...pageStart(page)],
+      ...[isNewestFirst ? fromMs : toMs, limit, filterOf(page)],
+    ],
+  )
+  return {
+    jobs: liveJobs(now, jobs),
+    next: id === undefined ? undefined : { changedAtMs: Number(changed), id },
+  }
+}
+
+interface TagScan {
+  readonly name: string
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+function comparePositions(one: JobPosition, other: JobPosition): number {
+  if (one.changedAtMs !== other.changedAtMs) return one.changedAtMs - other.changedAtMs
+  return one.id === other.id ? 0 : utf8Order(one.id) < utf8Order(other.id) ? -1 : 1
+}
+
+async function scanTag(run: RunScript, page: JobPage, scan: TagScan): Promise<JobListing> {
+  const { status, isNewestFirst, limit } = page
+  const compare = (one: JobPosition, other: JobPosition): number =>
+    (isNewestFirst ? -1 : 1) * comparePositions(one, other)
+  const [startMs, startId] = pageStart(page)
+  const start = { changedAtMs: startMs, id: startId }
+  let { fromMs, toMs } = scan
+  let first: JobPosition[] = []
+  let last: JobPosition | undefined
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const values = [status, fromMs, toMs, filterOf(page), scan.name, after]
+    const [found, stop]: [[number, string][], string?] = await run(tagScanScript, values)
+    const positions = found.map(([changedAtMs, id]) => ({ changedAtMs, id }))
+    first.push(...positions.filter((position) => compare(start, position) < 0))
+    first = first.sort(compare).slice(0, limit)
+    last = first[limit - 1]
+    // Jobs behind a full page need not be read.
+    if (last && isNewestFirst) fromMs = last.changedAtMs
+    else if (last) toMs = last.changedAtMs
+    after = stop
+  }
+  if (first.length === 0) return { jobs: [] }
+  const values = [
+    status,
+    filterOf(page),
+    ...first.flatMap(({ changedAtMs, id }) => [changedAtMs, id]),
+  ]
+  return {
+    jobs: liveJobs(...(await run<[string, JobReply[]]>(unchangedJobsScript, values))),
+    next: last,
+  }
+}
