@@ -8,6 +8,7 @@ export type {
   JobStats,
   JobStatus,
   JobSummary,
+  JobTags,
   JobToBegin,
   JobUpdate,
   Listed,

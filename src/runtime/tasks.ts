@@ -47,10 +47,12 @@ export interface HandlerCall {
   readonly payload: unknown
   /** They become part of the handler's context. */
   readonly fields: object
-  /** Checked in the thread, so that the functions of the context throw synchronously. */
+  /** Checked in the thread, so that `runLater` throws synchronously and large progress is not copied. */
   readonly limits: { readonly delayMaxMs: number; readonly progressLengthMax: number }
   /** The handler has called that function of its context. */
   onRequest(method: 'progress' | 'log', value: unknown): Promise<void>
+  /** The handler has passed a value to `progress` that the thread did not send, because it cannot be stored. */
+  onProgressDropped?(error: unknown): void
 }
 
 export type HandlerAnswer = { readonly value: unknown } | { readonly laterMs: number }

@@ -95,9 +95,6 @@ describe('consume:', () => {
     if (error !== undefined) throw { ...error, outcome: 'invalid' }
   }
   bounded('result', encoded(valueMax), (node, result, name) => handled(node, name, () => result))
-  bounded('progress', encoded(16_384), (node, value, name) =>
-    handled(node, name, (_, { progress }) => progress(value)),
-  )
   bounded('runLater', integers(0, centuryMs), (node, delayMs, name) =>
     handled(node, name, (_, { runLater }) => void runLater(delayMs)),
   )

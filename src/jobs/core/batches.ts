@@ -6,6 +6,7 @@ import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { requireTagSupport } from './options.ts'
 import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 import { type StoreClient, storeClientOf } from './store/store-client.ts'
 
@@ -20,19 +21,21 @@ export function batchesOf(
   open: () => Promise<JobStore>,
   name: string,
 ): Batches {
-  let client: StoreClient | undefined
+  let opened: readonly [StoreClient, JobStore] | undefined
   let opening = 0
   const page = pageSize(200)
 
   /** No call overtakes those that wait for the store to open. */
-  function withClient<Result>(call: (client: StoreClient) => Promise<Result>): Promise<Result> {
-    if (client !== undefined && opening === 0) return call(client)
+  function withClient<Result>(
+    call: (client: StoreClient, store: JobStore) => Promise<Result>,
+  ): Promise<Result> {
+    if (opened !== undefined && opening === 0) return call(...opened)
     opening += 1
     return open().then(
       (store) => {
         opening -= 1
-        client = storeClientOf(node, store, name)
-        return call(client)
+        opened = [storeClientOf(node, store, name), store]
+        return call(...opened)
       },
       (error: unknown) => {
         opening -= 1
@@ -42,7 +45,11 @@ export function batchesOf(
   }
 
   return {
-    add: (job) => withClient(({ add }) => add({ name, job })),
+    add: (job) =>
+      withClient(({ add }, store) => {
+        requireTagSupport(store, name, job.tags)
+        return add({ name, job })
+      }),
     write: (write) => withClient(({ writes }) => writes.send({ name, write })),
     get: turnBatch({
       defer: node.runtime.timers.defer,

@@ -15,8 +15,9 @@ import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { JobCore } from './core-contract.ts'
+import { requireTagSupport } from './options.ts'
 import { newAliasId, separateDatabase } from './outbox/aliases.ts'
-import { inletOf, outboxName, type Relayed } from './outbox/inlet.ts'
+import { inletOf, outboxName, type Relayed, taggedInletOf } from './outbox/inlet.ts'
 
 export interface Joining {
   /** Starts the relay, if jobs and transactions are in different places. Call it from the feature's `start`. */
@@ -58,6 +59,7 @@ export function joining(core: JobCore): Joining {
   ): unknown {
     const { dialect, sync } = statementRunner(tx)
     const { addIn } = store
+    requireTagSupport(store, name, job.tags)
     if (addIn !== undefined && store.database?.dialect === dialect && apart?.dialect !== dialect) {
       return join(
         tx,
@@ -84,6 +86,7 @@ export function joining(core: JobCore): Joining {
     async start() {
       if ((await route()).apart === undefined) return
       inletOf(node)
+      taggedInletOf(node)
       await (relayOf(node) as Outbox & Part).start?.()
     },
     beginIn(tx, job, hasOwnId) {
@@ -114,11 +117,12 @@ function sendThroughOutbox(
   const { node, name, kind } = core.options
   const { clock, cryptography } = node.runtime
   const relayed: Relayed = { name, kind, job, atMs: Math.round(clock.wallMs()) }
-  if (job.debounce === undefined) return [job.id, relayOf(node).send(tx, inletOf(node), relayed)]
+  const inlet = job.tags === undefined ? inletOf(node) : taggedInletOf(node)
+  if (job.debounce === undefined) return [job.id, relayOf(node).send(tx, inlet, relayed)]
   const delivery = newAliasId(node)
   const id = hasOwnId ? job.id : delivery
   // Repeats of one key leave in order, also after a failure, so that the last input wins.
   const key = cryptography.hmac(hashKey, `${name}\0${job.debounce.key}`)
   const debounced: Relayed = { ...relayed, job: { ...job, id }, delivery }
-  return [id, relayOf(node).send(tx, inletOf(node), debounced, { key })]
+  return [id, relayOf(node).send(tx, inlet, debounced, { key })]
 }

@@ -3,8 +3,11 @@
  */
 import type { ErrorDescription } from '../../errors/describe-error.ts'
 import type { Outcome } from '../../errors.ts'
+import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { Waiting } from '../../ports/node.ts'
 import type { Rate } from '../../resilience/limiter/rate.ts'
+
+export type { JobTags }
 
 export type JobStatus = 'delayed' | 'waiting' | 'running' | 'completed' | 'failed' | 'cancelled'
 
@@ -79,8 +82,13 @@ export interface BeginOptions {
    * @defaultValue 0
    */
   readonly delayMs?: number
-  /** While a job of this key is delayed, a repeat replaces its input and restarts the delay. Not together with `delayMs`. */
+  /** While a job of this key is delayed, a repeat replaces its input and tags, and restarts the delay. Not together with `delayMs`. */
   readonly debounce?: Debounce
+  /**
+   * Up to 8 pairs by which `list` finds it, such as `{ customer: 'c7' }`. A name has 1 to 50 characters and a value 1 to 200.
+   * They are stored in the clear, also with encryption.
+   */
+  readonly tags?: JobTags
 }
 
 export interface JobToBegin<Input> extends BeginOptions {
@@ -91,6 +99,8 @@ export interface ListOptions<Status> extends Waiting {
   /** @defaultValue all */
   readonly status?: Status | readonly Status[]
   readonly group?: string
+  /** Only those that have all of these tags. They are found through an index. */
+  readonly tags?: JobTags
   /** Only those that got their status at this time or later, in milliseconds since 1970. */
   readonly fromMs?: number
   /** Only those that got their status at this time or earlier. */
@@ -111,6 +121,8 @@ export interface JobSummary<Input, Result, Status = JobStatus> {
   readonly input: Input
   readonly group?: string
   readonly priority: number
+  /** Absent if it has none. */
+  readonly tags?: JobTags
   /** The attempt that is running or ran last. 0 before the first. */
   readonly attempt: number
   readonly progress?: unknown

@@ -23,6 +23,7 @@ import type { BeginExtras, Begun, CoreOptions, JobCore } from './core-contract.t
 import { listedOf, merged, pagesOf, summaryOf } from './listing.ts'
 import {
   checkBeginOptions,
+  copyOfTags,
   durationMaxMs,
   longRetainMsOf,
   requireKey,
@@ -221,6 +222,7 @@ function prepared(
     hasParent: parent !== undefined,
     debounce: debounce && { key: debounce.key, delayMaxMs: debounce.delayMaxMs ?? durationMaxMs },
     entry: extras.entry?.(id),
+    tags: copyOfTags(options.tags),
   }
 }
 

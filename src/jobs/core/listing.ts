@@ -14,7 +14,13 @@ import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './contract.ts'
-import { isImpossibleId, requireKey } from './options.ts'
+import {
+  copyOfTags,
+  isImpossibleId,
+  requireKey,
+  requireTagSupport,
+  requireTags,
+} from './options.ts'
 import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 import { type JobValues, jobErrorOf, metaOf } from './values.ts'
 
@@ -22,6 +28,7 @@ const names = optionNames<ListOptions<unknown>>(
   {
     status: true,
     group: true,
+    tags: true,
     fromMs: true,
     toMs: true,
     order: true,
@@ -55,6 +62,7 @@ export function pagesOf(
   const {
     status = known,
     group,
+    tags,
     fromMs = 0,
     toMs = neverMs,
     order = 'newest',
@@ -64,12 +72,14 @@ export function pagesOf(
   const statuses = new Set<StoredStatus>(Array.isArray(status) ? status : [status])
   for (const one of statuses) requireOneOf('status', one, known)
   if (group !== undefined) requireKey('group', group)
+  if (tags !== undefined) requireTags(`tags of list() of ${subject}`, tags)
   requireInteger('fromMs', fromMs, 0, neverMs)
   requireInteger('toMs', toMs, 0, neverMs)
   requireOneOf('order', order, ['newest', 'oldest'])
   requireInteger('limit', limit, 1, Number.MAX_SAFE_INTEGER)
   const page = {
     group,
+    tags: copyOfTags(tags),
     fromMs,
     toMs,
     isNewestFirst: order === 'newest',
@@ -85,6 +95,7 @@ async function* jobsOf(
   first: JobPage,
   signal?: AbortSignal,
 ): AsyncGenerator<StoredJob, undefined> {
+  requireTagSupport(store, name, first.tags)
   const size = pageSize(first.limit)
   for (let page = first; ; ) {
     if (signal?.aborted) throw cancelled(signal)
@@ -199,6 +210,7 @@ export function summaryOf(
     input: values.readInput(job),
     ...(group !== '' && { group }),
     priority,
+    ...(job.tags !== undefined && { tags: { ...job.tags } }),
     attempt,
     ...(progress !== undefined && { progress: values.readProgress(id, progress) }),
     ...(hasEnded(status) && { ...values.readEnd(job), endedAtMs: job.changedAtMs }),

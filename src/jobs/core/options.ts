@@ -1,8 +1,17 @@
 /**
  * The options that jobs and workflows share: their names, limits and defaults.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireOptions, requireText } from '../../ports/arguments.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
+import {
+  requireGiven,
+  requireInteger,
+  requireOptions,
+  requireText,
+  requireWellFormed,
+  shownValue,
+} from '../../ports/arguments.ts'
+import type { JobStore } from '../../ports/jobs/job-store.ts'
+import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import {
@@ -31,7 +40,14 @@ export const sharedAliases = {
   globalConcurrency: 'permits',
 } as const
 
-const ofBegin = { id: true, priority: true, group: true, delayMs: true, debounce: true } as const
+const ofBegin = {
+  id: true,
+  priority: true,
+  group: true,
+  delayMs: true,
+  debounce: true,
+  tags: true,
+} as const
 const beginAliases = {
   jobId: 'id',
   workflowId: 'id',
@@ -40,6 +56,8 @@ const beginAliases = {
   key: 'group',
   delay: 'delayMs',
   deduplication: 'debounce',
+  labels: 'tags',
+  searchAttributes: 'tags',
 } as const
 export const beginOptionNames: OptionNames = optionNames<BeginOptions>(ofBegin, beginAliases)
 export const runOptionNames: OptionNames = optionNames<BeginOptions & { signal: unknown }>(
@@ -104,6 +122,10 @@ const keyLengthMax = 200
 /** For an id, a group or a key. No store keeps a NUL character. @throws {InvalidArgumentError} */
 export function requireKey(subject: string, value: string): void {
   requireText(subject, value, keyLengthMax)
+  requireNoNul(subject, value)
+}
+
+function requireNoNul(subject: string, value: string): void {
   if (!value.includes('\0')) return
   throw new InvalidArgumentError(`${subject} has a NUL character; expected text without one`)
 }
@@ -113,17 +135,62 @@ export const isImpossibleId = (id: string): boolean =>
   typeof id === 'string' &&
   (id.length > keyLengthMax || id.trim() === '' || id.includes('\0') || !id.isWellFormed())
 
+const tagsMax = { count: 8, nameLength: 50, valueLength: 200 } as const
+
+/** An empty object passes. @param subject `tags of job "export"`. @throws {InvalidArgumentError} */
+export function requireTags(subject: string, tags: unknown): asserts tags is JobTags {
+  // Not by its prototype, which differs between realms.
+  if (Object.prototype.toString.call(tags) !== '[object Object]') {
+    throw new InvalidArgumentError(
+      `${subject} is ${shownValue(tags)}; expected a plain object of strings, such as { customer: 'c7' }`,
+    )
+  }
+  const pairs = Object.entries(tags as object)
+  if (pairs.length > tagsMax.count) {
+    throw new InvalidArgumentError(
+      `${subject} has ${pairs.length} pairs; expected at most ${tagsMax.count}`,
+    )
+  }
+  for (const [name, value] of pairs) {
+    requireTagText(`a name in ${subject}`, name, tagsMax.nameLength)
+    requireTagText(`${JSON.stringify(name)} in ${subject}`, value, tagsMax.valueLength)
+  }
+}
+
+function requireTagText(subject: string, text: unknown, lengthMax: number): void {
+  if (typeof text !== 'string' || text === '' || text.length > lengthMax) {
+    throw new InvalidArgumentError(
+      `${subject} is ${shownValue(text)}; expected a string of 1 to ${lengthMax} characters`,
+    )
+  }
+  requireWellFormed(subject, text)
+  requireNoNul(subject, text)
+}
+
+/** A copy for the store, or `undefined` if there are no tags. A spread keeps `__proto__` as an ordinary name. */
+export const copyOfTags = (tags: JobTags | undefined): JobTags | undefined =>
+  tags === undefined || Object.keys(tags).length === 0 ? undefined : { ...tags }
+
+/** @throws {CapabilityMissingError} there are tags, and the store would ignore them. */
+export function requireTagSupport(store: JobStore, name: string, tags: JobTags | undefined): void {
+  if (tags === undefined || store.output !== undefined) return
+  throw new CapabilityMissingError(
+    `"${name}" cannot use tags, because the driver of the port jobs does not store them; update that driver, or leave out the option tags`,
+  )
+}
+
 /** Checks the values; the caller checks the names. @throws {InvalidArgumentError} */
 export function checkBeginOptions(
   context: MisuseContext,
   subject: string,
   options: BeginOptions,
 ): void {
-  const { id, priority, group, delayMs, debounce } = options
+  const { id, priority, group, delayMs, debounce, tags } = options
   if (id !== undefined) requireKey(`id of ${subject}`, id)
   if (group !== undefined) requireKey(`group of ${subject}`, group)
   if (priority !== undefined) requireInteger(`priority of ${subject}`, priority, 0, 1_000)
   if (delayMs !== undefined) requireInteger(`delayMs of ${subject}`, delayMs, 0, durationMaxMs)
+  if (tags !== undefined) requireTags(`tags of ${subject}`, tags)
   if (debounce === undefined) return
   requireGiven(`debounce of ${subject}`, debounce)
   checkOptionNames(context, `debounce of ${subject}`, debounce, debounceNames)

@@ -2,9 +2,10 @@
  * What a handler gets beside its input. There is one for each attempt, so it is light: the signal and the functions exist only
  * if the handler asks for them.
  */
-import { errorText } from '../../errors/describe-error.ts'
+import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { redact } from '../../errors/redact.ts'
 import { requireInteger } from '../../ports/arguments.ts'
+import type { JobTags } from '../core/contract.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
 import { durationMaxMs } from '../core/options.ts'
 import type { JobContext, RunLater } from './contract.ts'
@@ -12,6 +13,7 @@ import { type JobEntry, logLinesMax } from './history.ts'
 
 const laterKey = 'holdfast.runLater'
 const lineLengthMax = 2_000
+const noTags: JobTags = Object.freeze({})
 
 export function runLater(delayMs: number): RunLater {
   requireInteger('delayMs of runLater()', delayMs, 0, durationMaxMs)
@@ -32,6 +34,7 @@ export function laterMsOf(value: unknown): number | undefined {
 export class AttemptContext implements JobContext {
   readonly id: string
   readonly group: string | undefined
+  readonly tags: JobTags
   readonly attempt: number
   readonly runLater: JobContext['runLater'] = runLater
   readonly #core: JobCore
@@ -39,12 +42,14 @@ export class AttemptContext implements JobContext {
   #abort: AbortController | undefined
   #reason: Error | undefined
   #isOver = false
+  #hasDroppedProgress = false
   #lines: number
 
   constructor(core: JobCore, claim: Claim) {
-    const { id, group, attempt, entries } = claim.job
+    const { id, group, tags = noTags, attempt, entries } = claim.job
     this.id = id
     this.group = group === '' ? undefined : group
+    this.tags = tags
     this.attempt = attempt
     this.#core = core
     this.#claim = claim
@@ -60,7 +65,14 @@ export class AttemptContext implements JobContext {
   }
 
   get progress(): JobContext['progress'] {
-    return (value) => this.#write({ progress: this.#core.values.progress(this.id, value) })
+    return (value) => {
+      try {
+        return this.#write({ progress: this.#core.values.progress(this.id, value) })
+      } catch (error) {
+        AttemptContext.reportDroppedProgress(this, error)
+        return Promise.resolve()
+      }
+    }
   }
 
   get log(): JobContext['log'] {
@@ -75,6 +87,14 @@ export class AttemptContext implements JobContext {
       const entry: JobEntry = { type: 'log', attempt: this.attempt, atMs, line }
       return this.#write({ entries: [this.#core.values.entry(this.id, 'a log line', entry)] })
     }
+  }
+
+  /** Warns once for each attempt. Progress is only for display, so a value that cannot be stored does not fail the job. */
+  static reportDroppedProgress(context: AttemptContext, error: unknown): void {
+    if (context.#hasDroppedProgress) return
+    context.#hasDroppedProgress = true
+    const { node, name, kind } = context.#core.options
+    node.observer.event('jobProgressDropped', { kind, name, id: context.id, ...errorFields(error) })
   }
 
   /** How many log lines the handler has sent to the journal. */

@@ -12,6 +12,7 @@ import type {
   JobStats,
   JobStatus,
   JobSummary,
+  JobTags,
   JobUpdate,
   Listed,
   ListOptions,
@@ -68,13 +69,16 @@ export interface JobContext {
   /** The same in every attempt. Use it to make the effect idempotent. */
   readonly id: string
   readonly group: string | undefined
+  /** The option `tags` of `begin`, or `{}`. */
+  readonly tags: JobTags
   /** Starts at 1. An attempt that crashes its process counts. */
   readonly attempt: number
   /** Aborts when the job is cancelled, the attempt times out, the lease is lost, or a shutdown has used up its drain time. */
   readonly signal: AbortSignal
   /**
-   * Stores how far the job is, for `find` and `watch`: any value of up to 16_384 characters. It resolves when the value is
-   * stored or the attempt is over, and need not be awaited.
+   * Stores how far the job is, for `find` and `watch`: plain data of up to 16_384 characters. It resolves when the value is
+   * stored or the attempt is over, and need not be awaited. It never throws: any other value is dropped, with the warning
+   * `jobProgressDropped`.
    */
   progress(value: unknown): Promise<void>
   /** Adds a line to the job's log, for `find`. A job keeps its first 1_000 lines, of 2_000 characters each. It need not be awaited. */

@@ -7,6 +7,7 @@ import type { Timer } from '../../runtime/clock.ts'
 import type { HandlerThread } from '../../runtime/tasks.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { progressLengthMax } from '../core/values.ts'
+import { AttemptContext } from './context.ts'
 import type { JobContext, JobHandler } from './contract.ts'
 import { threadPool } from './thread-pool.ts'
 
@@ -18,7 +19,7 @@ export interface HandlerThreads {
    * load fails, the handler that `run` gets throws that error.
    */
   withHandler<Result>(
-    context: JobContext,
+    context: AttemptContext,
     timeoutMs: number | undefined,
     run: (handler: Handler) => Promise<Result>,
   ): Promise<Result>
@@ -34,12 +35,17 @@ const limits = { delayMaxMs: durationMaxMs, progressLengthMax }
 /** The data of a context. Its type requires every member that `JobContext` gains. */
 type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'runLater'>
 
-const fieldsOf = ({ id, group, attempt }: JobContext): ContextFields => ({ id, group, attempt })
+const fieldsOf = ({ id, group, tags, attempt }: JobContext): ContextFields => ({
+  id,
+  group,
+  tags,
+  attempt,
+})
 
 export function handlerThreads(node: HoldfastNode, name: string, module: URL): HandlerThreads {
   const pool = threadPool(node, name, module)
 
-  async function call(thread: HandlerThread, payload: unknown, context: JobContext) {
+  async function call(thread: HandlerThread, payload: unknown, context: AttemptContext) {
     const { signal } = context
     signal.throwIfAborted()
     let timer: Timer | undefined
@@ -55,6 +61,7 @@ export function handlerThreads(node: HoldfastNode, name: string, module: URL): H
         fields: fieldsOf(context),
         limits,
         onRequest: (method, value) => context[method](value as string),
+        onProgressDropped: (error) => AttemptContext.reportDroppedProgress(context, error),
       })
       return 'value' in answer ? answer.value : context.runLater(answer.laterMs)
     } finally {

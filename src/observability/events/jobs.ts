@@ -22,6 +22,9 @@ export const jobs: Section = {
     '{name}: {id} waits for a row that another transaction holds; other jobs are not affected',
   ),
   jobWriteRefused: error('{kind} {name}: the store has refused a value of {id}[: {error}]'),
+  jobProgressDropped: warn(
+    '{kind} {name}: progress of {id} was dropped[: {error}]; the work goes on',
+  ),
   jobHandlerAbandoned: warn(
     '{kind} {name}: the work on {id} has ignored its aborted signal for {afterMs}; its slot goes to the next job',
   ),

@@ -15,6 +15,8 @@ import { type AliasWriter, aliasWriter, canStoreAliases } from './aliases.ts'
 
 /** Stored: the name of the outbox, and of the part that takes its messages. */
 export const outboxName = 'holdfast-jobs'
+/** Stored: the name of the part that takes jobs with tags. */
+const taggedName = 'holdfast-jobs-with-tags'
 
 /** Stored in the outbox. */
 export interface Relayed {
@@ -40,7 +42,7 @@ export function inletOf(node: HoldfastNode): Inlet {
     const aliases = aliasWriter(node)
     const close = (reason: Error): unknown =>
       Promise.all([...cores.values()].map((core) => core.close(reason)))
-    const inlet: Inlet = {
+    return asDestination(node, {
       name: outboxName,
       ...lifecycle('the relay of jobs', { close }).running,
       send(relayed) {
@@ -52,13 +54,28 @@ export function inletOf(node: HoldfastNode): Inlet {
         const ageMs = Math.max(0, Math.round(node.runtime.clock.wallMs()) - atMs)
         return core.add({ ...job, delayMs: Math.max(0, job.delayMs - ageMs) })
       },
-    }
-    senders.set(inlet, {
-      payloads: payloadsOf(node, 'a job in the outbox', {}),
-      optionNames: messageOptionNames,
     })
-    return inlet
   })
+}
+
+/** A relay of release 0.3 would drop tags. It does not know this destination, so it leaves these jobs to a newer process. */
+export function taggedInletOf(node: HoldfastNode): Inlet {
+  const { send } = inletOf(node)
+  return node.part('job-inlet', taggedName, {}, () =>
+    asDestination(node, {
+      name: taggedName,
+      ...lifecycle('the relay of jobs with tags', { close() {} }).running,
+      send,
+    }),
+  )
+}
+
+function asDestination(node: HoldfastNode, inlet: Inlet): Inlet {
+  senders.set(inlet, {
+    payloads: payloadsOf(node, 'a job in the outbox', {}),
+    optionNames: messageOptionNames,
+  })
+  return inlet
 }
 
 /**

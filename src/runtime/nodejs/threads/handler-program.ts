@@ -35,6 +35,7 @@ type Answer =
 export type FromThread =
   | 'ready'
   | { readonly call: number; readonly answer: Answer }
+  | { readonly call: number; readonly droppedProgress: PackedError }
   | {
       readonly call: number
       readonly request: number
@@ -68,6 +69,15 @@ function request(call: number, method: 'progress' | 'log', value: PackedValue): 
   )
 }
 
+function sendProgress(call: number, progress: unknown, lengthMax: number): Promise<void> {
+  try {
+    return request(call, 'progress', packProgress(progress, lengthMax))
+  } catch (error) {
+    post({ call, droppedProgress: packError(error) })
+    return Promise.resolve()
+  }
+}
+
 function packProgress(progress: unknown, lengthMax: number): PackedValue {
   const packed = packValue(progress)
   const type = unstorableTypeOf(packed)
@@ -97,8 +107,7 @@ async function handle(
     const value = await handler(unpackValue(payload), {
       ...(unpackValue(fields) as object),
       signal: running.signal,
-      progress: (progress: unknown) =>
-        request(call, 'progress', packProgress(progress, limits.progressLengthMax)),
+      progress: (progress: unknown) => sendProgress(call, progress, limits.progressLengthMax),
       log: (line: unknown) =>
         request(call, 'log', packValue(typeof line === 'string' ? line : errorText(line))),
       runLater: (delayMs: number) => new Later(delayMs, limits.delayMaxMs),

@@ -8,7 +8,7 @@ import { startWorker } from '../package-files/start-worker.ts'
 import type { FromThread, ToThread } from './handler-program.ts'
 import { packError, packValue, unpackError, unpackValue } from './transfer.ts'
 
-interface Call extends Pick<HandlerCall, 'onRequest'> {
+interface Call extends Pick<HandlerCall, 'onRequest' | 'onProgressDropped'> {
   readonly number: number
   resolve(answer: HandlerAnswer): void
   reject(error: unknown): void
@@ -46,6 +46,8 @@ export function startHandlerThread(moduleUrl: string): HandlerThread {
       if ('error' in answer) return call?.reject(unpackError(answer.error))
       return call?.resolve('result' in answer ? { value: unpackValue(answer.result) } : answer)
     }
+    if ('droppedProgress' in message)
+      return call?.onProgressDropped?.(unpackError(message.droppedProgress))
     try {
       await call?.onRequest(message.method, unpackValue(message.value))
       post({ stored: message.request })
@@ -63,10 +65,10 @@ export function startHandlerThread(moduleUrl: string): HandlerThread {
   return {
     loaded,
     ended: signal,
-    call: ({ payload, fields, limits, onRequest }) =>
+    call: ({ payload, fields, limits, ...listeners }) =>
       new Promise<HandlerAnswer>((resolve, reject) => {
         if (signal.aborted) return reject(failure())
-        current = { number: ++calls, onRequest, resolve, reject }
+        current = { ...listeners, number: ++calls, resolve, reject }
         post({ call: calls, payload: packValue(payload), fields: packValue(fields), limits })
       }).finally(() => {
         current = undefined
