@@ -36,6 +36,7 @@ interface PoolCounts {
 const ignore = (): void => {}
 
 export function poolLane(pool: PgPool & PoolCounts): Lane {
+  const known = new WeakMap<object, Borrowed>()
   return {
     hasRoom() {
       const { totalCount = 0, idleCount = 0, waitingCount = 0, options } = pool
@@ -44,7 +45,7 @@ export function poolLane(pool: PgPool & PoolCounts): Lane {
     async borrow() {
       const client = await pool.connect()
       client.on('error', ignore)
-      return {
+      const borrowed: Borrowed = known.get(client) ?? {
         ...pgSession(pool, client),
         identity: client,
         giveBack(isHealthy) {
@@ -52,6 +53,8 @@ export function poolLane(pool: PgPool & PoolCounts): Lane {
           client.release(!isHealthy)
         },
       }
+      known.set(client, borrowed)
+      return borrowed
     },
   }
 }

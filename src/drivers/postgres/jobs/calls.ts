@@ -123,6 +123,7 @@ type LeasedRow = [
   changedAtMs: number,
   dueAtMs: number,
   totalLength: number,
+  waitedMs: number,
 ]
 type StoredSurvey = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
   readonly rate: string | null
@@ -138,7 +139,6 @@ type Response = [
   surveyed: (StoredSurvey | 'undeclared' | null)[] | null,
 ]
 
-/** `isUndeclared`: the name's row is gone, so there is no survey. */
 export interface PostgresExchangeResult extends BatchExchangeResult {
   written: (WriteResult | Locked)[]
   taken: StoredJob[]
@@ -147,7 +147,10 @@ export interface PostgresExchangeResult extends BatchExchangeResult {
   hasMoreDue: boolean
   isTruncated: boolean
   surveyed: SurveyResult | undefined
+  /** The name's row is gone, so there is no survey. */
   isUndeclared: boolean
+  /** A take without limits has filled all slots, and its last job had waited for `backlogMs`. */
+  hasBacklog: boolean
 }
 
 interface Part {
@@ -161,6 +164,8 @@ export interface ExchangeCall {
   resultsOf(text: unknown): readonly PostgresExchangeResult[]
 }
 
+const backlogMs = 50
+
 const compare = (one: string, other: string): number => (one < other ? -1 : Number(one > other))
 const jsonOf = (rows: readonly object[]): string | null =>
   rows.length === 0 ? null : JSON.stringify(rows)
@@ -171,17 +176,25 @@ export function exchangeCall(
   waitsForLocks: boolean,
 ): ExchangeCall {
   const parts = requests.map(
-    ({ name, exchange }): Part => ({ scope: scopeOf(name), exchange, result: emptyResult() }),
+    ({ name, exchange }): Part => ({
+      scope: scopeOf(name),
+      exchange,
+      result: emptyResult(exchange.writes.length),
+    }),
   )
   // All calls lock rows in this order. It is stable, so the writes of one job keep theirs.
-  const writes = parts
-    .flatMap((part) => part.exchange.writes.map((write, index) => ({ part, write, index })))
-    .sort((a, b) => compare(a.part.scope, b.part.scope) || compare(a.write.id, b.write.id))
+  const writes: { readonly part: Part; readonly write: JobWrite; readonly index: number }[] = []
+  for (const part of parts)
+    for (const [index, write] of part.exchange.writes.entries()) writes.push({ part, write, index })
+  writes.sort((a, b) => compare(a.part.scope, b.part.scope) || compare(a.write.id, b.write.id))
   const routes = new Set<Route>()
+  const isRepeat = (at: number): boolean =>
+    at > 0 &&
+    at < writes.length &&
+    writes[at]?.part === writes[at - 1]?.part &&
+    writes[at]?.write.id === writes[at - 1]?.write.id
   const writeRows = writes.map(({ part, write }, at) => {
-    const isSame = (other: (typeof writes)[number] | undefined): boolean =>
-      other?.part === part && other.write.id === write.id
-    const route = isSame(writes[at - 1]) || isSame(writes[at + 1]) ? 'single' : routeOf(write)
+    const route = isRepeat(at) || isRepeat(at + 1) ? 'single' : routeOf(write)
     routes.add(route)
     return writeRow(part.scope, write, route)
   })
@@ -213,7 +226,9 @@ export function exchangeCall(
       }
       for (const row of leased ?? []) {
         const { result, exchange } = taking[row[0] - 1] as Part
-        result.taken.push(leasedJobOf(row, (exchange.take as Take).lease))
+        const take = exchange.take as Take
+        const count = result.taken.push(leasedJobOf(row, take.lease))
+        result.hasBacklog = 'limit' in take && count === take.limit && row[15] >= backlogMs
       }
       if ((leased?.at(-1)?.[14] ?? 0) >= takeLengthMax)
         for (const { result } of taking) result.isTruncated = true
@@ -227,8 +242,8 @@ export function exchangeCall(
   }
 }
 
-const emptyResult = (): PostgresExchangeResult => ({
-  written: [],
+const emptyResult = (writes: number): PostgresExchangeResult => ({
+  written: Array(writes),
   taken: [],
   unreported: [],
   nextInMs: undefined,
@@ -236,6 +251,7 @@ const emptyResult = (): PostgresExchangeResult => ({
   isTruncated: false,
   surveyed: undefined,
   isUndeclared: false,
+  hasBacklog: false,
 })
 
 function leasedJobOf(row: LeasedRow, lease: string): StoredJob {

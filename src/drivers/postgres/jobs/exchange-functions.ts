@@ -173,8 +173,8 @@ end $admit$;
 `
 
 /**
- * Returns the leased jobs in their order, each as its take's place and its fields, and how long all offered inputs are. If the
- * last group with waiting jobs is the empty one, it is the only one. A take under limits has spent its rate, so it always gets
+ * Returns the leased jobs in their order, each as its take's place and its fields, how long all offered inputs are, and how
+ * long it has waited. If the last group with waiting jobs is the empty one, it is the only one. A take under limits has spent its rate, so it always gets
  * one job, by which its worker knows to correct that.
  */
 const leaseFunction = `
@@ -201,7 +201,7 @@ begin
       unnest(found_in.groups) with ordinality as share (name, place),
       lateral (
         select *, row_number() over () as turn from (
-          select key, attempt, octet_length(input) as size from ${waiting} = t.scope || share.name order by priority desc, seq
+          select key, attempt, due, octet_length(input) as size from ${waiting} = t.scope || share.name order by priority desc, seq
           limit coalesce(t.counts[share.place], (t.most - share.place + cardinality(found_in.groups)) / cardinality(found_in.groups))
           for no key update skip locked) head) job),
   ranked as (
@@ -213,7 +213,8 @@ begin
       pinned = pinned or o.pins
     from ranked o where j.key = o.key and (o.total - o.size < ${takeLengthMax} or (o.most is null and o.turn = 1 and o.place = 1))
     returning o.rank, json_build_array(
-      o.take, id, status, input, meta, grp, priority, o.attempt + 1, entries, progress, created, started, changed, due, o.total) as job)
+      o.take, id, status, input, meta, grp, priority, o.attempt + 1, entries, progress, created, started, changed, j.due, o.total,
+      p_now - o.due) as job)
   select json_agg(job order by rank) into v_result from leased;
   return v_result;
 end $lease$;

@@ -10,6 +10,8 @@ import { digest, type PostgresConnection } from '../client.ts'
 
 export interface Hints {
   give(scope: string, hints: Iterable<JobHint>): void
+  /** Jobs of this scope wait long for a worker. If hints are frequent, its `ready` and `changed` are sent less often for a moment. */
+  onBacklog(scope: string): void
   /** Gives `ready` when this transaction of a user has committed. */
   giveAfter(scope: string, transactionId: string): void
   watch(scope: string, hint: JobHint, wake: () => void): () => void
@@ -20,6 +22,8 @@ export interface Hints {
 const channel = 'holdfast_job'
 const NOTIFY = 'select count(pg_notify($1::text, hint))::int from unnest($2::text::text[]) as hint'
 const pauseMs = 5
+/** With a backlog, no worker is idle and results are late anyway, but the processor is short. */
+const backlogPauseMs = 25
 /** A `NOTIFY` in the user's transaction would forbid `PREPARE TRANSACTION`, so its end is polled for. */
 const ENDED = `
   select id::text from unnest($1::text::bigint[]) as id where txid_visible_in_snapshot(id, txid_current_snapshot())`
@@ -30,6 +34,8 @@ export function postgresHints(connection: PostgresConnection, timers: Timers): H
   const pending = new Set<string>()
   /** The scopes to which each open transaction has added jobs. */
   const uncommitted = new Map<string, Set<string>>()
+  const backlogged = new Set<string>()
+  const postponed = new Set<string>()
   let sending: Promise<unknown> = Promise.resolve()
   let isResting = false
   let commitPoll: { readonly timer: Timer; readonly pauseMs: number } | undefined
@@ -60,8 +66,26 @@ export function postgresHints(connection: PostgresConnection, timers: Timers): H
   }
 
   function give(scope: string, hints: Iterable<JobHint>): void {
-    for (const hint of hints) pending.add(textOf(scope, hint))
+    for (const hint of hints) {
+      const queue = hint !== 'interrupted' && backlogged.has(scope) ? postponed : pending
+      queue.add(textOf(scope, hint))
+    }
     if (!isResting) send()
+  }
+
+  function endBacklogPause(): void {
+    for (const text of postponed) pending.add(text)
+    postponed.clear()
+    backlogged.clear()
+    if (!isResting) send()
+  }
+
+  function onBacklog(scope: string): void {
+    if (backlogged.size === 0) {
+      if (!isResting) return
+      timers.schedule(backlogPauseMs, endBacklogPause, { background: true })
+    }
+    backlogged.add(scope)
   }
 
   function pollCommitsIn(waitMs: number): void {
@@ -87,6 +111,7 @@ export function postgresHints(connection: PostgresConnection, timers: Timers): H
 
   return {
     give,
+    onBacklog,
     giveAfter(scope, transactionId) {
       const scopes = uncommitted.get(transactionId) ?? new Set()
       uncommitted.set(transactionId, scopes.add(scope))
@@ -99,7 +124,8 @@ export function postgresHints(connection: PostgresConnection, timers: Timers): H
       for (const scopes of uncommitted.values())
         for (const scope of scopes) pending.add(textOf(scope, 'ready'))
       const before = sending
-      send()
+      endBacklogPause()
+      if (pending.size > 0) send()
       await Promise.all([before, sending])
     },
   }

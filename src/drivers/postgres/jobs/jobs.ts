@@ -147,7 +147,8 @@ export function postgresJobs(
       const [row] = await ask(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
       const results = resultsOf(row?.result)
       for (const [index, { name, exchange }] of requests.entries()) {
-        const { written, isUndeclared } = results[index] as PostgresExchangeResult
+        const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
+        if (hasBacklog) hints.onBacklog(scope(name))
         if (written.length > 0) hints.give(scope(name), possibleHints(exchange.writes, written))
         // The results must not be lost over it, and the next survey finds out whether it has failed.
         if (isUndeclared) await declare(name).catch(() => {})

@@ -100,8 +100,9 @@ export function fetchPlanner(
       if (!tends && !releasesLeases && nowMs < takeAtMs) return {}
       isMarkedSinceRequest = false
       const limit = Math.min(freeSlots, limitMax)
+      // In V8, an object that begins with a spread gets a shape of its own, which deoptimizes the code that reads it.
       const request = limits?.nextRequest(after, limit) ?? {
-        take: { ...nextLease(), limit, after },
+        take: { limit, after, ...nextLease() },
       }
       if (request.take !== undefined) tookAtMs = nowMs
       return { tends, ...request }
