@@ -4,6 +4,7 @@
 import type { JobCounts, JobListing, JobPage } from '../../../ports/jobs/job-store.ts'
 import type {
   JobState,
+  JobTags,
   JournalEntry,
   StoredJob,
   StoredStatus,
@@ -11,11 +12,15 @@ import type {
 
 type Row = Readonly<Record<string, unknown>>
 
+/** Part of released SQL. `storedJobOf` also reads `tags`, a JSON text or null. */
 export const jobColumns =
   'id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result, created, started, changed, due'
 
 export const textOrAbsent = (value: unknown): string | undefined =>
   value == null ? undefined : String(value)
+
+export const tagsOf = (text: unknown): JobTags | undefined =>
+  text == null ? undefined : JSON.parse(String(text))
 
 export function storedJobOf(row: Row): StoredJob {
   return {
@@ -35,6 +40,7 @@ export function storedJobOf(row: Row): StoredJob {
     startedAtMs: row.started == null ? undefined : Number(row.started),
     changedAtMs: Number(row.changed),
     dueAtMs: Number(row.due),
+    tags: tagsOf(row.tags),
   }
 }
 

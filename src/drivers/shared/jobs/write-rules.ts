@@ -43,6 +43,9 @@ export const stateListFor = (write: JobWrite): string => stateLists.get(statesFo
 export const repeatKeyOf = (write: JobWrite): string | undefined =>
   write.clears ? undefined : write.entries?.[0]?.key
 
+export const keepsLaterEntries = ({ keepsLater, clears, seen }: JobWrite): boolean =>
+  keepsLater === true && clears === true && seen !== undefined
+
 export function outcomeOf(
   write: JobWrite,
   job: WriteTarget,
@@ -52,7 +55,8 @@ export function outcomeOf(
   if (write.lease !== undefined && write.lease !== job.lease) return 'refused'
   if (write.from?.includes(job.status) === false) return 'refused'
   if (!statesFor(write).includes(job.state)) return 'refused'
-  return write.seen === undefined || write.seen === job.entries ? 'applied' : 'behind'
+  const unseen = job.entries - (write.seen ?? job.entries)
+  return unseen === 0 || (unseen > 0 && keepsLaterEntries(write)) ? 'applied' : 'behind'
 }
 
 /** The hints that these writes can cause. With their answers, fewer of them are spurious. */
@@ -61,7 +65,7 @@ export function possibleHints(
   written?: readonly (WriteResult | Locked)[],
 ): Set<JobHint> {
   const hints = new Set<JobHint>()
-  for (const [index, { lease, move, status, progress }] of writes.entries()) {
+  for (const [index, { lease, move, status, progress, output }] of writes.entries()) {
     const after = written?.[index]
     if (after !== undefined && after.outcome !== 'applied') continue
     const mayBe = (state: JobState): boolean => after === undefined || after.state === state
@@ -72,7 +76,8 @@ export function possibleHints(
     const mayRun = to === 'end' || ((to === undefined || to === 'wake') && mayBe('running'))
     if (lease === undefined && mayRun) hints.add('interrupted')
     const isMoved = to !== undefined && to !== 'renew'
-    if (isMoved || status !== undefined || progress !== undefined) hints.add('changed')
+    if (isMoved || status !== undefined || progress !== undefined || output?.length)
+      hints.add('changed')
   }
   return hints
 }

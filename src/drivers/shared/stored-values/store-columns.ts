@@ -97,5 +97,22 @@ function jobColumns(dialect: SqlDialect, namespace: string): readonly ValueColum
   return [
     ...fields,
     { ...journals, names: [ofJob('scope'), ofJob('id')], placeOf: placeOf('entry') },
+    ...outputColumns[dialect].map((column) => ({
+      ...column,
+      column: 'value',
+      placeOf: placeOf('entry'),
+    })),
   ]
+}
+
+const outputColumns: Record<SqlDialect, readonly Omit<ValueColumn, 'column' | 'placeOf'>[]> = {
+  sqlite: [
+    {
+      table: 'holdfast_job_output',
+      keys: ['scope', 'job', 'position'],
+      names: ['t.scope', 't.job'],
+    },
+  ],
+  postgres: [],
+  mysql: [],
 }

@@ -3,15 +3,28 @@
  */
 import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
+import { insertTags, tagRow } from './tags.ts'
 
 const DEBOUNCE = `
-  UPDATE holdfast_job SET input = ?, meta = ?, due = min(latest, ?) WHERE scope = ? AND debounce = ? AND due > ? RETURNING id`
+  UPDATE holdfast_job SET input = ?, meta = ?, latest = latest, due = min(latest, ?)
+  WHERE scope = ? AND debounce = ? AND due > ? RETURNING id`
 const INSERT = `
   INSERT OR IGNORE INTO holdfast_job
     (scope, id, input, meta, grp, priority, debounce, latest, state, status, created, changed, due, child, entries)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0) RETURNING id`
+const TAGS = `
+  ${insertTags} SELECT ${tagRow} FROM holdfast_job CROSS JOIN json_each(?) tag WHERE scope = ? AND holdfast_job.id = ?`
 
 export function* addingIn(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
+  const result = yield* storing(scope, job, wallMs)
+  if (job.tags !== undefined && result.outcome !== 'exists') {
+    const id = result.outcome === 'debounced' ? result.id : job.id
+    yield { text: TAGS, values: [JSON.stringify(Object.entries(job.tags)), scope, id] }
+  }
+  return result
+}
+
+function* storing(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
   const { id, input, meta, debounce, delayMs } = job
   // A write, so that the transaction has the lock before it reads.
   const clock = yield {

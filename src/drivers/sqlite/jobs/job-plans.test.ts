@@ -1,17 +1,20 @@
 /** What a job costs does not grow with the number of jobs: SQLite's plan for each statement reads no whole table or name. */
 import { afterAll, expect, it } from 'vitest'
+import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
 import { adding } from './add.ts'
 import { sqliteJobSchema } from './tables.ts'
+import { entryAfterSql, taggedListSql } from './tags.ts'
 import { maintaining, surveying, taking } from './take.ts'
 import { writing } from './write.ts'
 
 const database = loadSqlite().open(':memory:')
-database.exec([counterTable, ...sqliteJobSchema.baseline.sqlite].join(';'))
+database.exec([counterTable, ...allStatementsOf(sqliteJobSchema, 'sqlite')].join(';'))
 afterAll(() => database.close())
 
-const unbounded = /^SCAN (holdfast_job|job)|^SEARCH (holdfast_job|job) .*\(scope=\?\)/
+const unbounded =
+  /^SCAN (holdfast_job|job|own)|^SEARCH (holdfast_job(_tag|_output)?|job|own|one) .*\(scope=\?\)/
 
 function unboundedSteps({ sql, parameters = [] }) {
   const { rows } = database.prepare(`EXPLAIN QUERY PLAN ${sql}`).run(parameters)
@@ -21,11 +24,15 @@ function unboundedSteps({ sql, parameters = [] }) {
 const lease = { lease: 'l', ttlMs: 100, pins: false }
 const added = { id: 'a', input: '', meta: '', group: '', priority: 0, delayMs: 1, hasParent: false }
 const entry = { value: '', key: 'k' }
+const tags = { k: 'v' }
 const moves = ['renew', 'release', 'wake', 'promote', 'end', 'reported', 'retry', 'delete']
 
 it.each([
   ['adding', adding('s', [{ ...added, entry }], 'm')],
   ['debouncing', adding('s', [{ ...added, debounce: { key: 'k', delayMaxMs: 1 } }], 'm')],
+  ['tagging', adding('s', [{ ...added, tags }], 'm')],
+  ['output and tags', writing('s', { id: 'a', output: [''], tags }, 'm')],
+  ['clearing a part', writing('s', { id: 'a', seen: 1, clears: true, keepsLater: true }, 'm')],
   ['maintaining', maintaining('s')],
   ['a round-robin take', taking('s', { ...lease, limit: 10, after: '' })],
   ['a take of shares', taking('s', { ...lease, gate: 0, rateMs: 1, shares: [] })],
@@ -35,3 +42,20 @@ it.each([
 ])('%s reads only the jobs that it needs', (_, { statements }) => {
   expect(statements.flatMap(unboundedSteps)).toEqual([])
 })
+
+it.each([false, true])(
+  'a page by tags reads a range of their index in order (newest first: %s)',
+  (isNewestFirst) => {
+    for (const [sqlOf, count] of [
+      [entryAfterSql, 11],
+      [taggedListSql, 14],
+    ] as const) {
+      const plan = database.prepare(`EXPLAIN QUERY PLAN ${sqlOf({ isNewestFirst })}`)
+      const steps = plan.run(Array(count).fill(1)).rows.map(({ detail }) => detail)
+      expect(steps[0]).toMatch(
+        /holdfast_job_tag_listed .*job_status=\? AND \(?job_changed.*>.* AND \(?job_changed.*</,
+      )
+      expect(steps.filter((step) => unbounded.test(step) || step.includes('ORDER BY'))).toEqual([])
+    }
+  },
+)

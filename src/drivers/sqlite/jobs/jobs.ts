@@ -14,15 +14,9 @@ import type {
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import type { SqlFile, SqlRow, SqlValue } from '../../../runtime/sql.ts'
-import {
-  countsOf,
-  entryOf,
-  jobColumns,
-  listingOf,
-  pageStart,
-  storedJobOf,
-} from '../../shared/jobs/job-rows.ts'
+import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { byName, withSingleName } from '../../shared/jobs/single-name.ts'
+import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanced, nowToReaders } from '../counter.ts'
@@ -33,6 +27,7 @@ import { adding } from './add.ts'
 import { addingIn } from './add-in.ts'
 import { inSequence, nothing, type Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
+import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
 import { maintaining, surveying, taking } from './take.ts'
 import { writing } from './write.ts'
 
@@ -45,12 +40,15 @@ const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 const NO_CLOCK = 'coalesce(?1, ?2, ?3) IS NOT NULL'
 const NAMES = `SELECT name, kind, paused FROM holdfast_job_name WHERE namespace = ?4 AND ${NO_CLOCK} ORDER BY name`
 const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowToReaders})`
-const GET = `SELECT ${jobColumns} FROM holdfast_job WHERE ${LIVE} AND id IN (SELECT value FROM json_each(?5))`
+const GET = `SELECT ${taggedJobColumns} FROM holdfast_job WHERE ${LIVE} AND id IN (SELECT value FROM json_each(?5))`
 const JOURNAL = `
   SELECT name, value FROM holdfast_job_entry
   WHERE job = (SELECT seq FROM holdfast_job WHERE ${LIVE} AND id = ?5) AND position > ?6 ORDER BY position LIMIT ?7 + 0`
+const OUTPUT = `
+  SELECT value FROM holdfast_job_output
+  WHERE scope = ?4 AND job = (SELECT id FROM holdfast_job WHERE ${LIVE} AND id = ?5) AND position > ?6 ORDER BY position LIMIT ?7 + 0`
 const listSql = ({ isNewestFirst }: JobPage): string => `
-  SELECT ${jobColumns} FROM holdfast_job INDEXED BY holdfast_job_listed
+  SELECT ${taggedJobColumns} FROM holdfast_job INDEXED BY holdfast_job_listed
   WHERE ${LIVE} AND status = ?5 AND (?6 IS NULL OR grp = ?6)
     AND ${isNewestFirst ? '(changed, id) < (?7, ?8) AND changed >= ?9' : '(changed, id) > (?7, ?8) AND changed <= ?9'}
   ORDER BY ${isNewestFirst ? 'changed DESC, id DESC' : 'changed, id'} LIMIT ?10 + 0`
@@ -140,7 +138,11 @@ export function sqliteJobs(
     get: async (name, ids) => (await read(GET, scope(name), JSON.stringify(ids))).map(storedJobOf),
     journal: async (name, id, after, limit) =>
       (await read(JOURNAL, scope(name), id, after, limit)).map(entryOf),
+    output: async (name, id, after, limit) =>
+      (await read(OUTPUT, scope(name), id, after, limit)).map(({ value }) => String(value)),
     async list(name, page) {
+      if (page.tags !== undefined)
+        return listByTags(tagIndex(read, scope(name), page), page, page.tags)
       const { status, group = null, isNewestFirst, fromMs, toMs, limit } = page
       const bounds = [...pageStart(page), isNewestFirst ? fromMs : toMs]
       return listingOf(
@@ -156,6 +158,22 @@ export function sqliteJobs(
       return countsOf(statuses, load)
     },
     watch: (name, hint, wake) => file.listen(topic(name, hint), wake),
+  }
+}
+
+function tagIndex(
+  read: (sql: string, ...values: SqlValue[]) => Promise<readonly SqlRow[]>,
+  scope: string,
+  page: JobPage,
+): TagIndex {
+  const { status, group = null, tags = {}, isNewestFirst, fromMs, toMs, limit } = page
+  const start = [status, ...pageStart(page)]
+  const filter = [group, JSON.stringify(Object.entries(tags)), limit]
+  return {
+    entryAfter: (tag, skipped) =>
+      read(entryAfterSql(page), scope, ...tag, ...start, isNewestFirst ? fromMs : toMs, skipped),
+    jobs: (tag, { changedAtMs, id }) =>
+      read(taggedListSql(page), scope, ...tag, ...start, changedAtMs, id, ...filter),
   }
 }
 

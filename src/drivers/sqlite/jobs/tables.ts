@@ -6,6 +6,29 @@
  */
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 
+const ofJob = (row: 'OLD' | 'NEW'): string => `scope = ${row}.scope AND job = ${row}.id`
+
+/**
+ * Triggers keep these tables right, also when release 0.3 moves or deletes a job. There is no new column in `holdfast_job`, because
+ * SQLite reads all of a strict table to add one.
+ */
+const tagsAndOutput = [
+  `CREATE TABLE IF NOT EXISTS holdfast_job_output (
+    scope TEXT NOT NULL, job TEXT NOT NULL, position INTEGER NOT NULL, value TEXT NOT NULL, UNIQUE (scope, job, position)) STRICT`,
+  `CREATE TABLE IF NOT EXISTS holdfast_job_tag (
+    scope TEXT NOT NULL, job TEXT NOT NULL, place INTEGER NOT NULL, name TEXT NOT NULL, value TEXT NOT NULL,
+    job_status TEXT NOT NULL, job_changed INTEGER NOT NULL, PRIMARY KEY (scope, job, place)) STRICT, WITHOUT ROWID`,
+  'CREATE INDEX IF NOT EXISTS holdfast_job_tag_listed ON holdfast_job_tag (scope, name, value, job_status, job_changed, job)',
+  `CREATE TRIGGER IF NOT EXISTS holdfast_job_moved AFTER UPDATE OF status ON holdfast_job
+    WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND EXISTS (SELECT 1 FROM holdfast_job_tag WHERE ${ofJob('NEW')})
+    BEGIN UPDATE holdfast_job_tag SET job_status = NEW.status, job_changed = NEW.changed WHERE ${ofJob('NEW')}; END`,
+  // A debounce assigns `latest` to itself in order to drop the old tags. That of release 0.3 keeps them.
+  `CREATE TRIGGER IF NOT EXISTS holdfast_job_debounced AFTER UPDATE OF latest ON holdfast_job
+    BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('NEW')}; END`,
+  `CREATE TRIGGER IF NOT EXISTS holdfast_job_removed AFTER DELETE ON holdfast_job
+    BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('OLD')}; DELETE FROM holdfast_job_output WHERE ${ofJob('OLD')}; END`,
+]
+
 export const sqliteJobSchema: SqlSchema = {
   name: 'jobs',
   baseline: {
@@ -34,5 +57,5 @@ export const sqliteJobSchema: SqlSchema = {
       'CREATE INDEX IF NOT EXISTS holdfast_job_rate_expires ON holdfast_job_rate (scope, expires)',
     ],
   },
-  migrations: [],
+  migrations: [{ name: 'tags-and-output', sqlite: tagsAndOutput }],
 }

@@ -13,9 +13,10 @@ import {
 } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { jobColumns, storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import { storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import { now } from '../counter.ts'
 import type { Plan } from './plan.ts'
+import { taggedJobColumns } from './tags.ts'
 
 const dueIn = (state: string): string => `seq IN (
   SELECT seq FROM holdfast_job WHERE scope = ?1 AND state = '${state}' AND due <= ${now} ORDER BY due LIMIT ${tendedMax})`
@@ -24,7 +25,7 @@ const promote = (state: string): string => `
     status = iif(pinned, status, 'waiting'), changed = iif(pinned, changed, ${now})
   WHERE ${dueIn(state)}`
 const MAINTENANCE = [
-  `UPDATE holdfast_job SET due = ${now} + ${reportWithinMs} WHERE ${dueIn('reporting')} RETURNING ${jobColumns}`,
+  `UPDATE holdfast_job SET due = ${now} + ${reportWithinMs} WHERE ${dueIn('reporting')} RETURNING ${taggedJobColumns}`,
   promote('delayed'),
   promote('running'),
   `DELETE FROM holdfast_job WHERE ${dueIn('ended')}`,
@@ -88,7 +89,7 @@ const lease = (shares: string, condition: string): string => `
     started = coalesce(started, ${now}), status = iif(pinned, status, 'running'), changed = iif(pinned, changed, ${now}),
     pinned = pinned OR ?6
   FROM picked WHERE seq IN (SELECT picked FROM picked) AND seq = picked AND ahead < ${takeLengthMax} AND ${condition}
-  RETURNING ${jobColumns}, mark`
+  RETURNING ${taggedJobColumns}, mark`
 
 const ROUND_ROBIN = lease(
   `${GROUPS}, shares AS MATERIALIZED (SELECT grp, place, (SELECT (CAST(?3 AS INTEGER) - one.place + count(*)) / count(*) FROM found) AS count FROM found one)`,

@@ -1,5 +1,5 @@
 /**
- * The statements of one `JobWrite`: a conditional change, a look at why it did not apply, and the journal.
+ * The statements of one `JobWrite`: a conditional change, a look at why it did not apply, and the journal, output and tags.
  */
 import {
   type JobMove,
@@ -8,14 +8,20 @@ import {
   type WriteResult,
 } from '../../../ports/jobs/job-exchange.ts'
 import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import type { SqlRow, SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
-import { outcomeOf, repeatKeyOf, statesBefore } from '../../shared/jobs/write-rules.ts'
+import {
+  keepsLaterEntries,
+  outcomeOf,
+  repeatKeyOf,
+  statesBefore,
+} from '../../shared/jobs/write-rules.ts'
 import { now } from '../counter.ts'
 import type { Plan } from './plan.ts'
+import { insertTags, tagRow } from './tags.ts'
 
-// ?1 scope, ?2 id, ?3 key, ?4 lease, ?5 receipt, ?6 from, ?7 seen, ?8 mark, ?9 clears, ?10 number of entries, ?11 progress,
-// ?12 attempt, ?13 status, ?14 inMs, ?15 status at the end, ?16 result
+// ?1 scope, ?2 id, ?3 key, ?4 lease, ?5 receipt, ?6 from, ?7 seen, ?8 mark, ?9 clears (2: only ?7 entries),
+// ?10 number of entries, ?11 progress, ?12 attempt, ?13 status, ?14 inMs, ?15 status at the end, ?16 result
 const JOB = `scope = ?1 AND id = ?2 AND NOT (state = 'ended' AND due <= ${now})`
 const HAS_KEY =
   '(?3 IS NOT NULL AND EXISTS (SELECT 1 FROM holdfast_job_entry WHERE job = seq AND name = ?3))'
@@ -23,7 +29,7 @@ const HAS_KEY =
 const conditions = (states: readonly JobState[]): string => `
   ${JOB} AND +state IN (${states.map((state) => `'${state}'`).join(', ')}) AND NOT ${HAS_KEY}
   AND (?4 IS NULL OR lease = ?4) AND (?5 IS NULL OR receipt IS NOT ?5)
-  AND (?6 IS NULL OR instr(?6, status) > 0) AND (?7 IS NULL OR entries = ?7)
+  AND (?6 IS NULL OR instr(?6, status) > 0) AND (?7 IS NULL OR entries = ?7 OR (?9 = 2 AND entries > ?7))
   AND coalesce(?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16) IS NOT NULL`
 
 const WOKEN = "state = 'delayed' AND pinned"
@@ -54,7 +60,7 @@ const changes = Object.fromEntries(
     const sql = `
       UPDATE holdfast_job SET ${assignments}
         status = ${status}, changed = iif(status = ${status}, changed, ${now}), pinned = ?13 IS NOT NULL OR (pinned AND ${isKept}),
-        receipt = coalesce(?5, receipt), mark = ?8, entries = iif(?9, 0, entries) + ?10,
+        receipt = coalesce(?5, receipt), mark = ?8, entries = iif(?9 = 2, entries - ?7, iif(?9, 0, entries)) + ?10,
         progress = coalesce(?11, iif(${isKept}, progress, NULL)), attempt = coalesce(?12, attempt)
       WHERE ${conditions(statesBefore[to === 'none' ? 'wake' : (to as JobMove['to'])])}
       RETURNING state, status, entries`
@@ -65,41 +71,71 @@ const DELETE = `DELETE FROM holdfast_job WHERE ${conditions(['ended'])} RETURNIN
 const EXPLAIN = `SELECT state, status, entries, lease, receipt, ${HAS_KEY} AS keyed FROM holdfast_job WHERE changes() = 0 AND ${JOB}`
 
 const MARKED = 'scope = ?1 AND holdfast_job.id = ?2 AND mark = ?3'
-const CLEAR = `DELETE FROM holdfast_job_entry WHERE job = (SELECT seq FROM holdfast_job WHERE ${MARKED})`
+const JOURNAL = `job = (SELECT seq FROM holdfast_job WHERE ${MARKED})`
+const CLEAR = `DELETE FROM holdfast_job_entry WHERE ${JOURNAL} AND (?4 IS NULL OR position <= ?4)`
+/** By way of negative numbers, because positions must be unique after each row. */
+const SHIFT = [
+  `UPDATE holdfast_job_entry SET position = -position WHERE ${JOURNAL}`,
+  `UPDATE holdfast_job_entry SET position = ?4 - position WHERE ${JOURNAL}`,
+] as const
 const APPEND = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
-  SELECT seq, entries - ?5 + one.key + 1, one.value ->> 1, one.value ->> 0
+  SELECT seq, iif(?6, 0, entries - ?5) + one.key + 1, one.value ->> 1, one.value ->> 0
   FROM holdfast_job CROSS JOIN json_each(?4) one WHERE ${MARKED}`
+const OUTPUT = `
+  INSERT INTO holdfast_job_output (scope, job, position, value)
+  SELECT ?1, ?2, (SELECT coalesce(max(position), 0) FROM holdfast_job_output WHERE scope = ?1 AND job = ?2) + one.key + 1, one.value
+  FROM holdfast_job CROSS JOIN json_each(?4) one WHERE ${MARKED}`
+const UNTAG = `DELETE FROM holdfast_job_tag WHERE scope = ?1 AND job = (SELECT id FROM holdfast_job WHERE ${MARKED})`
+const TAG = `${insertTags} SELECT ${tagRow} FROM holdfast_job CROSS JOIN json_each(?4) tag WHERE ${MARKED}`
 /** The journal is keyed by `seq`, so it moves first. */
 const REQUEUE = [
-  `UPDATE holdfast_job_entry SET job = (SELECT max(seq) + 1 FROM holdfast_job)
-    WHERE job = (SELECT seq FROM holdfast_job WHERE ${MARKED})`,
+  `UPDATE holdfast_job_entry SET job = (SELECT max(seq) + 1 FROM holdfast_job) WHERE ${JOURNAL}`,
   `UPDATE holdfast_job SET seq = (SELECT max(seq) + 1 FROM holdfast_job) WHERE ${MARKED}`,
 ]
+
+/** The statements that follow the change of the job's row, and do nothing unless that has set the mark. */
+function dependents(scope: string, write: JobWrite, mark: string): SqlStatement[] {
+  const { id, move, entries = [], output = [], tags, clears = false, seen = 0 } = write
+  const statements: SqlStatement[] = []
+  const add = (sql: string, ...values: SqlValue[]): void => {
+    statements.push({ sql, parameters: [scope, id, mark, ...values] })
+  }
+  if (keepsLaterEntries(write)) {
+    add(CLEAR, seen)
+    add(SHIFT[0])
+    add(SHIFT[1], entries.length - seen)
+  } else if (clears) add(CLEAR, null)
+  if (entries.length > 0) {
+    const pairs = JSON.stringify(entries.map(({ value, key }) => [value, key]))
+    add(APPEND, pairs, entries.length, Number(clears))
+  }
+  if (output.length > 0) add(OUTPUT, JSON.stringify(output))
+  if (tags !== undefined) {
+    add(UNTAG)
+    add(TAG, JSON.stringify(Object.entries(tags)))
+  }
+  if (move?.to === 'release' && move.requeue) for (const sql of REQUEUE) add(sql)
+  return statements
+}
 
 export function writing(scope: string, write: JobWrite, mark: string): Plan<WriteResult> {
   const { id, move, entries = [] } = write
   const job = [scope, id, repeatKeyOf(write) ?? null]
   const end = move?.to === 'end' ? move : undefined
+  const clears = keepsLaterEntries(write) ? 2 : Number(write.clears === true)
   const parameters = [
     ...[...job, write.lease, write.receipt, write.from?.join(), write.seen, mark],
-    ...[Number(write.clears === true), entries.length, write.progress, write.attempt, write.status],
+    ...[clears, entries.length, write.progress, write.attempt, write.status],
     ...[move !== undefined && 'inMs' in move ? move.inMs : null, end?.status, end?.result],
   ].map((value) => value ?? null)
   const sql = move?.to === 'delete' ? DELETE : (changes[move?.to ?? 'none'] as string)
-  const statements: SqlStatement[] = [
-    { sql, parameters },
-    { sql: EXPLAIN, parameters: job },
-  ]
-  if (write.clears) statements.push({ sql: CLEAR, parameters: [scope, id, mark] })
-  if (entries.length > 0) {
-    const pairs = JSON.stringify(entries.map(({ value, key }) => [value, key]))
-    statements.push({ sql: APPEND, parameters: [scope, id, mark, pairs, entries.length] })
-  }
-  if (move?.to === 'release' && move.requeue)
-    statements.push(...REQUEUE.map((text) => ({ sql: text, parameters: [scope, id, mark] })))
   return {
-    statements,
+    statements: [
+      { sql, parameters },
+      { sql: EXPLAIN, parameters: job },
+      ...dependents(scope, write, mark),
+    ],
     answer([changed, explained]) {
       const applied = changed?.rows[0]
       if (applied !== undefined) return { outcome: 'applied', ...placeOf(applied) }

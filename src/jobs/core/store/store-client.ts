@@ -32,7 +32,21 @@ export interface StoreClient {
 
 export const writesMax = 200
 
-export const lengthOfWrite = ({ entries, move, progress }: Omit<JobWrite, 'id'>): number =>
+/** Each value of output is a row, so a request of many short ones must be limited too. */
+const valueOverhead = 100
+
+const lengthOfTags = (tags: JobWrite['tags']): number =>
+  tags === undefined ? 0 : JSON.stringify(tags).length
+
+export const lengthOfWrite = ({
+  entries,
+  output,
+  tags,
+  move,
+  progress,
+}: Omit<JobWrite, 'id'>): number =>
+  (output?.reduce((sum, value) => sum + value.length + valueOverhead, 0) ?? 0) +
+  lengthOfTags(tags) +
   (entries?.reduce((sum, { value }) => sum + value.length, 0) ?? 0) +
   (move?.to === 'end' ? move.result.length : 0) +
   (progress?.length ?? 0)
@@ -68,7 +82,8 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
       keyOf: ({ name, job: { id, debounce } }) =>
         debounce === undefined ? `${name}\0i${id}` : `${name}\0d${debounce.key}`,
       areKeysUnique: true,
-      lengthOf: ({ job }) => job.input.length + (job.entry?.value.length ?? 0),
+      lengthOf: ({ job }) =>
+        job.input.length + (job.entry?.value.length ?? 0) + lengthOfTags(job.tags),
       describe: ({ name, job }) => ({ name, id: job.id }),
       send: (jobs, options) =>
         jobs.some(({ job }) => job.debounce !== undefined)

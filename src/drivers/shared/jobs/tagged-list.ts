@@ -1,0 +1,56 @@
+/**
+ * One page of `list` by tags, on an engine that indexes each tag by status and time. The page follows the index of one tag, and
+ * filters its jobs by the other tags and the group.
+ */
+import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
+import type { JobTags } from '../../../ports/jobs/stored-job.ts'
+import { listingOf } from './job-rows.ts'
+
+type Row = Readonly<Record<string, unknown>>
+export type Tag = readonly [name: string, value: string]
+
+export interface TagIndex {
+  /** @returns `changed` and `id` of the entry of this tag that follows `skipped` others in the page's range, if there is one. */
+  entryAfter(tag: Tag, skipped: number): Promise<readonly Row[]>
+  /** The jobs of the page among the entries of this tag up to `last`, which is included. */
+  jobs(tag: Tag, last: JobPosition): Promise<readonly Row[]>
+}
+
+/** A filtered page reads at most so many entries of each tag. */
+const entriesMax = 1_000
+/** The greatest code point, so often that no id sorts after it. */
+const afterAllIds = '\u{10ffff}'.repeat(201)
+
+export async function listByTags(
+  index: TagIndex,
+  page: JobPage,
+  tags: JobTags,
+): Promise<JobListing> {
+  const all = Object.entries(tags)
+  const isFiltered = all.length > 1 || page.group !== undefined
+  const { tag, last } = isFiltered
+    ? await sparsest(index, page, all)
+    : { tag: all[0] as Tag, last: undefined }
+  const end = page.isNewestFirst
+    ? { changedAtMs: page.fromMs, id: '' }
+    : { changedAtMs: page.toMs, id: afterAllIds }
+  const listing = listingOf(await index.jobs(tag, last ?? end), page)
+  return listing.next === undefined && last !== undefined ? { ...listing, next: last } : listing
+}
+
+/** The tag whose first entries reach furthest, and the last of those unless they are all. */
+async function sparsest(
+  index: TagIndex,
+  { isNewestFirst }: JobPage,
+  tags: readonly Tag[],
+): Promise<{ readonly tag: Tag; readonly last: JobPosition | undefined }> {
+  let best: { readonly tag: Tag; readonly last: JobPosition } | undefined
+  for (const tag of tags) {
+    const [row] = await index.entryAfter(tag, entriesMax - 1)
+    if (row === undefined) return { tag, last: undefined }
+    const last = { changedAtMs: Number(row.changed), id: String(row.id) }
+    const gainMs = (last.changedAtMs - (best?.last.changedAtMs ?? 0)) * (isNewestFirst ? -1 : 1)
+    if (best === undefined || gainMs > 0) best = { tag, last }
+  }
+  return best as NonNullable<typeof best>
+}
