@@ -60,16 +60,20 @@ for (const [engine, fault] of faults) {
   if (chosen.length === 0) continue
 
   engineSuiteWith(describe)(engine, `${engine} is unavailable (${fault})`, () => {
-    const heard = new Map(chosen.map(([name]) => [name, { warnings: [], recoveries: [] }]))
+    const heard = new Map(
+      chosen.map(([name]) => [name, { warnings: [], outages: [], recoveries: [] }]),
+    )
     const cleanups: (() => unknown)[] = []
     let warned = new Set<string>()
 
     async function begin([name, row]: [string, BackgroundRow], index: number, url: string) {
       const { client, driver, close } = engines[engine].connect(url)
-      const { warnings, recoveries } = heard.get(name)
+      const { warnings, outages, recoveries } = heard.get(name)
       const event = (name, fields) => {
         if (describeEvent(name)?.isRecovery) recoveries.push(name)
-        else if (['warn', 'error'].includes(levelOf(name, fields))) warnings.push(name)
+        if (!['warn', 'error'].includes(levelOf(name, fields))) return
+        warnings.push(name)
+        if (fields?.task !== undefined) outages.push(name)
       }
       const node = holdfast({ namespace: `n${index}`, otherwise: driver, observe: [{ event }] })
       cleanups.push(() => node.stop({ drainMs: 0 }).finally(close))
@@ -84,13 +88,15 @@ for (const [engine, fault] of faults) {
       proxy = await cutter(server.url)
       for (const [index, row] of chosen.entries()) await begin(row, index, proxy.url)
       await pause(1_000)
-      for (const { warnings, recoveries } of heard.values()) warnings.length = recoveries.length = 0
+      for (const { warnings, outages } of heard.values()) warnings.length = outages.length = 0
 
       proxy[fault]()
       const all = [...heard]
       // Ten seconds, and some for a busy machine.
       await until(() => all.every(([, { warnings }]) => warnings.length > 0), 12_000)
       warned = new Set(all.filter(([, one]) => one.warnings.length > 0).map(([name]) => name))
+      // Only the outage of a task has a recovery. A lost lease or an interrupted saga can be reported before it begins.
+      await until(() => [...warned].every((name) => heard.get(name).outages.length > 0), 30_000)
       for (const { recoveries } of heard.values()) recoveries.length = 0
       proxy.heal()
       await until(() => [...warned].every((name) => heard.get(name).recoveries.length > 0), 45_000)
