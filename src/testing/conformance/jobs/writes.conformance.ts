@@ -11,16 +11,16 @@ export const addCases: readonly ConformanceCase<JobStore>[] = [
   jobCase(
     'keeps any text in ids, groups, inputs, entries and results',
     async ({ store, name, add, get, take, write }) => {
-      const input = odd.repeat(500)
+      const [input, meta] = [odd.repeat(500), `{ "odd":\n${JSON.stringify(odd)} }`]
       await add(
-        { id: odd, group: odd, input, meta: odd, priority: 7, entry: { value: odd, key: odd } },
+        { id: odd, group: odd, input, meta, priority: 7, entry: { value: odd, key: odd } },
         odd.trim(),
         odd.toUpperCase(),
       )
       const job = (await take(3)).find(({ id }) => id === odd)
       checkEqual(
         [job?.group, job?.input === input, job?.meta, job?.priority, job?.entries],
-        [odd, true, odd, 7, 1],
+        [odd, true, meta, 7, 1],
         'the job',
       )
       await write({
@@ -90,7 +90,7 @@ export const addCases: readonly ConformanceCase<JobStore>[] = [
     async ({ add, get, take, write, passMs }) => {
       const debounced = (id: string, key = 'k', delayMs = 5_000) => ({
         id,
-        meta: id,
+        meta: JSON.stringify({ id }),
         delayMs,
         debounce: { key, delayMaxMs: 8_000 },
       })
@@ -103,7 +103,7 @@ export const addCases: readonly ConformanceCase<JobStore>[] = [
       const job = await get('a')
       checkEqual(
         [job?.input, job?.meta, Number(job?.dueAtMs) - Number(job?.createdAtMs), await get('b')],
-        ['of b', 'b', 8_000, undefined],
+        ['of b', '{"id":"b"}', 8_000, undefined],
         'the job',
       )
       await passMs(80)
