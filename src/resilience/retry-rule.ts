@@ -21,12 +21,6 @@ export function mayRetry(error: unknown, idempotent: boolean): boolean {
   return outcome === 'not-applied' || (outcome === 'unknown' && idempotent)
 }
 
-/** The pause that the server asked for; 0 if it did not. */
-export function retryAfterMsOf(error: unknown): number {
-  const asked = isHoldfastError(error) ? error.details.retryAfterMs : undefined
-  return typeof asked === 'number' && asked > 0 ? asked : 0
-}
-
 /** `unknown` if any attempt may have taken effect, even though the last one was refused. */
 export function outcomeOfAttempts(errors: readonly unknown[]): Outcome {
   const outcomes = errors.map(outcomeOf)

@@ -8,8 +8,10 @@
  *
  * The second question is whether there is time, and the third whether the shared budget allows it.
  */
+
 import { errorFields, errorMessage } from '../errors/describe-error.ts'
 import { innerOutcomeOf, withUnknownOutcome } from '../errors/inner-outcome.ts'
+import { retryAfterMsOf } from '../errors/retry-after.ts'
 import {
   CancelledError,
   HoldfastError,
@@ -32,7 +34,7 @@ import { AttemptScope, isAborted } from './attempt-scope.ts'
 import { type Backoff, checkJitter, nextPauseMs, requireBackoff } from './backoff.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
-import { mayRetry, outcomeOfAttempts, retryAfterMsOf } from './retry-rule.ts'
+import { mayRetry, outcomeOfAttempts } from './retry-rule.ts'
 
 const names = optionNames<RetryOptions>(
   { attemptsMax: true, idempotent: true, budgetShare: true },

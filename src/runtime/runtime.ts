@@ -44,6 +44,11 @@ export interface Runtime {
   readonly guardTurn?: (listener: TurnListener) => () => void
   /** Only a test node has it. Its clock can repeat, so the ids of a run's steps also get this text, which differs for each run. */
   readonly runSalt?: () => string
+  /**
+   * Only a test node has it. It ends the ids that sagas, commits and schedules derive from a name or a time, so that two tests
+   * never send the same idempotency key to a system that they share. It stays the same for the life of the store.
+   */
+  readonly idSuffix?: string
   readonly probe: Probe
 }
 

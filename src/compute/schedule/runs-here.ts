@@ -53,6 +53,8 @@ export function runsHere(
     },
   )
   const below = `schedule/${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
+  const idOf = (dueMs: number): string =>
+    `${name}/${new Date(dueMs).toISOString()}${runtime.idSuffix ?? ''}`
   const bounded = timeoutMs === undefined ? undefined : timeoutExecutor(runtime, { timeoutMs })
 
   /** @returns how the run has ended, or `undefined` if another process should run it again. */
@@ -64,7 +66,7 @@ export function runsHere(
     const nowMs = (): number => Math.floor(runtime.clock.wallMs())
     const begun = { dueMs, startedAtMs: nowMs() }
     const due = new Date(dueMs)
-    const id = `${name}/${due.toISOString()}`
+    const id = idOf(dueMs)
     const call = async (given: AbortSignal): Promise<unknown> =>
       unlessRefusal(await run({ due, id, signal: given }))
     try {
@@ -141,7 +143,7 @@ export function runsHere(
         mine = await record.takeOver(open)
         const crashes = mine === undefined ? 0 : mine.attempt - 1 - (mine.stops ?? 0)
         if (mine !== undefined && (isReplaced || crashes >= crashesMax)) {
-          const id = `${name}/${new Date(mine.dueMs).toISOString()}`
+          const id = idOf(mine.dueMs)
           // Before the write: if its answer is lost, no process would report it.
           if (crashes > 0) observer.event('scheduledRunGivenUp', { name, id, crashes })
           await record.end(mine)

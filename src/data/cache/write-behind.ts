@@ -4,6 +4,7 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { CapabilityMissingError, LimitExceededError, StoreBusyError } from '../../errors.ts'
 import type { Part } from '../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
@@ -121,7 +122,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
         const failures = (unsaved.failures ?? 0) + 1
         return {
           value: JSON.stringify({ ...unsaved, failures }),
-          dueInMs: grownMs(afterFailure, failures),
+          dueInMs: Math.max(grownMs(afterFailure, failures), retryAfterMsOf(error)),
         }
       },
     )

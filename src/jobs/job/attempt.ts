@@ -1,8 +1,10 @@
 /**
  * One attempt of a job: reads its input, calls the handler, and stores what follows from the answer.
  */
+
 import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import {
   DeadlineExceededError,
   isHoldfastError,
@@ -18,7 +20,6 @@ import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { JobError } from '../core/contract.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
-import { durationMaxMs } from '../core/options.ts'
 import { storableRefusal } from '../core/store/refusal.ts'
 import { jobErrorOf, type StoredEnd } from '../core/values.ts'
 import { AttemptContext, laterMsOf } from './context.ts'
@@ -216,8 +217,7 @@ async function fail(
     'job-retry',
     attempt,
   )
-  const askedMs = isHoldfastError(thrown) ? Number(thrown.details.retryAfterMs) : 0
-  const retryMs = Math.round(Math.min(durationMaxMs, Math.max(ownMs, askedMs > 0 ? askedMs : 0)))
+  const retryMs = Math.round(Math.max(ownMs, retryAfterMsOf(thrown)))
   node.observer.event('jobAttemptFailed', { ...told, retryMs })
   node.observer.count('jobsRetried', { name })
   await claim.release(retryMs, { entries })

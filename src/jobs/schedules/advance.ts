@@ -118,7 +118,7 @@ function checkedAgainstClock(
 }
 
 function idOf({ node, name }: RunnerPlan, key: string, dueMs: number): string {
-  const whole = `${encodeURIComponent(name)}/${key}`
+  const whole = `${encodeURIComponent(name)}/${key}${node.runtime.idSuffix ?? ''}`
   const short =
     whole.length <= 170 ? whole : node.runtime.cryptography.hmac(new Uint8Array(32), whole)
   return `${short}@${new Date(dueMs).toISOString()}`

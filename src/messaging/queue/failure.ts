@@ -2,7 +2,9 @@
  * What follows from a failed attempt: the message comes again after a growing pause, or becomes a dead letter with
  * the reason. There is one rule for all queues.
  */
+
 import { type ErrorFields, errorFields, errorMessage } from '../../errors/describe-error.ts'
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import {
   DeadlineExceededError,
   isHoldfastError,
@@ -81,8 +83,7 @@ function timedOut(message: string): DeadlineExceededError {
 function pauseMs({ queue, backoff }: FailureRule, attempt: number, error: unknown): number {
   const { random } = queue.node.runtime
   const ownMs = backoffMs({ jitter: 'equal', ...backoff }, random, 'queue-retry', attempt)
-  const asked = isHoldfastError(error) ? Number(error.details.retryAfterMs) : 0
-  return Math.round(Math.max(ownMs, asked > 0 ? Math.min(asked, dayMs) : 0))
+  return Math.round(Math.max(ownMs, Math.min(retryAfterMsOf(error), dayMs)))
 }
 
 /** A message that cannot be read now, or that was refused, will not do better later. */

@@ -2,6 +2,7 @@
  * A singleton worker: of all processes that run this loop, the holder of a lease works. After a failure it gives the
  * lease back, so that another process can try. A paused worker can overlap with the next one; the work must bear that.
  */
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -13,7 +14,7 @@ export interface LeasedLoop {
   readonly over: AbortSignal
   /** Of the random stream for pauses. */
   readonly label: string
-  /** The longest pause after a failure. Default 30_000. */
+  /** The longest pause after a failure, unless its error asks for more. Default 30_000. */
   readonly retryMsMax?: number
   /** @param progressed resets the backoff. */
   work(isHeld: () => boolean, progressed: () => void, lease: HeldLease): Promise<void>
@@ -40,7 +41,8 @@ export async function leasedLoop({ timers, random }: Runtime, loop: LeasedLoop):
     } catch (error) {
       if (over.aborted) break
       failures += 1
-      const retryMs = backoffMs(afterFailure, random, loop.label, failures)
+      const ownMs = backoffMs(afterFailure, random, loop.label, failures)
+      const retryMs = Math.max(ownMs, retryAfterMsOf(error))
       loop.failed(error, retryMs)
       await sleep(timers, retryMs, { signal: over, background: true }).catch(() => {})
     }

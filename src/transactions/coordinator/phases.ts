@@ -146,7 +146,8 @@ async function postpone(round: Round, answered: readonly string[]): Promise<void
   state.failures = (state.failures ?? 0) + 1
   if (state.failures < failuresMax) {
     const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', state.failures)
-    return own.giveUp({ state: round.written(), answered, dueInMs: Math.ceil(pauseMs) })
+    const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
+    return own.giveUp({ state: round.written(), answered, dueInMs })
   }
   const stuck = own.outcome && state.steps.find(({ doubt }) => doubt)
   const { name: step, error } = stuck ?? round.step(state.steps.length - 1)

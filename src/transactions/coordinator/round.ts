@@ -2,6 +2,7 @@
  * One owner's round of a transaction: its copy of the state, and calls of participants with a deadline and a span.
  */
 
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
@@ -47,6 +48,8 @@ export class Round {
   readonly own: Ownership<CommitState, Verdict>
   readonly id: string
   readonly state: CommitState
+  /** The longest delay that an error of a call asked for, among the calls that the next round repeats. */
+  retryAfterMs = 0
   /** The first vote against. */
   #veto: string | undefined
   readonly #deadlines: Deadlines
@@ -133,7 +136,7 @@ export class Round {
       isCancelled: () => isVote && this.objection() !== undefined,
     }
     const contextOf = (limit: { readonly signal: AbortSignal }): StepContext<unknown> => ({
-      id: `${plan.name}/${id}/${step.name}`,
+      id: `${plan.name}/${id}/${step.name}${node.runtime.idSuffix ?? ''}`,
       attempt: isVote ? 1 : step.attempts,
       results: resultsOf(state.steps, (stored, _, at) => plan.steps[at]?.values.decode(stored)),
       get signal() {
@@ -149,6 +152,8 @@ export class Round {
         span.set('ending', ending.kind)
         step.endedAtMs = clock.wallMs()
         if (ending.kind === 'failed') this.#failed(step, phase, ending.error)
+        if (ending.kind === 'failed' && !isVote)
+          this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(ending.thrown))
         if (ending.kind !== 'refused') return ending
         const error = { ...stepError(ending.reason, 'not-applied'), code: 'refused' }
         // A confirm or cancel that refuses has failed.

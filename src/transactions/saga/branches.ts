@@ -47,7 +47,7 @@ export async function runBranches(
     const ending = withinRecord(state, answer) // other branches have added their results since the call
     state = after(execution, state, runOf(index), ending, clock.wallMs())
     if (ending.kind === 'done' || ending.kind === 'cut') return
-    const pauseMs = pauseAfter(execution, state, runOf(index))
+    const pauseMs = pauseAfter(execution, state, runOf(index), ending.thrown)
     tellEnding(execution, state, runOf(index), ending, pauseMs)
     if (pauseMs > 0)
       flights.add(index, (owner) => pause(execution, owner, pauseMs).then(() => undefined))

@@ -117,7 +117,7 @@ async function runSteps(execution: Execution, own: SagaOwnership, isNew: boolean
     if (isLost(own)) throw own.stopped
     state = after(execution, state, move, ending, clock.wallMs())
     if (ending.kind === 'done' || ending.kind === 'cut') continue
-    const pauseMs = pauseAfter(execution, state, move)
+    const pauseMs = pauseAfter(execution, state, move, ending.thrown)
     tellEnding(execution, state, move, ending, pauseMs)
     if (pauseMs > execution.pauseHereMs && own.requests.length === 0) {
       await own.giveUp({ state, dueInMs: pauseMs })

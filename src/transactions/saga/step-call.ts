@@ -3,6 +3,7 @@
  * call: the next state, the pause before another attempt, and the event of a failure.
  */
 
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
 import type { Observer, Span } from '../../observability/observer.ts'
 import { parseWith } from '../../ports/schema.ts'
@@ -82,7 +83,7 @@ export async function performStep(
   let isCalled = false
   const callWith = (limit: AttemptLimit, given: StepArguments): unknown => {
     if (limit.over !== undefined) throw limit.over
-    const stepId = `${plan.name}/${id}/${step.name}`
+    const stepId = `${plan.name}/${id}/${step.name}${runtime.idSuffix ?? ''}`
     const facts = {
       id: stepId,
       attempt: number,
@@ -234,20 +235,20 @@ function leftMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): numbe
   return Math.max(0, Math.ceil(startedAtMs + plan.timeoutMs - runtime.clock.wallMs())) + 1
 }
 
-/** Full jitter under a doubling cap; none unless the step has just failed and is tried again. */
+/** The step's backoff, or longer if its error asks for that. 0 unless the step has just failed and is tried again. */
 export function pauseAfter(
   execution: Execution,
   state: SagaState,
   { kind, index }: Move & { index: number },
+  thrown: unknown,
 ): number {
   const failures = state.steps[index]?.failures ?? 0
   const step = execution.plan.steps[index]
   const isRepeated =
     state.parked === undefined && (kind === 'undo' || state.direction === 'forward')
   if (failures === 0 || step === undefined || !isRepeated) return 0
-  const pauseMs = Math.ceil(
-    backoffMs(step.retry, execution.runtime.random, 'saga-backoff', failures),
-  )
+  const ownMs = backoffMs(step.retry, execution.runtime.random, 'saga-backoff', failures)
+  const pauseMs = Math.ceil(Math.max(ownMs, retryAfterMsOf(thrown)))
   const canTimeOut = kind === 'run' && step.kind === 'compensatable'
   return canTimeOut ? Math.min(pauseMs, leftMs(execution, state)) : pauseMs
 }

@@ -60,7 +60,7 @@ export interface SagaStep<Input, Results, Result, Stored = Result> {
   readonly retry?: StepRetry
 }
 
-/** Exponential backoff with full jitter, for a step and its compensation. */
+/** Exponential backoff with full jitter, for a step and its compensation. A Holdfast error with `details.retryAfterMs` extends it. */
 export interface StepRetry {
   /** The same as `attemptsMax` of the step, which wins. */
   readonly attemptsMax?: number
@@ -75,7 +75,7 @@ export interface StepRetry {
    */
   readonly baseMs?: number
   /**
-   * Upper bound of every delay. `baseMs` to 86_400_000.
+   * Upper bound of the backoff. `baseMs` to 86_400_000.
    * @defaultValue 30_000
    */
   readonly capMs?: number

@@ -3,7 +3,9 @@
  * above all the outcome of the last one allow it. Each further attempt carries the same call id and
  * goes to another endpoint if there is one.
  */
+
 import { innerOutcomeOf } from '../../../errors/inner-outcome.ts'
+import { retryAfterMsOf } from '../../../errors/retry-after.ts'
 import {
   CancelledError,
   DeadlineExceededError,
@@ -12,7 +14,7 @@ import {
   isRefusal,
   OutcomeUnknownError,
 } from '../../../errors.ts'
-import { mayRetry, retryAfterMsOf } from '../../../resilience/retry-rule.ts'
+import { mayRetry } from '../../../resilience/retry-rule.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
