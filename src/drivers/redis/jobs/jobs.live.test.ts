@@ -51,18 +51,16 @@ engineSuiteWith(describe, { controlled: true })('redis', 'output and tags in Red
       async commandsOf(work: () => Promise<unknown>): Promise<string[][]> {
         const monitor = await admin.monitor()
         const commands: string[][] = []
-        const ended = new Promise((resolve) =>
+        const ended = new Promise<string[][]>((resolve) =>
           monitor.on('monitor', (_, [command, key = '', ...rest], source) => {
-            if (key === 'the end') resolve(undefined)
+            if (key === 'the end') resolve([...commands])
             const [, part] = key.split(':a}:')
             if (source === 'lua' && part) commands.push([command, part, ...rest])
           }),
         )
         await work()
         await admin.echo('the end')
-        await ended
-        monitor.disconnect()
-        return commands
+        return ended.finally(() => monitor.disconnect())
       },
     }
   }
