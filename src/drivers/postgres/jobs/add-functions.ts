@@ -6,7 +6,7 @@ import { lockTimeouts, nowMs, planned } from './tables.ts'
 
 const givenJobs = `json_to_recordset(p_jobs) as (
   scope text, id text, input text, meta text, grp text, priority int, delay bigint, child boolean, debounce text, latest bigint,
-  value text, name text)`
+  value text, name text, tags text)`
 const stateOf = (job: string): string =>
   `case when ${job}.delay = 0 then 'waiting' else 'delayed' end`
 
@@ -24,8 +24,8 @@ begin
     with given as materialized (
       select *, nextval('holdfast_job_seq') as seq from rows from (${givenJobs}) with ordinality),
     inserted as (
-      insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input)
-      select seq, v_now, v_now, v_now + delay, priority, child, scope || id, scope, id, grp, ${stateOf('given')}, ${stateOf('given')}, meta, input
+      insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input, tags)
+      select seq, v_now, v_now, v_now + delay, priority, child, scope || id, scope, id, grp, ${stateOf('given')}, ${stateOf('given')}, meta, input, tags
       from given where debounce is null and value is null order by (scope || id) collate "C"
       on conflict do nothing returning seq)
     select * from given where seq not in (select seq from inserted)
@@ -37,6 +37,7 @@ begin
           debounce = case when due > v_now then debounce end,
           input = case when due > v_now then j.input else input end,
           meta = case when due > v_now then j.meta else meta end,
+          tags = case when due > v_now then j.tags else tags end,
           due = case when due > v_now then least(latest, v_now + j.delay) else due end
         where debounce is not null and scope || debounce = j.scope || j.debounce returning id, debounce into r;
         if r.debounce is not null then
@@ -47,9 +48,9 @@ begin
       select seq, state, due, input, meta into r from holdfast_job where key = j.scope || j.id;
       if not found then
         insert into holdfast_job
-          (seq, created, changed, due, latest, priority, entries, child, key, scope, id, grp, state, status, debounce, meta, input)
+          (seq, created, changed, due, latest, priority, entries, child, key, scope, id, grp, state, status, debounce, meta, input, tags)
         values (j.seq, v_now, v_now, v_now + j.delay, v_now + j.latest, j.priority, (j.value is not null)::int, j.child,
-          j.scope || j.id, j.scope, j.id, j.grp, ${stateOf('j')}, ${stateOf('j')}, j.debounce, j.meta, j.input)
+          j.scope || j.id, j.scope, j.id, j.grp, ${stateOf('j')}, ${stateOf('j')}, j.debounce, j.meta, j.input, j.tags)
         on conflict do nothing;
         if found and j.value is not null then
           insert into holdfast_job_entry (job, position, name, value) values (j.seq, 1, j.seq || ':' || j.name, j.value);

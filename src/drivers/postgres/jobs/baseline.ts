@@ -154,7 +154,7 @@ begin
 end $take$;
 `
 
-export const baselineFunctions: string = `${addFunction}${writeFunction}${advanceFunction}${maintenanceFunction}${groupsFunction}${takeFunction}${surveyFunction}
+export const baselineFunctions: string = `${addFunction}${writeFunction}${advanceFunction}${maintenanceFunction()}${groupsFunction}${takeFunction}${surveyFunction}
 create or replace function holdfast_job_exchange(
   p_scope text, p_writes json, p_ordinary int, p_tends boolean, p_take json, p_survey json) returns text
 language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $exchange$

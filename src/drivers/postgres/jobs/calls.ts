@@ -16,8 +16,8 @@ import type {
   NamedJob,
 } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import { storedJobOf } from '../../shared/jobs/job-rows.ts'
-import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { storedJobOf, tagsOf } from '../../shared/jobs/job-rows.ts'
+import { keepsLaterEntries, repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument } from '../client.ts'
 
 export type ScopeOf = (name: string) => string
@@ -37,6 +37,7 @@ export function jobsArgument(scopeOf: ScopeOf, jobs: readonly NamedJob[]): strin
       latest: job.debounce?.delayMaxMs,
       value: job.entry?.value,
       name: job.entry?.key,
+      tags: job.tags && JSON.stringify(job.tags),
     })),
   )
 }
@@ -53,11 +54,20 @@ export function addResultsOf(count: number, text: unknown): (AddResult | Locked)
   return results
 }
 
-type Route = 'probe' | 'bulk' | 'single'
+type Route = 'probe' | 'bulk' | 'single' | 'extended'
 
-function routeOf(write: JobWrite): Route {
+/** @param isOneOfSeveral the call has other writes of this job. */
+function routeOf(write: JobWrite, isOneOfSeveral: boolean): Route {
   const { lease, from, clears, status, move } = write
-  if (lease === undefined || from || clears || status || repeatKeyOf(write) !== undefined)
+  if (write.output?.length || write.tags || keepsLaterEntries(write)) return 'extended'
+  if (
+    isOneOfSeveral ||
+    lease === undefined ||
+    from ||
+    clears ||
+    status ||
+    repeatKeyOf(write) !== undefined
+  )
     return 'single'
   if (move?.to === 'renew') return move.isProbe ? 'probe' : 'bulk'
   return move === undefined || move.to === 'end' ? 'bulk' : 'single'
@@ -79,7 +89,7 @@ function writeRow(scope: string, write: JobWrite, route: Route): object {
     pin: write.status,
     statuses: write.from?.join(),
     // On the other routes the lease implies the state.
-    states: route === 'single' ? stateListFor(write) : undefined,
+    states: route === 'single' || route === 'extended' ? stateListFor(write) : undefined,
     key: repeatKeyOf(write),
     entries: entries?.length ? entries.map(({ value, key }) => [value, key]) : undefined,
     move: move?.to,
@@ -87,6 +97,9 @@ function writeRow(scope: string, write: JobWrite, route: Route): object {
     requeue: (move?.to === 'release' && move.requeue) || undefined,
     ending: end?.status,
     result: end?.result,
+    keeps: keepsLaterEntries(write) || undefined,
+    output: write.output?.length ? write.output : undefined,
+    tags: write.tags && JSON.stringify(write.tags),
   }
 }
 
@@ -124,6 +137,7 @@ type LeasedRow = [
   dueAtMs: number,
   totalLength: number,
   waitedMs: number,
+  tags: string | null,
 ]
 type StoredSurvey = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
   readonly rate: string | null
@@ -194,7 +208,7 @@ export function exchangeCall(
     writes[at]?.part === writes[at - 1]?.part &&
     writes[at]?.write.id === writes[at - 1]?.write.id
   const writeRows = writes.map(({ part, write }, at) => {
-    const route = isRepeat(at) || isRepeat(at + 1) ? 'single' : routeOf(write)
+    const route = routeOf(write, isRepeat(at) || isRepeat(at + 1))
     routes.add(route)
     return writeRow(part.scope, write, route)
   })
@@ -273,6 +287,7 @@ function leasedJobOf(row: LeasedRow, lease: string): StoredJob {
     startedAtMs: row[11],
     changedAtMs: row[12],
     dueAtMs: row[13],
+    tags: tagsOf(row[16]),
   }
 }
 

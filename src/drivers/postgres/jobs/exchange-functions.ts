@@ -3,19 +3,56 @@
  * names, so a further name costs a few index lookups.
  */
 import { reportWithinMs, takeLengthMax } from '../../../ports/jobs/job-exchange.ts'
-import { waiting } from './functions.ts'
+import { dueJobs, maintenanceFunction, waiting } from './functions.ts'
+import { taggedJobColumns } from './read-functions.ts'
 import { lockTimeouts, nowMs, planned } from './tables.ts'
 
 const isEnd = "w.move = 'end'"
 const givenWrites = (columns: string): string =>
   `rows from (json_to_recordset(p_writes) as (route text, scope text, id text, lease text${columns})) with ordinality as w`
 
+/** The route `extended`: a write with output or tags, or one that clears only the entries that it has seen. */
+const writeExtendedFunction = `
+create or replace function holdfast_job_write_extended(p_write json, p_now bigint) returns json
+language plpgsql as $extended$
+declare
+  v_result json;
+  v_outputs int;
+  w record;
+  j record;
+begin
+  select *, scope || id as key into w
+  from json_to_record(p_write) as (scope text, id text, seen int, keeps boolean, entries jsonb, output json, tags text);
+  if w.keeps then
+    select seq, entries into j from holdfast_job where key = w.key for no key update;
+    if j.entries > w.seen then
+      p_write := p_write::jsonb || jsonb_build_object('seen', j.entries, 'entries', coalesce(w.entries, '[]') || (
+        select jsonb_agg(jsonb_build_array(value, substr(name, strpos(name, ':') + 1)) order by position)
+        from holdfast_job_entry where job = j.seq and position > w.seen));
+    end if;
+  end if;
+  v_result := holdfast_job_write(w.scope, json_build_array(p_write), p_now) -> 0;
+  if v_result ->> 0 = 'applied' and (w.output is not null or w.tags is not null) then
+    update holdfast_job set
+      tags = nullif(coalesce(w.tags, tags), '{}'), outputs = coalesce(coalesce(outputs, 0) + json_array_length(w.output), outputs)
+    where key = w.key returning outputs - json_array_length(w.output) into v_outputs;
+    if v_outputs is not null then
+      insert into holdfast_job_output (job, position, value)
+      select w.key, v_outputs + place, value from json_array_elements_text(w.output) with ordinality as given (value, place)
+      on conflict (job, position) do update set value = excluded.value;
+    end if;
+  end if;
+  return v_result;
+end $extended$;
+`
+
 /** One write of any kind. A job that goes to the back of its group gets a new `seq`, which is also the key of its journal. */
 const writeOneFunction = `
 create or replace function holdfast_job_write_one(p_write json, p_place bigint, p_now bigint) returns json
 language plpgsql as $one$
 declare
-  v_result json := holdfast_job_write(p_write ->> 'scope', json_build_array(p_write), p_now) -> 0;
+  v_result json := case when p_write ->> 'route' = 'extended' then holdfast_job_write_extended(p_write, p_now)
+    else holdfast_job_write(p_write ->> 'scope', json_build_array(p_write), p_now) -> 0 end;
   v_key text;
   v_old bigint;
   v_new bigint;
@@ -102,6 +139,17 @@ end $write$;
 const firstDue = (state: string): string =>
   `(select due from holdfast_job where scope || state = name.scope || '${state}' order by due limit 1)`
 
+/** No further job is deleted in a call after so many values of output, or the statement could time out on every try. */
+const deletedOutputsMax = 100_000
+
+const maintainOneFunction = maintenanceFunction(
+  'holdfast_job_maintain_one',
+  taggedJobColumns,
+  `key = any(array(select key from (
+    select key, sum(outputs) over (rows between unbounded preceding and 1 preceding) as ahead from (${dueJobs('key, outputs')}) due_jobs
+  ) counted where coalesce(ahead, 0) < ${deletedOutputsMax}))`,
+)
+
 /** After this time, the names that have not had their turn are left for the next call. */
 const maintenanceMs = 100
 
@@ -125,7 +173,7 @@ begin
     if least(one.due, one.expires) <= p_now then
       if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
         begin
-          v_done := holdfast_job_tend(one.scope, p_now);
+          v_done := holdfast_job_maintain_one(one.scope, p_now);
           one.due := v_done ->> 1;
         exception when lock_not_available or deadlock_detected then null;
         end;
@@ -214,7 +262,7 @@ begin
     from ranked o where j.key = o.key and (o.total - o.size < ${takeLengthMax} or (o.most is null and o.turn = 1 and o.place = 1))
     returning o.rank, json_build_array(
       o.take, id, status, input, meta, grp, priority, o.attempt + 1, entries, progress, created, started, changed, j.due, o.total,
-      p_now - o.due) as job)
+      p_now - o.due, tags) as job)
   select json_agg(job order by rank) into v_result from leased;
   return v_result;
 end $lease$;
@@ -247,8 +295,10 @@ end $exchange$;
 `
 
 export const exchangeFunctions: string = [
+  writeExtendedFunction,
   writeOneFunction,
   writeBatchFunction,
+  maintainOneFunction,
   maintainFunction,
   admitFunction,
   leaseFunction,

@@ -1,5 +1,5 @@
 /**
- * The functions of the first schema that work on one name, and that an exchange still calls: writes of any kind, maintenance,
+ * The functions of the first schema that work on one name, and that an exchange still uses: writes of any kind, maintenance,
  * the search for groups, and the survey.
  */
 import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
@@ -85,13 +85,19 @@ begin
 end $write$;
 `
 
-const dueIn = (state: string): string => `key = any(array(
-  select key from holdfast_job where scope || state = p_scope || ${state} and due <= p_now
-  order by due limit ${tendedMax} for no key update skip locked))`
+/** Selects these columns of the due jobs in `v_state`. */
+export const dueJobs = (columns: string): string => `
+  select ${columns} from holdfast_job where scope || state = p_scope || v_state and due <= p_now
+  order by due limit ${tendedMax} for no key update skip locked`
+const isDue = `key = any(array(${dueJobs('key')}))`
 
 /** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
-export const maintenanceFunction: string = `
-create or replace function holdfast_job_tend(p_scope text, p_now bigint) returns json
+export const maintenanceFunction = (
+  name = 'holdfast_job_tend',
+  columns: string = jobColumns,
+  isDeleted: string = isDue,
+): string => `
+create or replace function ${name}(p_scope text, p_now bigint) returns json
 language plpgsql as $tend$
 declare
   v_unreported json;
@@ -104,15 +110,15 @@ begin
     if v_due <= p_now then
       if v_state = 'reporting' then
         with asked as (
-          update holdfast_job set due = p_now + ${reportWithinMs} where ${dueIn('v_state')} returning ${jobColumns})
+          update holdfast_job set due = p_now + ${reportWithinMs} where ${isDue} returning ${columns})
         select json_agg(asked) into v_unreported from asked;
       elsif v_state = 'ended' then
-        with gone as (delete from holdfast_job where ${dueIn('v_state')} returning seq, entries)
+        with gone as (delete from holdfast_job where ${isDeleted} returning seq, entries)
         delete from holdfast_job_entry where job = any(array(select seq from gone where entries > 0));
       else
         update holdfast_job set state = 'waiting', lease = null, debounce = null,
           status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else p_now end
-        where ${dueIn('v_state')};
+        where ${isDue};
       end if;
       select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
     end if;

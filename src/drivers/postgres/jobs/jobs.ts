@@ -4,11 +4,19 @@
 import { ConfigurationError } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
-import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
+import type {
+  AddResult,
+  JobBatchStore,
+  JobKind,
+  JobListing,
+  JobPage,
+  JobStore,
+} from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
+import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
@@ -50,6 +58,13 @@ const JOURNAL =
 const LIST = `
   select * from holdfast_job_list($1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::int, $8::boolean)
   as job (${typedJobColumns})`
+const OUTPUT =
+  'select * from holdfast_job_read_output($1::text, $2::text, $3::int, $4::int) as output (value text)'
+const tagRange =
+  '$1::text, $2::text, $3::text, $4::text, $5::boolean, $6::bigint, $7::text, $8::bigint'
+const TAG_ENTRY = `select * from holdfast_job_tag_entry(${tagRange}, $9::int) as entry (changed bigint, id text)`
+const LIST_TAGGED = `
+  select * from holdfast_job_list_tagged(${tagRange}, $9::text, $10::text, $11::text::jsonb, $12::int) as job (${typedJobColumns})`
 
 const now = `(select ${nowMs})`
 const dueIn = (state: string): string =>
@@ -71,6 +86,27 @@ const COUNTS = `
 
 /** A table or a function is missing. */
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
+
+async function listJobs(
+  ask: (text: string, values: readonly PostgresArgument[]) => Promise<readonly Row[]>,
+  scope: string,
+  page: JobPage,
+): Promise<JobListing> {
+  const { status, group = null, tags, isNewestFirst, fromMs, toMs, limit } = page
+  const [start, lastMs] = [pageStart(page), isNewestFirst ? fromMs : toMs]
+  if (tags === undefined) {
+    const values = [scope, status, group, ...start, lastMs, limit, isNewestFirst]
+    return listingOf(await ask(LIST, values), page)
+  }
+  const range = [status, isNewestFirst, ...start]
+  const filter = [group, JSON.stringify(tags), limit]
+  const index: TagIndex = {
+    entryAfter: (tag, skipped) => ask(TAG_ENTRY, [scope, ...tag, ...range, lastMs, skipped]),
+    jobs: (tag, last) =>
+      ask(LIST_TAGGED, [scope, ...tag, ...range, last.changedAtMs, last.id, ...filter]),
+  }
+  return listByTags(index, page, tags)
+}
 
 export function postgresJobs(
   connection: PostgresConnection,
@@ -188,14 +224,9 @@ export function postgresJobs(
     get: async (name, ids) => (await ask(GET, [scope(name), ids])).map(storedJobOf),
     journal: async (name, id, after, limit) =>
       (await ask(JOURNAL, [scope(name), id, after, limit])).map(entryOf),
-    async list(name, page) {
-      const { status, group = null, isNewestFirst, fromMs, toMs, limit } = page
-      const bounds = [...pageStart(page), isNewestFirst ? fromMs : toMs]
-      return listingOf(
-        await ask(LIST, [scope(name), status, group, ...bounds, limit, isNewestFirst]),
-        page,
-      )
-    },
+    output: async (name, id, after, limit) =>
+      (await ask(OUTPUT, [scope(name), id, after, limit])).map(({ value }) => String(value)),
+    list: (name, page) => listJobs(ask, scope(name), page),
     async counts(name) {
       const rows = await ask(COUNTS, [scope(name)])
       return countsOf(

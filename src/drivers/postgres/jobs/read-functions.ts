@@ -4,16 +4,20 @@
  */
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
 import { nowMs, planned } from './tables.ts'
+import { tagKey } from './tags-and-output.ts'
+
+export const taggedJobColumns: string = `${jobColumns}, tags`
 
 /** The callers name the columns. With the table's row type as their result, the table could not be dropped. */
 export const typedJobColumns = `id text, state text, status text, input text, meta text, grp text, priority int, attempt int,
-  lease text, entries int, progress text, result text, created bigint, started bigint, changed bigint, due bigint`
+  lease text, entries int, progress text, result text, created bigint, started bigint, changed bigint, due bigint,
+  tags text`
 
 const isRetained = "not (state = 'ended' and due <= v_now)"
 
 const reader = (signature: string, body: string): string => `
 create or replace function ${signature} returns setof record
-language plpgsql ${planned} as $read$
+language plpgsql ${planned} set enable_sort = off as $read$
 declare
   v_now bigint := ${nowMs};
 begin
@@ -21,17 +25,47 @@ begin
 end $read$;
 `
 
-const page = (beyond: string, within: string, order: string): string => `return query
-    select ${jobColumns} from holdfast_job
+interface Direction {
+  readonly beyond: string
+  readonly within: string
+  readonly order: string
+}
+
+const inDirection = (query: (direction: Direction) => string): string =>
+  `if p_newest then return query ${query({ beyond: '<', within: '>=', order: 'desc' })};
+  else return query ${query({ beyond: '>', within: '<=', order: 'asc' })};
+  end if;`
+
+const page = ({ beyond, within, order }: Direction): string => `
+    select ${taggedJobColumns} from holdfast_job
     where scope = p_scope and status = p_status and (p_group is null or grp = p_group) and ${isRetained}
       and (changed, id) ${beyond} (p_changed, p_id) and changed ${within} p_last
-    order by changed ${order}, id ${order} limit p_limit;`
+    order by changed ${order}, id ${order} limit p_limit`
+
+const tagRange =
+  'p_scope text, p_name text, p_value text, p_status text, p_newest boolean, p_changed bigint, p_id text, p_last bigint'
+const inTagRange = ({ beyond, within }: Direction): string => `
+    t.tag = ${tagKey('p_scope', 'p_name', 'p_value')} and t.status = p_status
+      and (t.changed, t.id) ${beyond} (p_changed, p_id) and t.changed ${within} p_last`
+
+const tagEntry = (direction: Direction): string => `
+    select changed, id from holdfast_job_tag t where ${inTagRange(direction)}
+    order by changed ${direction.order}, id ${direction.order} offset p_skipped limit 1`
+
+/** With `offset 0` the job is looked up by its key alone. */
+const taggedPage = (direction: Direction): string => `
+    select job.* from holdfast_job_tag t, lateral (
+      select ${taggedJobColumns} from holdfast_job where key = p_scope || t.id offset 0) job
+    where ${inTagRange(direction)} and (t.changed, t.id) ${direction.within} (p_last, p_last_id)
+      and job.status = t.status and job.changed = t.changed and job.tags::jsonb @> p_tags
+      and (p_group is null or grp = p_group) and ${isRetained}
+    order by t.changed ${direction.order}, t.id ${direction.order} limit p_limit`
 
 export const readFunctions: string = [
   reader(
     'holdfast_job_get(p_scope text, p_ids text[])',
     `return query select job.* from unnest(p_ids) as given (wanted), lateral (
-    select ${jobColumns} from holdfast_job where key = p_scope || wanted and ${isRetained} limit 1) job;`,
+    select ${taggedJobColumns} from holdfast_job where key = p_scope || wanted and ${isRetained} limit 1) job;`,
   ),
   reader(
     'holdfast_job_journal(p_scope text, p_id text, p_after int, p_limit int)',
@@ -42,8 +76,18 @@ export const readFunctions: string = [
   reader(
     `holdfast_job_list(
   p_scope text, p_status text, p_group text, p_changed bigint, p_id text, p_last bigint, p_limit int, p_newest boolean)`,
-    `if p_newest then ${page('<', '>=', 'desc')}
-  else ${page('>', '<=', 'asc')}
-  end if;`,
+    inDirection(page),
+  ),
+  reader(
+    'holdfast_job_read_output(p_scope text, p_id text, p_after int, p_limit int)',
+    `return query select value from holdfast_job_output
+    where job = p_scope || p_id and position > p_after
+      and position <= (select outputs from holdfast_job where key = p_scope || p_id and ${isRetained})
+    order by position limit p_limit;`,
+  ),
+  reader(`holdfast_job_tag_entry(${tagRange}, p_skipped int)`, inDirection(tagEntry)),
+  reader(
+    `holdfast_job_list_tagged(${tagRange}, p_last_id text, p_group text, p_tags jsonb, p_limit int)`,
+    inDirection(taggedPage),
   ),
 ].join('')

@@ -7,6 +7,7 @@ import { baselineFunctions } from './baseline.ts'
 import { exchangeFunctions } from './exchange-functions.ts'
 import { readFunctions } from './read-functions.ts'
 import { jobTables } from './tables.ts'
+import { tagsAndOutput } from './tags-and-output.ts'
 
 /** The tools that advance sequences after a move by logical replication find only those that a column owns. */
 const ownedSequence = 'alter sequence holdfast_job_seq owned by holdfast_job.seq;'
@@ -17,7 +18,7 @@ export const postgresJobSchema: SqlSchema = {
   migrations: [
     {
       name: 'shared-batches',
-      postgres: [addFunctions + exchangeFunctions + readFunctions + ownedSequence],
+      postgres: [addFunctions + exchangeFunctions + readFunctions + ownedSequence + tagsAndOutput],
     },
   ],
 }

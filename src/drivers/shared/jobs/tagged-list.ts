@@ -18,8 +18,6 @@ export interface TagIndex {
 
 /** A filtered page reads at most so many entries of each tag. */
 const entriesMax = 1_000
-/** The greatest code point, so often that no id sorts after it. */
-const afterAllIds = '\u{10ffff}'.repeat(201)
 
 export async function listByTags(
   index: TagIndex,
@@ -31,9 +29,8 @@ export async function listByTags(
   const { tag, last } = isFiltered
     ? await sparsest(index, page, all)
     : { tag: all[0] as Tag, last: undefined }
-  const end = page.isNewestFirst
-    ? { changedAtMs: page.fromMs, id: '' }
-    : { changedAtMs: page.toMs, id: afterAllIds }
+  // Ids are never empty, so the empty one lies before all of its time.
+  const end = { changedAtMs: page.isNewestFirst ? page.fromMs : page.toMs + 1, id: '' }
   const listing = listingOf(await index.jobs(tag, last ?? end), page)
   return listing.next === undefined && last !== undefined ? { ...listing, next: last } : listing
 }

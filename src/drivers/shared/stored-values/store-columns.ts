@@ -113,6 +113,14 @@ const outputColumns: Record<SqlDialect, readonly Omit<ValueColumn, 'column' | 'p
       names: ['t.scope', 't.job'],
     },
   ],
-  postgres: [],
+  postgres: [
+    {
+      table: 'holdfast_job_output',
+      keys: ['job', 'position'],
+      names: ['scope', 'id'].map(
+        (column) => `(SELECT j.${column} FROM holdfast_job j WHERE j.key = t.job)`,
+      ),
+    },
+  ],
   mysql: [],
 }

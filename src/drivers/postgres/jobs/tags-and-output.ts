@@ -1,0 +1,50 @@
+/**
+ * The tables for the tags and the output of jobs. Triggers keep them right, also when release 0.3 moves or deletes a job. A job
+ * without tags and output fires none.
+ */
+import { vacuumed } from '../queue/tables.ts'
+
+/** A digest, because an index entry could not hold the longest scope, tag and id. */
+export const tagKey = (scope: string, name: string, value: string): string =>
+  `substr(sha256(convert_to(${scope} || length(${name}) || ':' || ${name} || ${value}, 'UTF8')), 1, 16)`
+
+const tagKeysOf = (job: 'old' | 'new'): string =>
+  `select ${tagKey(`${job}.scope`, 'key', 'value')} as tag from json_each_text(${job}.tags::json)`
+
+const trigger = (name: string, event: string, condition: string): string => `
+drop trigger if exists ${name} on holdfast_job;
+create trigger ${name} after ${event} on holdfast_job
+  for each row when (${condition}) execute function holdfast_job_sync();`
+
+/** It locks `holdfast_job` until the commit, so it is the last part of its migration. It reads no row. */
+export const tagsAndOutput: string = `
+create table if not exists holdfast_job_tag (
+  changed bigint not null, tag bytea not null, status text collate "C" not null, id text collate "C" not null,
+  primary key (tag, status, changed, id)
+) with (${vacuumed});
+-- job: its key, which unlike its seq never changes
+create table if not exists holdfast_job_output (
+  position int not null, job text collate "C" not null, value text not null, primary key (job, position)
+) with (${vacuumed});
+create or replace function holdfast_job_sync() returns trigger
+language plpgsql as $sync$
+begin
+  if old.tags = new.tags and old.status = new.status and old.changed = new.changed then return null; end if;
+  if old.tags is not null then
+    delete from holdfast_job_tag
+    where tag = any(array(${tagKeysOf('old')})) and status = old.status and changed = old.changed and id = old.id;
+  end if;
+  if new.tags is not null then
+    insert into holdfast_job_tag (tag, status, changed, id)
+    select tag, new.status, new.changed, new.id from (${tagKeysOf('new')}) keys on conflict do nothing;
+  end if;
+  if tg_op = 'DELETE' and old.outputs is not null then delete from holdfast_job_output where job = old.key; end if;
+  return null;
+end $sync$;
+-- tags: a JSON object; outputs: the number of its values
+alter table holdfast_job add column if not exists tags text, add column if not exists outputs int;${[
+  trigger('holdfast_job_added', 'insert', 'new.tags is not null'),
+  trigger('holdfast_job_moved', 'update', 'old.tags is not null or new.tags is not null'),
+  trigger('holdfast_job_removed', 'delete', 'old.tags is not null or old.outputs is not null'),
+].join('')}
+`

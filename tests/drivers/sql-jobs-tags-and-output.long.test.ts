@@ -1,0 +1,137 @@
+/** Tags and output of jobs on SQLite and Postgres: beside release 0.3, and in large stores. */
+import { join } from 'node:path'
+import { Client } from 'pg'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { silentObserver } from '../../src/observability/index.ts'
+import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
+import { loadSqlite } from '../../src/runtime/nodejs/sqlite/sqlite-library.ts'
+import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { builtRelease, newStore, project, releases } from '../golden/stores.mjs'
+
+const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
+const take = { lease: 'L', ttlMs: 600_000, pins: false, after: '', limit: 1 }
+const page = { status: 'waiting', fromMs: 0, toMs: 9e15, isNewestFirst: false, limit: 9 }
+const end = (inMs: number) => ({ to: 'end', inMs, status: 'failed', result: '' })
+const tags = { customer: 'c/7 "ä😀"', 0: '1' }
+const texts = (length: number): string[] => Array.from({ length }, (_, at) => `${at}`)
+
+async function emptyStore(engine: 'sqlite' | 'postgres') {
+  const [{ address, stop }, runtime] = [await newStore(engine), nodeRuntime()]
+  onTestFinished(async () => {
+    await runtime.close()
+    await stop()
+  })
+  const url = address.url ?? join(address.folder, 'shop.db')
+  async function open(build = project) {
+    const driver = (await import(join(build, `dist/drivers/${engine}/index.js`)))[engine]
+    const context = { runtime, namespace: 'test', observer: silentObserver, ports: ['jobs'] }
+    const { jobs, close } = await driver(url).open(context)
+    onTestFinished(close)
+    await jobs.declare('a', 'job')
+    return jobs
+  }
+  /** The rows of tags and of output. */
+  async function rowCounts(): Promise<number[]> {
+    const sql = `select (select count(*) from holdfast_job_tag) as tags, (select count(*) from holdfast_job_output) as outputs`
+    if (engine === 'sqlite') {
+      const database = loadSqlite().open(url)
+      onTestFinished(() => database.close())
+      return Object.values(database.prepare(sql).run([]).rows[0]).map(Number)
+    }
+    const client = new Client(url)
+    await client.connect()
+    const { rows } = await client.query(sql).finally(() => client.end())
+    return Object.values(rows[0]).map(Number)
+  }
+  return { open, rowCounts }
+}
+
+function cases(engine: 'sqlite' | 'postgres'): void {
+  test('output and tags follow a job that 0.3 moves, and end with it', async () => {
+    const { open, rowCounts } = await emptyStore(engine)
+    const [old, store] = [await open(builtRelease(releases['0.3'])), await open()]
+    async function state() {
+      const found: string[] = []
+      for (const status of ['delayed', 'waiting', 'running', 'failed'])
+        for (const job of (await store.list('a', { ...page, tags, status })).jobs)
+          found.push(`${job.id} ${status}`)
+      return [found, (await store.get('a', ['x']))[0]?.tags, await store.output('a', 'x', 0, 9)]
+    }
+    const oldWrite = (write) => old.exchange('a', { writes: [{ id: 'x', ...write }] })
+    const deletions = [
+      async () => {
+        await oldWrite({ move: end(600_000) })
+        await oldWrite({ move: { to: 'delete' } })
+      },
+      () => old.exchange('a', { writes: [{ id: 'x', move: end(0) }], tends: true }),
+      async () => {
+        await oldWrite({ move: end(0) })
+        await old.add('a', [{ ...plain, id: 'x' }])
+      },
+    ]
+    for (const deletion of deletions) {
+      const debounced = { ...plain, delayMs: 600_000, debounce: { key: 'k', delayMaxMs: 900_000 } }
+      await store.add('a', [{ ...debounced, id: 'x', tags }])
+      await old.add('a', [{ ...debounced, id: 'y' }])
+      expect(await state()).toEqual([['x delayed'], tags, []])
+      await oldWrite({ from: ['delayed'], move: { to: 'promote' } })
+      await old.exchange('a', { writes: [], take })
+      await store.exchange('a', { writes: [{ id: 'x', lease: 'L', output: ['one'] }] })
+      expect(await state()).toEqual([['x running'], tags, ['one']])
+      await oldWrite({ lease: 'L', move: end(600_000) })
+      expect(await state()).toEqual([['x failed'], tags, ['one']])
+      await oldWrite({ clears: true, move: { to: 'retry' } })
+      expect([await state(), await rowCounts()]).toEqual([
+        [['x waiting'], tags, ['one']],
+        [2, 1],
+      ])
+      await deletion()
+      expect([await state(), await rowCounts()]).toEqual([
+        [[], undefined, []],
+        [0, 0],
+      ])
+    }
+  }, 900_000)
+
+  test('a page follows the sparsest tag, and ends early if few of its jobs match', async () => {
+    const store = await (await emptyStore(engine)).open()
+    const all = texts(6_000).map((at) => at.padStart(4, '0'))
+    const tagsOf = (id: string) => ({
+      kind: 'scan',
+      ...(Number(id) % 5 === 0 && { customer: 'c7' }),
+    })
+    for (let from = 0; from < all.length; from += 500)
+      await store.add(
+        'a',
+        all.slice(from, from + 500).map((id) => ({ ...plain, id, tags: tagsOf(id) })),
+      )
+    const filtered = { ...page, tags: { kind: 'scan', customer: 'c7' }, group: 'none' }
+    const { jobs, next } = await store.list('a', filtered)
+    expect([jobs, next.id]).toEqual([[], '4995'])
+    expect(await store.list('a', { ...filtered, after: next })).toEqual({ jobs: [] })
+  }, 120_000)
+
+  test('long outputs are deleted with their jobs, on Postgres a limited number in a call', async () => {
+    const { open, rowCounts } = await emptyStore(engine)
+    const store = await open()
+    for (const id of ['x', 'y']) {
+      await store.add('a', [{ ...plain, id }])
+      await store.exchange('a', { writes: [], take })
+      for (const _ of texts(10))
+        await store.exchange('a', { writes: [{ id, lease: 'L', output: texts(10_000) }] })
+      expect(await store.output('a', id, 99_998, 9)).toEqual(['9998', '9999'])
+    }
+    const writes = ['x', 'y'].map((id) => ({ id, move: end(0) }))
+    const { nextInMs } = await store.exchange('a', { writes, tends: true })
+    expect([nextInMs, await rowCounts()]).toEqual(
+      engine === 'postgres' ? [0, [0, 100_000]] : [undefined, [0, 0]],
+    )
+    await store.exchange('a', { writes: [], tends: true })
+    expect(await rowCounts()).toEqual([0, 0])
+  }, 120_000)
+}
+
+describe('jobs in SQLite', () => cases('sqlite'))
+engineSuiteWith(describe, { controlled: true })('postgres', 'jobs in Postgres', () =>
+  cases('postgres'),
+)
