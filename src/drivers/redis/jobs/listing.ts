@@ -165,7 +165,7 @@ async function scanTag(run: RunScript, page: JobPage, scan: TagScan): Promise<Jo
   let first: JobPosition[] = []
   let last: JobPosition | undefined
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const values = [status, fromMs, toMs, filterOf(page), scan.name, after]
+    const values: (string | number)[] = [status, fromMs, toMs, filterOf(page), scan.name, after]
     const [found, stop]: [[number, string][], string?] = await run(tagScanScript, values)
     const positions = found.map(([changedAtMs, id]) => ({ changedAtMs, id }))
     first.push(...positions.filter((position) => compare(start, position) < 0))
