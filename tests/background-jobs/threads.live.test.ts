@@ -73,6 +73,38 @@ test('a job ends in a thread as it does in the main thread', async () => {
   }
 })
 
+test('a handler gets its tags, and progress that cannot be stored is dropped with one warning', async () => {
+  const { node, events, moduleOf } = setUp()
+  const upload = job(node, 'upload')
+  upload.consume(
+    moduleOf(`const values = {
+      large: 'x'.repeat(20_000),
+      bytes: new Uint8Array(20_000),
+      function: { onDone() {} },
+      getter: { get loaded() { throw new Error('closed') } },
+    }
+    export default async (kind, { progress, log, tags }) => {
+      await progress('started')
+      for (const _ of [1, 2]) await new Promise((done) => setTimeout(() => progress(values[kind]).then(done)))
+      await log(values[kind])
+      return JSON.stringify(tags)
+    }`),
+    { attemptsMax: 1 },
+  )
+  await node.start()
+  const kinds = ['large', 'bytes', 'function', 'getter']
+  for (const id of kinds) {
+    const tags = id === 'large' ? {} : { ['__proto__']: id }
+    expect(await upload.run(id, { id, tags })).toEqual({
+      status: 'completed',
+      result: JSON.stringify(tags),
+    })
+    expect(await upload.find(id)).toMatchObject({ progress: 'started', logs: [{ attempt: 1 }] })
+  }
+  const warnings = events.filter(({ event }) => event === 'jobProgressDropped')
+  expect(warnings.map(({ id }) => id)).toEqual(kinds)
+})
+
 test('a handler cleans up at a shutdown, and its signal has the reason', async () => {
   const { node, threads, path, moduleOf } = setUp()
   const upload = job(node, 'upload')

@@ -44,11 +44,23 @@ describe.each(Object.entries(kinds))('a %s:', (_, define) => {
 })
 
 const debounced = (more) => ({ debounce: { key: 'k', delayMs: 10, ...more } })
+const tagsOf = (count) => Object.fromEntries(range(count).map((name) => [name, 'v']))
 const beginOptions = [
   ['id', lengths(200)],
   ['group', lengths(200)],
   ['priority', integers(0, 1_000)],
   ['delayMs', integers(0, centuryMs)],
+  ['tags', { good: [{}, tagsOf(8)], bad: [tagsOf(9), null, 'a', ['a'], new Map([['a', 'b']])] }],
+  [
+    'name of a tag',
+    { good: [text(50)], bad: ['', text(51), '\0', '\ud800'] },
+    (name) => ({ tags: { [name]: 'v' } }),
+  ],
+  [
+    'value of a tag',
+    { good: [' ', text(200)], bad: ['', text(201), 7, undefined, '\0', '\ud800'] },
+    (a) => ({ tags: { a } }),
+  ],
   ['debounce.key', lengths(200), (key) => debounced({ key })],
   ['debounce.delayMs', integers(1, centuryMs), (delayMs) => debounced({ delayMs })],
   ['debounce.delayMaxMs', integers(10, centuryMs), (delayMaxMs) => debounced({ delayMaxMs })],
