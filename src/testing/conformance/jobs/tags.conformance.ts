@@ -25,11 +25,11 @@ async function found({ listed }: JobFixture, tags: JobTags): Promise<readonly st
   return (await Promise.all(lists)).flat()
 }
 
-/** Runs each statement of `addIn` as a transaction of its own. */
+/** Runs each statement of `addIn` as a transaction of its own, except on MySQL and MariaDB. */
 async function addInStatements({ store, name }: JobFixture, job: NewJob): Promise<AddResult> {
   const { addIn, database } = store
   check(addIn && database, 'a store with addIn has a database')
-  // There the statements share variables of their connection.
+  // There the statements share variables of their connection, and need an open transaction.
   const session = database.dialect === 'mysql' ? await database.session?.() : undefined
   const run: DatabaseStore['run'] = session
     ? async ({ text, values }) => ({
@@ -38,12 +38,14 @@ async function addInStatements({ store, name }: JobFixture, job: NewJob): Promis
       })
     : (statement) => database.run(statement)
   try {
+    await session?.ask('START TRANSACTION')
     const part = addIn(name, job)
     let step = part.next()
     while (!step.done) step = part.next(await run(step.value))
+    await session?.ask('COMMIT')
     return step.value
   } finally {
-    session?.release(true)
+    session?.release(false)
   }
 }
 
