@@ -112,6 +112,20 @@ const cases: Record<string, (pair: Pair) => Promise<void>> = {
     expect(await one.task('wait', 'large')).toMatchObject(completed({ value: 'again' }))
   },
 
+  async '0.3 keeps the tags of a job that it runs, and frees them with its id'({ sides, start }) {
+    const [old, present] =
+      sides.one === '0.3' ? (['one', 'other'] as const) : (['other', 'one'] as const)
+    const [worker, web] = [await start(old, 'task'), await start(present)]
+    const tags = { customer: 'c7' }
+    await web.task('begin', { failures: 1 }, { id: 'a', tags })
+    expect(await web.task('wait', 'a')).toMatchObject(completed({ by: old, attempt: 2 }))
+    expect(await web.list('task', { tags })).toMatchObject([{ id: 'a', status: 'completed', tags }])
+    expect(await worker.task('discard', 'a')).toBe(true)
+    await worker.task('begin', {}, { id: 'a' })
+    await worker.task('wait', 'a')
+    expect(await web.list('task', { tags })).toEqual([])
+  },
+
   async 'one replaces the debounced input of the other'({ start }) {
     const [one, other] = [await start('one'), await start('other', 'task')]
     for (const [key, values] of Object.entries({

@@ -8,14 +8,16 @@ import type { TransactionPart } from '../../../ports/transaction.ts'
 import type { MariadbStatements } from '../client.ts'
 import { callProcedure, isLockTimeout } from './call.ts'
 import { outcomesVariable } from './procedures/add.ts'
+import { type TagDigests, tagFields } from './tags.ts'
 
-function fieldsOf(scope: string, job: NewJob): object {
+function fieldsOf(digestsOf: TagDigests, scope: string, job: NewJob): object {
   const { id, input, meta, group, priority, delayMs, hasParent, debounce, entry } = job
   return {
     ...{ scope, id, input, meta, grp: group, priority, delay: Math.ceil(delayMs) },
     ...{ child: Number(hasParent), debounce: debounce?.key },
     delay_max: debounce && Math.ceil(debounce.delayMaxMs),
     ...{ entry: entry?.value, entry_key: entry?.key },
+    ...(job.tags && tagFields(digestsOf, scope, job.tags)),
   }
 }
 
@@ -27,9 +29,12 @@ const locked: Locked = { outcome: 'locked' }
 export function batchAdd(
   connection: MariadbStatements,
   scopeOf: (name: string) => string,
+  digestsOf: TagDigests,
 ): JobBatchStore['add'] {
   return async (jobs, options) => {
-    const json = JSON.stringify(jobs.map(({ name, job }) => fieldsOf(scopeOf(name), job)))
+    const json = JSON.stringify(
+      jobs.map(({ name, job }) => fieldsOf(digestsOf, scopeOf(name), job)),
+    )
     const debounces = Number(jobs.some(({ job }) => job.debounce !== undefined))
     // A timeout rolls the call back. The second call does not wait, and finds out which jobs are locked.
     for (const waits of [options?.waitsForLocks === true, false]) {
@@ -51,6 +56,7 @@ export function batchAdd(
 export interface JoinedAdd {
   readonly scope: string
   readonly job: NewJob
+  readonly digestsOf: TagDigests
   /** Letters and digits, unique to this call. */
   readonly token: string
   /** Reads the committed job of that id, on another connection. */
@@ -89,9 +95,12 @@ const outcomes = `convert(${outcomesVariable} using utf8mb4)`
 const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 
 /** No value is empty or needs escaping, so the session's `sql_mode` changes none. */
-function* callAddIn({ scope, job, token }: JoinedAdd, checks: boolean): TransactionPart<string[]> {
+function* callAddIn(
+  { scope, job, digestsOf, token }: JoinedAdd,
+  checks: boolean,
+): TransactionPart<string[]> {
   const path = `$.t${token}`
-  const base64 = Buffer.from(JSON.stringify([fieldsOf(scope, job)])).toString('base64')
+  const base64 = Buffer.from(JSON.stringify([fieldsOf(digestsOf, scope, job)])).toString('base64')
   yield { text: 'call holdfast_job_add_in(?, ?, ?)', values: [base64, Number(checks), path] }
   // Some clients return a text with a binary collation as bytes.
   const { rows } = yield {

@@ -9,35 +9,46 @@ import type {
 } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, Locked } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { Clock } from '../../../runtime/clock.ts'
 import { storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
-import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { keepsLaterEntries, repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
 import type { MariadbStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { callProcedure, isLockTimeout } from './call.ts'
+import { type TagDigests, tagFields } from './tags.ts'
 
 export interface ScopedExchange {
   readonly scope: string
   readonly exchange: Exchange
 }
 
+export interface ExchangeContext {
+  readonly statements: MariadbStatements
+  readonly digestsOf: TagDigests
+  readonly clock: Clock
+  /** When a call with maintenance next sweeps orphaned tags and output, by the monotonic clock. All calls of a store share it. */
+  readonly sweep: { dueAtMs: number }
+}
+
+const sweepEveryMs = 10_000
 /** When maintenance that has timed out is tried again. */
 const maintenanceRetryMs = 1_000
 
 /** A lock timeout rolls the call back. It is then repeated without waiting, and at last without maintenance. */
 export async function exchangeBatch(
-  statements: MariadbStatements,
+  context: ExchangeContext,
   requests: readonly ScopedExchange[],
   waits: boolean,
 ): Promise<readonly BatchExchangeResult[]> {
   try {
-    return await callExchange(statements, requests, waits)
+    return await callExchange(context, requests, waits)
   } catch (error) {
     if (!isLockTimeout(error)) throw error
-    if (waits) return exchangeBatch(statements, requests, false)
+    if (waits) return exchangeBatch(context, requests, false)
     // Promoting a debounced job can meet a gap lock, which a transaction of release 0.3 may hold.
     if (!requests.some(({ exchange }) => exchange.tends)) throw error
     const rest = requests.map((one) => ({ ...one, exchange: { ...one.exchange, tends: false } }))
-    return (await callExchange(statements, rest, false)).map((result, index) =>
+    return (await callExchange(context, rest, false)).map((result, index) =>
       requests[index]?.exchange.tends ? { ...result, nextInMs: maintenanceRetryMs } : result,
     )
   }
@@ -46,7 +57,7 @@ export async function exchangeBatch(
 const compare = (a: string, b: string): number => Number(a > b) - Number(a < b)
 
 async function callExchange(
-  statements: MariadbStatements,
+  { statements, digestsOf, clock, sweep }: ExchangeContext,
   given: readonly ScopedExchange[],
   waits: boolean,
 ): Promise<readonly BatchExchangeResult[]> {
@@ -56,14 +67,19 @@ async function callExchange(
     return { scope, exchange, index, writes }
   })
   if (waits) requests.sort((a, b) => compare(a.scope, b.scope))
+  const sweeps =
+    given.some(({ exchange }) => exchange.tends) && sweep.dueAtMs <= clock.monotonicMs()
+  if (sweeps) sweep.dueAtMs = clock.monotonicMs() + sweepEveryMs
   const rows = await callProcedure(statements, 'holdfast_job_exchange_batch', [
-    writesJson(requests),
+    writesJson(digestsOf, requests),
     JSON.stringify(requests.map(requestFields)),
     jsonOrNull(requests.flatMap(surveyFields)),
     Number(waits),
+    Number(sweeps),
   ])
 
   const [call = {}] = rows
+  if (Number(call.has_more_orphans) === 1) sweep.dueAtMs = Number.NEGATIVE_INFINITY
   const nowMs = Number(call.t)
   const outcomes = String(call.written).split(';').values()
   const summaries = JSON.parse(`[${call.results}]`) as Summary[]
@@ -96,6 +112,7 @@ const jsonOrNull = (list: readonly object[]): string | null =>
   list.length > 0 ? JSON.stringify(list) : null
 
 function writesJson(
+  digestsOf: TagDigests,
   requests: readonly { scope: string; writes: readonly { write: JobWrite }[] }[],
 ): string | null {
   const list: object[] = []
@@ -104,14 +121,14 @@ function writesJson(
     for (const { write } of writes) {
       const job = numbers.get(write.id) ?? list.length
       numbers.set(write.id, job)
-      list.push(writeFields(scope, job, write))
+      list.push(writeFields(digestsOf, scope, job, write))
     }
   }
   return jsonOrNull(list)
 }
 
-function writeFields(scope: string, job: number, write: JobWrite): object {
-  const { id, lease, receipt, seen, progress, attempt, move, entries = [] } = write
+function writeFields(digestsOf: TagDigests, scope: string, job: number, write: JobWrite): object {
+  const { id, lease, receipt, seen, progress, attempt, move, entries = [], output, tags } = write
   const end = move?.to === 'end' ? move : undefined
   return {
     ...{ scope, id, job, lease, receipt, repeat_key: repeatKeyOf(write), seen, progress, attempt },
@@ -122,6 +139,9 @@ function writeFields(scope: string, job: number, write: JobWrite): object {
     ms: move !== undefined && 'inMs' in move ? Math.ceil(move.inMs) : undefined,
     requeues: move?.to === 'release' && move.requeue ? 1 : undefined,
     ...{ end_status: end?.status, result: end?.result },
+    keeps_later: keepsLaterEntries(write) ? 1 : undefined,
+    output: output?.length ? JSON.stringify(output) : undefined,
+    ...(tags && tagFields(digestsOf, scope, tags)),
   }
 }
 

@@ -17,6 +17,7 @@ import {
 
 const lockJob = 'select 1 from holdfast_job where scope = ? and id = ? for update'
 const lockWaits = (connection) => statusOf(connection, 'global', 'Innodb_row_lock_waits')
+const tags = { odd: `it's \\ "🏔" ? % _` }
 const large = 'x'.repeat(50_000)
 
 onBothServers('jobs', (server) => {
@@ -304,7 +305,8 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
       const tx = await connect({ database })
       if (which === 'later') {
         await open({ database })
-        await tx.query('drop table holdfast_job_debounce, holdfast_job_lease, holdfast_job_canary')
+        for (const table of ['debounce', 'lease', 'canary', 'tag'])
+          await tx.query(`drop table holdfast_job_${table}`)
         await tx.query("delete from holdfast_migration where schema_name = 'jobs'")
       }
       await begin(tx)
@@ -312,11 +314,11 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
       await add([newJob('other', { input: 'theirs' })])
       const results = []
       for (const job of [newJob('x'), newJob('x'), newJob('other'), debounced('1', 'k')])
-        results.push(await addIn(tx, job))
+        results.push(await addIn(tx, { ...job, tags }))
       expect(outcomes(results)).toEqual(['added', 'exists', 'exists', 'added'])
       expect(results[2].input).toBe('theirs')
       // A table that cannot be read cannot be updated either.
-      const repeat = await addIn(tx, debounced('2', 'k'))
+      const repeat = await addIn(tx, { ...debounced('2', 'k'), tags })
       expect(repeat.outcome).toBe(which === 'later' ? 'debounced' : 'added')
       await tx.query('commit')
       expect(await add([debounced('3', 'k')])).toEqual([{ outcome: 'debounced', id: '1' }])
@@ -333,15 +335,16 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
     const [{ store, addIn, exchange }, tx] = [await open(), await connect()]
     const odd = `it's \\ "🏔" ? `
     await begin(tx)
-    await addIn(tx, newJob(odd, { input: '' }))
+    await addIn(tx, newJob(odd, { input: '', tags }))
     await addIn(tx, debounced(`${odd}2`, odd))
     expect(await addIn(tx, newJob(odd))).toEqual({ outcome: 'exists', input: '', meta: '{}' })
     expect(await addIn(tx, debounced('3', odd))).toEqual({ outcome: 'debounced', id: `${odd}2` })
     await tx.query('commit')
     const [job] = (await exchange({ tends: true, take: takeOf(9) })).taken
-    expect(job).toMatchObject({ id: odd, input: '', group: '' })
+    expect(job).toMatchObject({ id: odd, input: '', group: '', tags })
     const page = { status: 'running', group: '', isNewestFirst: false, limit: 9 }
     const { jobs } = await store.list('a', { ...page, fromMs: job.changedAtMs, toMs: 9e15 })
+    expect(await store.list('a', { ...page, tags, fromMs: 0, toMs: 9e15 })).toEqual({ jobs })
     expect([jobs, (await store.counts('a')).leased]).toEqual([[job], 1])
   })
 }

@@ -4,17 +4,11 @@
  */
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
-import type {
-  JobBatchStore,
-  JobHint,
-  JobKind,
-  JobPage,
-  JobStore,
-} from '../../../ports/jobs/job-store.ts'
+import type { JobBatchStore, JobHint, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
-import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
+import { countsOf, entryOf, storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -24,9 +18,11 @@ import type { Rows } from '../server/mysql2.ts'
 import { addInTransaction, batchAdd } from './add.ts'
 import { callProcedure } from './call.ts'
 import { exchangeBatch } from './exchange.ts'
-import { exactDue, storedJobColumns } from './procedures/leases.ts'
+import { type ListSource, listJobs } from './list.ts'
+import { exactDue } from './procedures/leases.ts'
 import { mysqlJobSchemas } from './schema.ts'
 import { isRetained, nowMs } from './sql.ts'
+import { tagDigests } from './tags.ts'
 
 type Row = Rows[number]
 
@@ -35,18 +31,9 @@ const namesStatement =
 const journalStatement = `select name, value from holdfast_job_entry
   where job = (select seq from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
   order by position limit ?`
-
-/** A text that may be empty. MariaDB's mode `EMPTY_STRING_IS_NULL` turns such a value, and the literal, into null. */
-const maybeEmpty = 'coalesce(?, space(0))'
-
-/** The servers use no index for a comparison of rows, so it is written out. */
-function listStatement({ isNewestFirst, group }: JobPage): string {
-  const [beyond, within, order] = isNewestFirst ? ['<', '>=', ' desc'] : ['>', '<=', '']
-  return `select ${storedJobColumns} from holdfast_job force index (holdfast_job_listed)
-    where scope = ? and status = ? and ${isRetained} ${group === undefined ? '' : `and grp = ${maybeEmpty}`}
-      and (changed ${beyond} ? or (changed = ? and id ${beyond} ${maybeEmpty})) and changed ${within} ?
-    order by changed${order}, id${order} limit ?`
-}
+const outputStatement = `select value from holdfast_job_output_value
+  where output_id = (select output_id from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
+  order by position limit ?`
 
 const statusesStatement =
   'select status, count(*) as count from holdfast_job where scope = ? group by status'
@@ -96,7 +83,9 @@ export function mariadbJobs(
     }
   }
 
-  const addAll = batchAdd(connection, scope)
+  const digestsOf = tagDigests(runtime.cryptography)
+  const shared = { digestsOf, clock: runtime.clock, sweep: { dueAtMs: Number.NEGATIVE_INFINITY } }
+  const addAll = batchAdd(connection, scope, digestsOf)
   const batch: JobBatchStore = {
     async add(jobs, options) {
       const results = await addAll(jobs, options)
@@ -105,8 +94,8 @@ export function mariadbJobs(
     },
     async exchange(requests, { isHeartbeat = false, waitsForLocks = false } = {}) {
       const scoped = requests.map(({ name, exchange }) => ({ scope: scope(name), exchange }))
-      const call = () =>
-        exchangeBatch(isHeartbeat ? connection.urgent : connection, scoped, waitsForLocks)
+      const statements = isHeartbeat ? connection.urgent : connection
+      const call = () => exchangeBatch({ ...shared, statements }, scoped, waitsForLocks)
       const results = await call().catch(async (error: unknown) => {
         if (!isReset(error)) throw error
         await declareMissing(requests.map(({ name }) => name))
@@ -140,7 +129,7 @@ export function mariadbJobs(
     database,
     addIn: (name, job) =>
       addInTransaction({
-        ...{ scope: scope(name), job, token: runtime.random.id('job-mark') },
+        ...{ scope: scope(name), job, digestsOf, token: runtime.random.id('job-mark') },
         readCommitted: async () => (await get(name, [job.id]))[0],
       }),
     notify: (name) => hint(name, 'ready'),
@@ -149,14 +138,19 @@ export function mariadbJobs(
       const values = [scope(name), id, after, String(limit)]
       return (await connection.query<Row>(journalStatement, values)).map(entryOf)
     },
-    async list(name, page) {
-      const { status, group, isNewestFirst, fromMs, toMs, limit } = page
-      const [changed, id] = pageStart(page)
-      const values = [
-        ...[scope(name), status, ...(group === undefined ? [] : [group])],
-        ...[changed, changed, id, isNewestFirst ? fromMs : toMs, String(limit)],
-      ]
-      return listingOf(await connection.query<Row>(listStatement(page), values), page)
+    async output(name, id, after, limit) {
+      const values = [scope(name), id, after, String(limit)]
+      return (await connection.query<Row>(outputStatement, values)).map(({ value }) =>
+        String(value),
+      )
+    },
+    list(name, page) {
+      const source: ListSource = {
+        ...{ statements: connection, scope: scope(name) },
+        digestsOf: (tags) => digestsOf(scope(name), tags),
+        get: (ids) => get(name, ids),
+      }
+      return listJobs(source, page)
     },
     async counts(name) {
       const key = scope(name)

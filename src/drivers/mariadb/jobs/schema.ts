@@ -14,6 +14,7 @@ import {
 } from '../procedure.ts'
 import { baseline } from './baseline/baseline.ts'
 import { addDefinitions } from './procedures/add.ts'
+import { attachmentDefinitions } from './procedures/attachments.ts'
 import { exchangeProcedure } from './procedures/exchange.ts'
 import { leaseTable, storedJobColumns } from './procedures/leases.ts'
 import { maintenanceProcedures } from './procedures/maintenance.ts'
@@ -29,7 +30,7 @@ const readJobs = innerProcedure({
 })
 
 const batches = (server: ServerKind): readonly Definition[] => [
-  ...[leaseTable, ...addDefinitions(server), readJobs, writeProcedure],
+  ...[...attachmentDefinitions, leaseTable, ...addDefinitions(server), readJobs, writeProcedure],
   ...[...maintenanceProcedures, ...takeProcedures, exchangeProcedure],
 ]
 

@@ -122,5 +122,14 @@ const outputColumns: Record<SqlDialect, readonly Omit<ValueColumn, 'column' | 'p
       ),
     },
   ],
-  mysql: [],
+  mysql: [
+    {
+      table: 'holdfast_job_output_value',
+      keys: ['output_id', 'position'],
+      names: ['job_scope', 'job_id'].map(
+        (column) =>
+          `(SELECT o.${column} FROM holdfast_job_output o WHERE o.output_id = t.output_id)`,
+      ),
+    },
+  ],
 }

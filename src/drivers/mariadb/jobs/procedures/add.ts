@@ -17,6 +17,7 @@ import {
   updateJob,
   wordText,
 } from '../sql.ts'
+import { deleteTags, digestsText, insertTags } from './attachments.ts'
 
 const debounceTable = `create table if not exists holdfast_job_debounce (
     scope ${scopeText} not null,
@@ -35,7 +36,7 @@ const keyRetentionMs = 3_600_000
 const jobFields = {
   ...{ scope: scopeText, id: idText, input: longText, meta: longText, grp: idText },
   ...{ priority: 'int', delay: 'bigint', child: 'int', debounce: idText, delay_max: 'bigint' },
-  ...{ entry: longText, entry_key: entryKeyText },
+  ...{ entry: longText, entry_key: entryKeyText, tags: longText, digests: digestsText },
 }
 
 // The statements below work on a row `one` with these fields, and set `outcome`.
@@ -44,8 +45,9 @@ const locals = `
   declare t bigint default ${nowMs};
   declare outcome ${wordText};
   declare last_id, other_id, other_key, unique_key ${idText};
-  declare last_due, other_seq, other_entries, other_due, other_latest bigint;
-  declare is_expired boolean;`
+  declare last_due, other_seq, other_entries, other_due, other_latest, debounced_seq bigint;
+  declare is_expired, had_tags boolean;
+  declare digests_json ${digestsText};`
 
 const ofJob = (id: string): string => `where scope = one.scope and id = ${id}`
 const ofKey = 'where scope = one.scope and name = one.debounce'
@@ -62,22 +64,23 @@ const readKey = `
 
 const updateKey = `update holdfast_job_debounce set job_id = other_id, due = other_due, expires = other_latest + ${keyRetentionMs} ${ofKey};`
 
-/** Replaces the input of the job `other_id`, if that is still in its first delay. */
+/** Replaces the input and tags of the job `other_id`, if that is still in its first delay. */
 const debounce = `
       set other_latest = null;
-      select if(state = 'delayed' and started is null and due > t, latest, null) into other_latest
+      select if(state = 'delayed' and started is null and due > t, latest, null), seq, tags is not null
+        into other_latest, debounced_seq, had_tags
         from holdfast_job ${ofJob('other_id')} for update;
       if other_latest is not null then
         set outcome = 'debounced', other_due = least(other_latest, t + one.delay);
-        ${updateJob} set input = one.input, meta = one.meta, due = other_due ${ofJob('other_id')};
+        ${updateJob} set input = one.input, meta = one.meta, tags = one.tags, due = other_due ${ofJob('other_id')};
       end if;`
 
 const state = "if(one.delay = 0, 'waiting', 'delayed')"
 
 const insertRow = `insert into holdfast_job (scope, id, input, meta, grp, priority, negated, debounce, latest,
-          state, status, created, changed, due, child, entries)
+          state, status, created, changed, due, child, entries, tags)
         values (one.scope, one.id, one.input, one.meta, one.grp, one.priority, -one.priority, unique_key, t + one.delay_max,
-          ${state}, ${state}, t, t, t + one.delay, one.child, one.entry is not null)`
+          ${state}, ${state}, t, t, t + one.delay, one.child, one.entry is not null, one.tags)`
 
 /** Clients differ in how an upsert counts rows, so `last_insert_id()` tells whether it has inserted one. */
 const insertJob = `
@@ -104,6 +107,12 @@ const insertJob = `
         end if;
       end if;
     end while;`
+
+const indexTags = `
+    if one.tags is not null and outcome in ('added', 'debounced') then
+      set digests_json = one.digests, other_seq = if(outcome = 'added', last_insert_id(), debounced_seq);
+      ${insertTags('other_seq', 'digests_json')}
+    end if;`
 
 const batchJobs = jsonRows('in_jobs', jobFields)
 const isPresent = '(select true from holdfast_job where scope = j.scope and id = j.id)'
@@ -156,7 +165,10 @@ const addBatch = batchProcedure('read uncommitted', {
     end if;
     if one.is_present and outcome is null and not in_waits then${skipIfLocked('one.id')}
     end if;${insertJob}
-    if one.debounce is not null and outcome in ('added', 'debounced') then ${updateKey} end if;
+    if one.debounce is not null and outcome in ('added', 'debounced') then
+      ${updateKey}
+      if outcome = 'debounced' and had_tags then ${deleteTags('debounced_seq')} end if;
+    end if;${indexTags}
     if outcome = 'exists' then
       select one.n as n, outcome, input, meta from holdfast_job ${ofJob('one.id')};
     elseif outcome <> 'added' then
@@ -192,7 +204,7 @@ const checkSnapshot = `
 const requireTransaction = `
   begin
     declare exit handler for 1305
-      signal sqlstate '25000' set message_text = 'the transaction has ended, so the job was not stored';
+      signal sqlstate '25000' set message_text = 'the transaction has ended, so the job was not added';
     savepoint holdfast_job_open;
     release savepoint holdfast_job_open;
   end;`
@@ -245,7 +257,7 @@ const addInTransaction = (server: ServerKind): Definition =>
     if can_read_jobs then${insertJob}
     else${insertWithoutReading}
     end if;
-    if one.debounce is not null and can_read_keys and outcome in ('added', 'debounced') then ${updateKey} end if;
+    if one.debounce is not null and can_read_keys and outcome in ('added', 'debounced') then ${updateKey} end if;${indexTags}
     if outcome = 'exists' then
       select concat(hex(input), ' ', hex(meta)) into details from holdfast_job ${ofJob('one.id')} for update;
     elseif outcome = 'debounced' then

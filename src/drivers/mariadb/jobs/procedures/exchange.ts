@@ -125,7 +125,7 @@ const survey = `
  */
 export const exchangeProcedure: Definition = batchProcedure('read committed', {
   name: 'holdfast_job_exchange_batch',
-  parameters: `in_writes ${longText}, in_requests ${longText}, in_surveys ${longText}, in_waits boolean`,
+  parameters: `in_writes ${longText}, in_requests ${longText}, in_surveys ${longText}, in_waits boolean, in_sweeps boolean`,
   loops: [requestColumns, surveys.columns, groups.columns],
   locals: `
   declare t bigint default ${nowMs};
@@ -135,6 +135,7 @@ export const exchangeProcedure: Definition = batchProcedure('read committed', {
   declare next_due bigint;
   declare reserved, group_count, waiting, waiting_max int;
   declare is_due, is_cut, has_more_due, is_truncated, has_name boolean;
+  declare has_more_orphans boolean default false;
   declare written, results, seqs, all_seqs ${listText} default '';
   declare found_groups, seqs_json ${longText};`,
   body: `
@@ -147,9 +148,10 @@ export const exchangeProcedure: Definition = batchProcedure('read committed', {
     if is_due then${maintain}
     end if;${take}
     set results = concat(results, ',[', next_due, ',', has_more_due, ',', is_truncated, seqs, ']'), all_seqs = concat(all_seqs, seqs);
-  end for;`,
+  end for;
+  if in_sweeps then call holdfast_job_sweep_orphans(has_more_orphans); end if;`,
   answer: `
-  select 'call' as part, t, written, substring(results, 2) as results;
+  select 'call' as part, t, written, has_more_orphans, substring(results, 2) as results;
   if all_seqs <> '' then
     set seqs_json = concat('[', substring(replace(all_seqs, '-', ''), 2), ']');
     select 'job' as part, seq, ${storedJobColumns}

@@ -32,7 +32,7 @@ export const exactDue: string = `if(state = 'running', coalesce(${leaseExpiry}, 
 
 /** What `storedJobOf` reads. */
 export const storedJobColumns: string = `id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result,
-    created, started, changed, ${exactDue} as due`
+    tags, created, started, changed, ${exactDue} as due`
 
 export const storeExpiry = (scope: string, id: string, lease: string, expires: string): string =>
   `insert into holdfast_job_lease (job_scope, job_id, job_lease, expires) values (${scope}, ${id}, ${lease}, ${expires})

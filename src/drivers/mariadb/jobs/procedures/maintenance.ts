@@ -5,6 +5,7 @@
 import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
 import { type Definition, innerProcedure } from '../../procedure.ts'
 import { deleteJob, idText, listText, scopeText, updateJob } from '../sql.ts'
+import { deletedValuesMax, deleteTags } from './attachments.ts'
 
 /** Unless the status is pinned, it follows the state. */
 export const moveTo = (state: string): string =>
@@ -56,8 +57,8 @@ const ofJob = 'where scope = in_scope and id = one.id'
 const ofLease = 'where job_scope = in_scope and job_id = one.id'
 
 const dueJobs = (state: string): Pick<Task, 'columns' | 'query' | 'row'> => ({
-  columns: `id ${idText}, seq bigint, lease ${idText}`,
-  query: `select id, seq, lease from holdfast_job force index (holdfast_job_due)
+  columns: `id ${idText}, seq bigint, lease ${idText}, has_tags boolean, output_id bigint`,
+  query: `select id, seq, lease, tags is not null as has_tags, output_id from holdfast_job force index (holdfast_job_due)
     where scope = in_scope and state = '${state}' and due <= in_now order by due`,
   row: `holdfast_job force index (primary) ${ofJob}
         and state = '${state}' and due <= in_now and seq = one.seq and lease <=> one.lease`,
@@ -110,11 +111,25 @@ const promoteDue = task({
       ${updateJob} set ${moveTo('waiting')}, debounce = null ${ofJob};`,
 })
 
+/** How many values of output count as one row of the budget. */
+const valuesPerRow = deletedValuesMax / tendedMax
+
+/** A job stays until its output is gone, which can take several calls. */
 const deleteExpired = task({
   name: 'holdfast_job_delete_expired',
   ...dueJobs('ended'),
+  locals: 'declare values_left int;',
   each: `
-      ${deleteJob('in_scope', 'one.id', 'one.seq')}`,
+      if one.output_id is not null then
+        set values_left = (rows_left + 1) * ${valuesPerRow};
+        call holdfast_job_delete_output(one.output_id, values_left);
+        set io_budget = io_budget - rows_left, rows_left = least(rows_left, values_left div ${valuesPerRow}),
+          io_budget = io_budget + rows_left, is_cut = values_left = 0, out_is_cut = out_is_cut or is_cut;
+      end if;
+      if not is_cut then
+        ${deleteJob('in_scope', 'one.id', 'one.seq')}
+        if one.has_tags then ${deleteTags('one.seq')} end if;
+      end if;`,
 })
 
 const deleteExpiredRows = (name: string, table: string, key: string): Definition =>

@@ -15,6 +15,7 @@ import {
   updateJob,
   wordText,
 } from '../sql.ts'
+import { deletedValuesMax, deleteTags, digestsText, insertTags } from './attachments.ts'
 import { isLarge, leaseExpiry, slackMs, storeExpiry } from './leases.ts'
 
 /** `job` is a number that the writes of one job share. */
@@ -24,12 +25,15 @@ const writes = jsonRows('in_writes', {
   ...{ clears: 'int', appended: 'int', entries: longText, progress: longText },
   ...{ attempt: 'int', pin: wordText, move: wordText, ms: 'bigint', requeues: 'int' },
   ...{ end_status: wordText, result: longText },
+  ...{ keeps_later: 'int', output: longText, tags: longText, digests: digestsText },
 })
 
 const ofJob = 'where scope = one.scope and id = one.id'
 
-const readJob = `select seq, entries, state, status, lease, receipt, pinned, child, due, latest is not null and started is null
-        into its_seq, its_entries, its_state, its_status, its_lease, its_receipt, is_pinned, is_child, its_due, is_debounced
+const readJob = `select seq, entries, state, status, lease, receipt, pinned, child, due, latest is not null and started is null,
+          tags is not null, output_id
+        into its_seq, its_entries, its_state, its_status, its_lease, its_receipt, is_pinned, is_child, its_due, is_debounced,
+          has_tags, its_output
         from holdfast_job ${ofJob}`
 
 const storeRenewal = storeExpiry('one.scope', 'one.id', 'one.lease', 'new_expiry')
@@ -59,7 +63,39 @@ const requeue = `
           values ('', its_seq, '', '', '', 0, 0, 0, false, 0, 0, 0, '', '');
         set new_seq = last_insert_id();
         delete from holdfast_job where scope = '' and id = concat(its_seq);
-        update holdfast_job_entry set job = new_seq where job = its_seq;`
+        update holdfast_job_entry set job = new_seq where job = its_seq;
+        if has_tags then update holdfast_job_tag force index (primary) set job = new_seq where job = its_seq; end if;`
+
+const shiftEntries = (order: string): string =>
+  `update holdfast_job_entry force index (primary) set position = position + shift where job = its_seq order by position ${order};`
+
+/** The later entries move to their new positions in the order in which each finds its own free. */
+const clearSeen = `
+        delete from holdfast_job_entry where job = its_seq order by position limit seen_entries;
+        set shift = one.appended - seen_entries, append_after = 0, its_entries = its_entries - seen_entries;
+        if shift < 0 then ${shiftEntries('asc')} elseif shift > 0 then ${shiftEntries('desc')} end if;`
+
+const appendOutput = `
+        if its_output is null then
+          set its_output = its_seq;
+          insert into holdfast_job_output (output_id, job_scope, job_id) values (its_output, one.scope, one.id);
+        end if;
+        select coalesce(max(position), 0) into output_length from holdfast_job_output_value where output_id = its_output;
+        set appended_json = one.output;
+        insert into holdfast_job_output_value (output_id, position, value)
+          select its_output, output_length + e.n, e.v
+          from json_table(appended_json, '$[*]' columns (n for ordinality, v ${longText} path '$')) as e;`
+
+const replaceTags = `
+        if has_tags then ${deleteTags('its_seq')} end if;
+        set has_tags = one.tags <> '{}', appended_json = one.digests;
+        ${insertTags('its_seq', 'appended_json')}`
+
+/** What is left of a long output is an orphan. */
+const remove = `
+      ${deleteJob('one.scope', 'one.id', 'its_seq')}
+      if has_tags then ${deleteTags('its_seq')} end if;
+      if its_output is not null then call holdfast_job_delete_output(its_output, deletable_values); end if;`
 
 /** Keeps the next job of the key from locking this one. */
 const endDebounce = `
@@ -70,7 +106,7 @@ const endDebounce = `
 
 /** A job's own writes can keep renewals from its row, so they move `due` along, by which release 0.3 reclaims it. */
 const apply = `
-      set new_seq = its_seq, new_state = case one.move
+      set new_seq = its_seq, append_after = its_entries, new_state = case one.move
           when 'release' then if(one.ms = 0, 'waiting', 'delayed')
           when 'wake' then if(its_state = 'delayed' and is_pinned, 'waiting', its_state)
           when 'end' then if(is_child, 'reporting', 'ended')
@@ -80,16 +116,22 @@ const apply = `
           else its_state end;
       set new_status = coalesce(one.end_status, one.pin,
           if(one.move in ('retry', 'promote') or (one.move = 'release' and not is_pinned), new_state, its_status));
-      if one.clears = 1 then
+      if one.keeps_later = 1 and one.seen < its_entries then
+        set seen_entries = one.seen;${clearSeen}
+      elseif one.clears = 1 then
         delete from holdfast_job_entry where job = its_seq;
-        set its_entries = 0;
+        set its_entries = 0, append_after = 0;
       end if;
       if one.appended > 0 then
         set appended_json = one.entries;
         insert into holdfast_job_entry (job, position, name, value)
-          select its_seq, its_entries + e.n, e.k, e.v from json_table(appended_json, '$[*]' columns (
+          select its_seq, append_after + e.n, e.k, e.v from json_table(appended_json, '$[*]' columns (
             n for ordinality, k ${entryKeyText} path '$.key', v ${longText} path '$.value')) as e;
         set its_entries = its_entries + one.appended;
+      end if;
+      if one.output is not null then${appendOutput}
+      end if;
+      if one.tags is not null then${replaceTags}
       end if;
       if one.requeues = 1 then${requeue}
       end if;
@@ -108,6 +150,7 @@ const apply = `
         pinned = one.pin is not null or (is_pinned and one.move <> 'retry'),
         lease = if(new_state = 'running', lease, null),
         debounce = if(new_state = 'delayed', debounce, null),
+        tags = if(has_tags, coalesce(one.tags, tags), null), output_id = its_output,
         receipt = coalesce(one.receipt, receipt),
         attempt = coalesce(one.attempt, attempt),
         progress = coalesce(one.progress, if(one.move = 'retry', null, progress)),
@@ -129,11 +172,12 @@ export const writeProcedure: Definition = innerProcedure({
   parameters: `in_now bigint, in_writes ${longText}, in_waits boolean, inout out_written ${listText}`,
   loops: [writes.columns],
   locals: `
-  declare its_seq, new_seq, its_due, its_expiry, new_expiry bigint;
-  declare its_entries, repeats int;
+  declare its_seq, new_seq, its_due, its_expiry, new_expiry, its_output, output_length bigint;
+  declare its_entries, repeats, seen_entries, append_after, shift int;
+  declare deletable_values int default ${deletedValuesMax};
   declare its_state, its_status, new_state, new_status, outcome ${wordText};
   declare its_lease, its_receipt, its_key ${idText};
-  declare is_pinned, is_child, is_debounced, is_large, has_lock, has_lease_rows boolean;
+  declare is_pinned, is_child, is_debounced, is_large, has_lock, has_tags, has_lease_rows boolean;
   declare checked_scope ${scopeText};
   declare locked_jobs ${listText} default '';
   declare appended_json ${longText};`,
@@ -158,10 +202,9 @@ export const writeProcedure: Definition = innerProcedure({
       when repeats > 0 or one.receipt = its_receipt then 'repeated'
       when one.lease is not null and not (one.lease <=> its_lease) then 'refused'
       when find_in_set(its_status, one.statuses) = 0 or find_in_set(its_state, one.states) = 0 then 'refused'
-      when one.seen <> its_entries then 'behind'
+      when one.seen > its_entries or (one.seen < its_entries and one.keeps_later is null) then 'behind'
       else 'applied' end;
-    if outcome = 'applied' and one.move = 'delete' then
-      ${deleteJob('one.scope', 'one.id', 'its_seq')}
+    if outcome = 'applied' and one.move = 'delete' then${remove}
     elseif outcome = 'applied' and one.move = 'renew' then${renew}
     elseif outcome = 'applied' and one.move <> 'probe' then${apply}
     end if;

@@ -1,0 +1,22 @@
+/**
+ * Tags as the procedures take them.
+ */
+import type { JobTags } from '../../../ports/jobs/stored-job.ts'
+import type { Cryptography } from '../../../runtime/runtime.ts'
+
+/** Stored: the keys of these tags in `holdfast_job_tag`, in hex. */
+export type TagDigests = (scope: string, tags: JobTags) => readonly string[]
+
+const hashKey = new Uint8Array(32)
+
+export const tagDigests =
+  (cryptography: Cryptography): TagDigests =>
+  (scope, tags) =>
+    Object.entries(tags).map((pair) =>
+      cryptography.hmac(hashKey, [scope, ...pair].join('\0')).slice(0, 32),
+    )
+
+export const tagFields = (digestsOf: TagDigests, scope: string, tags: JobTags): object => ({
+  tags: JSON.stringify(tags),
+  digests: JSON.stringify(digestsOf(scope, tags)),
+})
