@@ -117,7 +117,7 @@ export const areas = {
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
           // Spark's executors start a program of the package.
           ...(name === 'compute' ? ['runtime/nodejs/package-files'] : []),
-          ...(name === 'jobs' ? ['drivers/shared/turn-batch'] : []),
+          ...(name === 'jobs' ? ['drivers/shared/turn-batch', 'compat/workflows'] : []),
           // The output of an input schema is stored in the lossless encoding.
           ...(name === 'transactions' || name === 'jobs' ? ['codecs'] : []),
         ],
@@ -195,6 +195,11 @@ export const areas = {
     about: 'the data of 0.1',
     floor: 'engines',
     imports: [...foundation, 'protocol-hosts', 'drivers'],
+  },
+  'compat/workflows': {
+    about: 'replay of runs of 0.3',
+    floor: 'features',
+    imports: ['jobs:types'],
   },
   compat: { about: 'the API of 0.1', floor: 'tools', imports: ['*'] },
   testing: { about: 'scenarios, conformance', floor: 'tools', imports: ['*'] },

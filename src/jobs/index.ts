@@ -37,10 +37,15 @@ export type {
 } from './schedules/contract.ts'
 export { schedules } from './schedules/schedules.ts'
 export type {
+  AskOptions,
+  ExportedRun,
   FailedAttempt,
+  ForkOptions,
   ParkCause,
   SignalOptions,
   SignalOrBeginOptions,
+  StreamItem,
+  StreamOptions,
   Workflow,
   WorkflowCall,
   WorkflowCallProgress,
@@ -52,10 +57,16 @@ export type {
 } from './workflow/contract.ts'
 export type {
   Child,
+  ChildHandle,
   ChildOptions,
+  Cleanup,
   Flow,
   FlowCallOptions,
+  Received,
+  ReceivedRequest,
+  ReceivedSignal,
   SignalWaitOptions,
+  WaitForAnyOptions,
   WorkflowStepContext,
   WorkflowStepOptions,
   WorkflowTransactionOptions,

@@ -123,11 +123,13 @@ describe('workflows:', () => {
       workflow(node, name, { [option]: value }, () => {}),
     )
 
-  /** Gives the error of one flow call, whether it is thrown or rejected. */
+  /** Gives the error of one flow call, whether it parks the run or fails it. */
   const inFlow = (title, values, call) =>
     bounded(title, values, async (node, value, name) => {
       const made = workflow(node, name, {}, (_, flow) => call(flow, value))
-      const { error } = await made.run(0)
+      const { id } = await made.begin(0)
+      for await (const { status } of made.watch(id)) if (status === 'parked') break
+      const { parked, error = parked?.error } = await made.find(id)
       if (error !== undefined) throw { ...error, outcome: 'invalid' }
     })
   const step = (flow, options) => flow.step('a', () => {}, options)

@@ -42,3 +42,11 @@ export const rich = {
   none: undefined,
   text: 'ä 🙂 \0 \\ \' " ',
 }
+
+/** Calls `intercept(requests, options, send)` in place of each shared exchange. */
+export async function onExchange(node, intercept) {
+  const { batch } = await node.port('jobs')
+  const { exchange } = batch
+  batch.exchange = (requests, options) =>
+    intercept(requests, options ?? {}, () => exchange(requests, options))
+}

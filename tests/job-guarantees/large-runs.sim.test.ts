@@ -7,12 +7,15 @@ import { test } from './virtual-time.ts'
 test('a run has 100,000 flow calls and recorded values between two continueAsNew', async ({
   node,
 }) => {
-  let recorded = 0
-  const made = workflow(node, 'w', {}, (isNew, flow) => {
-    if (!isNew) return flow.step('a', () => 1).then(() => flow.continueAsNew(true))
-    for (recorded = 0; recorded < 100_010; recorded++) flow.random()
+  const made = workflow(node, 'w', {}, ({ isNew, calls }, flow) => {
+    if (!isNew)
+      return flow.step('a', () => 1).then(() => flow.continueAsNew({ isNew: true, calls }))
+    for (let count = 0; count < calls; count++) flow.random()
   })
-  expect([(await made.run(false)).error?.code, recorded]).toEqual(['limit-exceeded', 100_000])
+  expect((await made.run({ calls: 100_000 })).status).toBe('completed')
+  const { id } = await made.begin({ calls: 100_001 })
+  for await (const { status } of made.watch(id)) if (status === 'parked') break
+  expect((await made.find(id)).parked.error.code).toBe('limit-exceeded')
 })
 
 /** How often the function is called for `runs` runs that store `values` values and then sleep. */

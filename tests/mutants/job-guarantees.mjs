@@ -46,9 +46,9 @@ export const jobGuarantees = [
   ),
   mutant(
     'first-signal-ids-are-kept',
-    'workflow/worker/exits',
-    'readKeys.slice(-readIdsMax)',
-    'readKeys.slice(0, readIdsMax)',
+    'workflow/worker/continuation',
+    '.slice(-keptMax)',
+    '.slice(0, keptMax)',
     'a recent signal is read twice after `continueAsNew`',
   ),
 ]

@@ -12,8 +12,8 @@ export const workflows = [
   mutant(
     'step-result-is-not-stored',
     'worker/journal',
-    'entries: batch.map(({ stored }) => stored),',
-    "entries: batch.map(({ stored, entry }) => entry.type === 'ended' && entry.key.endsWith(':reserve') ? this.#site.core.values.entry(this.#site.about.id, '', { type: 'read' }) : stored),",
+    'added.map(({ stored }) => stored as JournalEntry)',
+    "added.map(({ stored, entry }) => entry.type === 'ended' && entry.key.endsWith(':reserve') ? this.#encode({ type: 'read' }) : stored)",
     'a finished step runs again in a replay',
   ),
   mutant(
@@ -25,15 +25,15 @@ export const workflows = [
   ),
   mutant(
     'completions-in-reverse-order',
-    'replay/replay',
-    'let next = overdue.at(-1)',
-    'let next = overdue.at(-1) ?? completions.findLast((one) => this.#isDeliverable(one))',
+    'replay/completions',
+    'overdue.at(-1) ?? this.#nextInOrder()',
+    'this.#replay.history.completions.findLast((one) => this.#isDeliverable(one))',
     'a replay has another winner of a race',
   ),
   mutant(
     'interrupted-step-is-forgotten',
     'worker/segment',
-    'planner.noteInterruptions(nowMs)',
+    'planner.recordInterruptions(nowMs)',
     '',
     'a step that a crash interrupted is not compensated',
   ),
@@ -47,15 +47,15 @@ export const workflows = [
   mutant(
     'cancel-ignores-running-steps',
     'worker/segment',
-    'activities.busy.size === 0 ? this.#conclude(nowMs)',
-    'activities.busy.size === 0 || (history.stop && !this.#compensations) ? this.#conclude(nowMs)',
+    'if (activities.busy.size > 0) {',
+    'if (activities.busy.size > 0 && !(history.stop && !this.#compensations)) {',
     'a step that is running at a cancel is not compensated',
   ),
   mutant(
     'suspension-misses-a-signal',
     'worker/exits',
-    '{ seen: history.length, attempt: isInDoubt ? 1 : 0 }',
-    '{ attempt: isInDoubt ? 1 : 0 }',
+    'claim.release(inMs, { ...all, seen: history.length })',
+    'claim.release(inMs, all)',
     'a signal or the end of a child that comes during a suspension wakes nobody',
   ),
   mutant(
@@ -67,9 +67,9 @@ export const workflows = [
   ),
   mutant(
     'continuation-drops-signals',
-    'worker/exits',
-    '...[...unread].map(',
-    '...[...unread].slice(0, 0).map(',
+    'worker/continuation',
+    '[...unread].map(',
+    '[...unread].slice(0, 0).map(',
     '`continueAsNew` loses unread signals',
   ),
   mutant(

@@ -2,7 +2,7 @@
  * What the compiler infers for a workflow: its input, its result, and the payloads of its signals.
  */
 import { type HoldfastNode, refuse } from 'holdfast'
-import { type Flow, type JobEnd, job, workflow } from 'holdfast/jobs'
+import { type Flow, type JobEnd, job, type Workflow, workflow } from 'holdfast/jobs'
 import { z } from 'zod'
 
 type Holds<Claim extends true> = Claim
@@ -58,4 +58,48 @@ export function inferred(node: HoldfastNode): unknown {
     Holds<Same<Parameters<typeof plain.signal>[1], 'go' | 'n'>>,
   ]
   return [sent, undefined as Claims | undefined]
+}
+
+export function requestsAndHandles(node: HoldfastNode): unknown {
+  const shipping = workflow(node, 'shipping', { signals: { priority: z.number() } }, () => 'sent')
+  const requests = { addItem: z.string().transform((name) => ({ name })) }
+  const signals = { paid: z.number(), withdrawn: z.undefined() }
+  const order = workflow(node, 'order', { requests, signals }, async (_: null, flow) => {
+    flow.onCancel('goodbye', (cleanup) => cleanup.step('mail', ({ emit }) => emit('text', 1)))
+    const request = await flow.waitForRequest('addItem')
+    request.reply(1)
+    const next = await flow.waitForAny('next', { signals: ['paid'], requests: ['addItem'] })
+    const late = await flow.waitForAny('late', { signals: ['paid'], timeoutMs: 1 })
+    const parcel = await flow.begin('ship', shipping, null)
+    await flow.signal('hurry', shipping, parcel.id, 'priority', 1)
+    // @ts-expect-error the payload is a number
+    await flow.signal('hurry', shipping, parcel.id, 'priority', 'high')
+    const got = next.kind === 'signal' ? next.payload : next.payload.name
+    return { item: request.payload, got, late: late.kind, sent: await parcel.result() }
+  })
+  const annotated = workflow(
+    node,
+    'annotated',
+    {},
+    (_: null, flow: Flow<{ go: number }, { add: string }>) => flow.waitForRequest('add'),
+  )
+  type Result = {
+    item: { name: string }
+    got: number | string
+    late: 'signal' | 'timeout'
+    sent: string
+  }
+  type Claims = [Holds<Same<Awaited<ReturnType<typeof order.wait>>, JobEnd<Result>>>]
+  const total: Promise<number> = order.ask('id', 'addItem', 'kettle')
+  // @ts-expect-error there is no such request
+  order.ask('id', 'remove', 'kettle')
+  return [total, annotated, undefined as Claims | undefined]
+}
+
+/** Helpers that take a flow or a workflow with fewer or no types. */
+export function widened(flow: Flow<{ a: number; b: string }>, runs: Workflow<1, 2, { a: 3 }>) {
+  const any: Flow = flow
+  const fewer: Flow<{ a: number }> = flow
+  const some: Workflow<1, unknown> = runs
+  return [any, fewer, some, flow as Flow<never>]
 }

@@ -148,7 +148,7 @@ export interface WorkAttempt {
 }
 
 export interface WorkStep {
-  /** `step`, `sleep`, `wait` (for a signal), `signal`, `child`, `compensation`. */
+  /** `step`, `sleep`, `wait` (for a signal or request), `signal`, `request`, `child`, `compensation`. */
   readonly type: string
   readonly label: string
   readonly status: string

@@ -18,7 +18,7 @@ import type {
 } from './contract.ts'
 import type { Report } from './parents.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
-import type { Waiters } from './waiters.ts'
+import type { Seen, Waiters } from './waiters.ts'
 
 export interface CoreOptions extends SharedOptions {
   readonly node: HoldfastNode
@@ -32,6 +32,8 @@ export interface CoreOptions extends SharedOptions {
 export interface BeginExtras {
   readonly version?: number | undefined
   readonly parent?: JobParent | undefined
+  readonly timeoutMs?: number | undefined
+  readonly forkOf?: string | undefined
   /** The first entry of the journal, from `values.entry`. It is dropped if the id exists. */
   readonly entry?: ((id: string) => JournalEntry) | undefined
 }
@@ -77,6 +79,8 @@ export interface JobCore {
   get(id: string): Promise<StoredJob | undefined>
   /** Reads the journal to its end, without the first `after` entries. Decode them with `values.readEntry`. */
   journal(id: string, after?: number): Promise<readonly JournalEntry[]>
+  /** The next page of the job's output, which is empty at its end. */
+  output(id: string, after: number): Promise<readonly string[]>
   summaryOf(job: StoredJob): JobSummary<unknown, unknown, StoredStatus>
   list(
     options?: ListOptions<StoredStatus>,
@@ -89,6 +93,8 @@ export interface JobCore {
   /** `add` and `wait`. An error of the wait has the outcome `unknown`, because the job is stored. */
   run(job: NewJob, options?: Waiting): Promise<JobEnd<unknown>>
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<unknown, StoredStatus>>
+  /** Yields whenever the job may have changed, and last when it has ended. It throws as `watch` does. */
+  changes(id: string, options?: Waiting): AsyncIterable<Seen>
 
   /** Ends waits. Call it when the feature's part stops, after its workers. */
   close(reason: Error): Promise<void>
@@ -97,7 +103,15 @@ export interface JobCore {
 /** The part of a write that the holder of a lease chooses. */
 export type ClaimWrite = Pick<
   JobWrite,
-  'seen' | 'clears' | 'entries' | 'progress' | 'attempt' | 'status'
+  | 'seen'
+  | 'clears'
+  | 'keepsLater'
+  | 'entries'
+  | 'output'
+  | 'tags'
+  | 'progress'
+  | 'attempt'
+  | 'status'
 >
 
 export interface ClaimWriteResult {
@@ -139,7 +153,7 @@ export interface Claim {
   /** Gives back a job that was not started. It costs no attempt, and does not count against a rate limit. */
   putBack(inMs: number, requeue?: boolean): Promise<void>
   /** Ends the job, and tells its parent. @param end from `values.end`. */
-  end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult>
+  end(end: StoredEnd, write?: ClaimWrite, retainMinMs?: number): Promise<ClaimWriteResult>
 }
 
 export interface WorkerOptions {
@@ -169,6 +183,8 @@ export interface Target {
   prepare(input: unknown, options: BeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */
   cancel(id: string): Promise<boolean>
+  /** Of a workflow: as the public `signal`. */
+  signal?(id: string, name: string, payload: unknown, options: { id: string }): Promise<void>
   /** Of a job: gives a stored input of that version in the present one. @throws {SchemaMismatchError} it has no such upgrade. */
   upgrade?(input: unknown, version: number): unknown
 }

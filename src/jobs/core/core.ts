@@ -3,6 +3,7 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
+  CapabilityMissingError,
   InvalidArgumentError,
   isHoldfastError,
   KeyReusedError,
@@ -35,7 +36,7 @@ import { sameValue } from './same-value.ts'
 import { type PageSize, pageSize } from './store/page-size.ts'
 import { type JobMeta, type JobValues, jobValues } from './values.ts'
 import { waitersOf } from './waiters.ts'
-import { run, type WaitingPlan, wait, watch } from './waiting.ts'
+import { changes, run, type WaitingPlan, wait, watch } from './waiting.ts'
 
 const ofJobs = ['delayed', 'waiting', 'running', 'completed', 'failed', 'cancelled'] as const
 export const statusesOf: Readonly<Record<JobKind, readonly StoredStatus[]>> = {
@@ -61,6 +62,7 @@ export function jobCore(options: CoreOptions): JobCore {
   const report = reporter(node, name, opened, { values, write: batches.write })
   const expectedSince = new Map<string, number>()
   const journalPage = pageSize(journalPageMax)
+  const outputPage = pageSize(1_000)
   const labels = { name }
   const requireOpen = (id: string): void => {
     requireKey(`id of ${subject}`, id)
@@ -127,6 +129,13 @@ export function jobCore(options: CoreOptions): JobCore {
       return batches.get(id)
     },
     journal: async (id, after = 0) => wholeJournal(await opened(), name, id, after, journalPage),
+    async output(id, after) {
+      const store = await open()
+      if (store.output === undefined)
+        throw new CapabilityMissingError(`the driver of ${subject} keeps no streams`)
+      const reading = store.output(name, id, after, outputPage.current)
+      return outputPage.read(reading, (values) => values.map(({ length }) => length))
+    },
     summaryOf: (job) => summaryOf(values, job),
     async *list(page = {}) {
       const pages = pagesOf(node, subject, statusesOf[kind], page)
@@ -143,6 +152,7 @@ export function jobCore(options: CoreOptions): JobCore {
     wait: (id, waiting) => wait(plan, id, waiting),
     run: (job, waiting) => run(plan, job, waiting),
     watch: (id, waiting) => watch(plan, id, waiting),
+    changes: (id, waiting) => changes(plan, id, waiting),
     close: async (reason) => closed.abort(reason),
   }
   const isExpected = (id: string): boolean =>
@@ -192,7 +202,7 @@ function prepared(
   options: BeginOptions,
   extras: BeginExtras = {},
 ): NewJob {
-  const { node, name } = core.options
+  const { node, name, kind } = core.options
   checkBeginOptions(node, core.subject, options)
   const {
     id = node.runtime.random.id('job'),
@@ -201,13 +211,20 @@ function prepared(
     delayMs = 0,
     debounce,
   } = options
-  const { version = 1, parent } = extras
+  const { version = 1, parent, timeoutMs, forkOf } = extras
+  const isRun = kind === 'workflow'
+  const dueInMs = debounce?.delayMs ?? delayMs
   const stored = core.values.input(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
-    version: version === 1 ? undefined : version,
+    version: timeoutMs === undefined ? (version === 1 ? undefined : version) : -version,
+    isStrict: isRun || undefined,
+    timeoutMs,
+    deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + dueInMs + timeoutMs,
+    salt: isRun ? node.runtime.runSalt?.() : undefined,
+    forkOf,
     parent,
     isDebounced: debounce && true,
     retainMs: longRetainMsOf(core.options),
@@ -218,7 +235,7 @@ function prepared(
     meta,
     group,
     priority,
-    delayMs: debounce?.delayMs ?? delayMs,
+    delayMs: dueInMs,
     hasParent: parent !== undefined,
     debounce: debounce && { key: debounce.key, delayMaxMs: debounce.delayMaxMs ?? durationMaxMs },
     entry: extras.entry?.(id),

@@ -13,7 +13,7 @@ import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { isSynchronous, joining } from './begin-in.ts'
 import type { BeginOptions, JobEnd, JobToBegin } from './contract.ts'
-import type { JobCore, Target } from './core-contract.ts'
+import type { BeginExtras, JobCore, Target } from './core-contract.ts'
 import { beginAllNames, beginOptionNames, runOptionNames } from './options.ts'
 
 /** The ways to begin a job or workflow. */
@@ -51,20 +51,18 @@ export interface Producer extends Pick<Target, 'prepare'> {
   start(): Promise<void>
 }
 
-export function producer(
-  core: JobCore,
-  {
-    schema,
-    version,
-  }: { readonly schema?: Schema<unknown> | undefined; readonly version?: number | undefined },
-): Producer {
+interface ProducerOptions extends Pick<BeginExtras, 'version' | 'timeoutMs'> {
+  readonly schema?: Schema<unknown> | undefined
+}
+
+export function producer(core: JobCore, { schema, version, timeoutMs }: ProducerOptions): Producer {
   const { subject, values } = core
   const { node } = core.options
   const joined = joining(core)
 
   /** The schema sees what a worker will see, and a copy, so that it cannot change the caller's value. */
   function checked(input: unknown, options: BeginOptions, extras = {}): readonly [NewJob, unknown] {
-    const job = core.prepare(input, options, { version, ...extras })
+    const job = core.prepare(input, options, { version, timeoutMs, ...extras })
     return [job, schema && parseSoon(schema, values.readInput(job), `input of ${subject}`)]
   }
   const prepare: Target['prepare'] = (input, options, extras) => {

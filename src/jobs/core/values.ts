@@ -17,8 +17,17 @@ export const progressLengthMax = 16_384
 
 /** Stored in the clear. */
 export interface JobMeta extends TraceHeaders {
-  /** Absent: 1. */
+  /** Absent: 1. Read it with `versionOf`: it is negative for a run that release 0.3 must leave alone, as it does with unknown versions. */
   readonly version?: number
+  /** Of a run. Absent if release 0.3 began it. */
+  readonly isStrict?: true
+  /** Of a run with `timeoutMs`. */
+  readonly timeoutMs?: number
+  readonly deadlineAtMs?: number
+  /** See `Runtime.runSalt`. */
+  readonly salt?: string
+  /** Of a forked run: the run and the position from which it was forked. */
+  readonly forkOf?: string
   readonly parent?: JobParent
   /** The input may belong to a job of another id, so its ciphertext is not bound to one. */
   readonly isDebounced?: true
@@ -130,6 +139,8 @@ export const decodeValue = (text: string): unknown => lossless.decode(JSON.parse
 
 const noMeta: JobMeta = Object.freeze({})
 export const metaOf = (stored: string): JobMeta => (stored === '{}' ? noMeta : JSON.parse(stored))
+
+export const versionOf = ({ version = 1 }: JobMeta): number => Math.abs(version)
 
 /** What is stored of a thrown value. Never throws. */
 export function jobErrorOf(thrown: unknown, outcome: Outcome = 'unknown'): JobError {

@@ -170,30 +170,40 @@ export async function run(
   }
 }
 
+export async function* changes(
+  plan: WaitingPlan,
+  id: string,
+  options?: Waiting,
+): AsyncIterable<Seen> {
+  const job = await found(plan, id, options)
+  try {
+    for (let seen: Seen | undefined; seen === undefined || !hasEnded(seen.status); ) {
+      seen = await job.next()
+      yield seen
+    }
+  } catch (error) {
+    if (!options?.signal?.aborted) throw error // an aborted iteration just ends
+  } finally {
+    job.stop()
+  }
+}
+
 export async function* watch(
   plan: WaitingPlan,
   id: string,
   options?: Waiting,
 ): AsyncIterable<JobUpdate<unknown, StoredStatus>> {
-  const job = await found(plan, id, options)
-  try {
-    for (let last: Seen | undefined; last === undefined || !hasEnded(last.status); ) {
-      const seen = await job.next()
-      const { status, attempt, progress } = seen
-      const isSame =
-        status === last?.status && attempt === last.attempt && progress === last.progress
-      last = seen
-      if (isSame) continue
-      yield {
-        status,
-        attempt,
-        ...(progress !== undefined && { progress: plan.values.readProgress(seen.id, progress) }),
-        ...(hasEnded(status) && plan.values.readEnd(seen)),
-      }
+  let last: Seen | undefined
+  for await (const seen of changes(plan, id, options)) {
+    const { status, attempt, progress } = seen
+    const isSame = status === last?.status && attempt === last.attempt && progress === last.progress
+    last = seen
+    if (isSame) continue
+    yield {
+      status,
+      attempt,
+      ...(progress !== undefined && { progress: plan.values.readProgress(seen.id, progress) }),
+      ...(hasEnded(status) && plan.values.readEnd(seen)),
     }
-  } catch (error) {
-    if (!options?.signal?.aborted) throw error // an aborted watch just ends
-  } finally {
-    job.stop()
   }
 }

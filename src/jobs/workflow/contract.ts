@@ -28,7 +28,7 @@ export type ReceivedSignals<Schemas> = {
   readonly [Name in keyof Schemas]: SchemaOutput<Schemas[Name]>
 }
 
-/** All versions of a workflow must have the same options, apart from `version`, `schema` and `signals`. */
+/** All versions of a workflow must have the same options, apart from `version`, `schema`, `signals`, `requests` and `timeoutMs`. */
 export interface WorkflowOptions extends SharedOptions {
   /**
    * A run stays on the version that began it, so keep that version defined until its runs have ended. 1 to 1_000_000.
@@ -39,6 +39,14 @@ export interface WorkflowOptions extends SharedOptions {
   readonly schema?: Schema<unknown>
   /** A schema for each signal, checked for the sender. Without this option, every name and payload is accepted. */
   readonly signals?: SignalSchemas
+  /** A schema for each request, checked for the caller of `ask`. Without this option, every name and payload is accepted. */
+  readonly requests?: SignalSchemas
+  /**
+   * A run that has not ended this long after it was due compensates, and fails with `deadline-exceeded`. It is stored at `begin`,
+   * spans `continueAsNew`, and does not apply past a pivot. 1 to 3_153_600_000_000.
+   * @defaultValue no limit
+   */
+  readonly timeoutMs?: number
   /**
    * How many runs this process executes at once. Runs that sleep or wait do not count. With 0 it only begins, signals and
    * inspects runs. 0 to 10_000.
@@ -64,6 +72,62 @@ export interface SignalOptions {
 export interface SignalOrBeginOptions
   extends SignalOptions,
     Pick<BeginOptions, 'priority' | 'group' | 'delayMs'> {}
+
+export interface AskOptions extends Waiting {
+  /**
+   * Makes the call idempotent: a repeat for the same run and request name gets the same reply. 1 to 200 characters.
+   * @defaultValue a random id, which an error with the outcome `unknown` has in `details.requestId`
+   */
+  readonly id?: string
+}
+
+export interface StreamOptions extends Waiting {
+  /**
+   * The `cursor` of the last value that you have seen.
+   * @defaultValue from the first value
+   */
+  readonly after?: string | undefined
+}
+
+export interface StreamItem<Value> {
+  readonly value: Value
+  /** Pass it as `after` to go on from here. */
+  readonly cursor: string
+  /** If a step emitted it: the step's name and attempt. A later attempt emits its values from the beginning. */
+  readonly step?: string
+  readonly attempt?: number
+}
+
+export interface ForkOptions {
+  /** The name of a stored step, sleep, wait or child. It is the first call that the new run makes again. */
+  readonly before: string
+  /**
+   * Which call of that name, as `number` in the `steps` of `find`.
+   * @defaultValue 1
+   */
+  readonly number?: number
+  /**
+   * Of the new run. It makes the call idempotent. 1 to 200 characters.
+   * @defaultValue a random id
+   */
+  readonly id?: string
+}
+
+/** A run with its history, as plain JSON and decrypted. It is meant for `checkReplay`; the form of `input` and `entries` is internal. */
+export interface ExportedRun {
+  readonly format: 1
+  readonly workflow: string
+  readonly id: string
+  readonly version: number
+  readonly status: WorkflowStatus
+  /** `false` if release 0.3 began it. */
+  readonly isStrict: boolean
+  /** A worker held it, or had crashed while it did. */
+  readonly isInDoubt: boolean
+  readonly parent?: { readonly name: string; readonly id: string; readonly key: string }
+  readonly input: unknown
+  readonly entries: readonly { readonly key?: string; readonly value: unknown }[]
+}
 
 export interface FailedAttempt {
   readonly attempt: number
@@ -100,9 +164,9 @@ export interface WorkflowCallProgress {
   readonly errors: readonly FailedAttempt[]
 }
 
-/** A step, sleep, wait for a signal, or child. */
+/** A step, sleep, wait or child. `signal`, `request` and `any` are waits. */
 export interface WorkflowCall extends WorkflowCallProgress {
-  readonly kind: 'step' | 'sleep' | 'signal' | 'child'
+  readonly kind: 'step' | 'sleep' | 'signal' | 'request' | 'any' | 'child'
   readonly name: string
   /** Counts the calls of this kind and name, from 1. */
   readonly number: number
@@ -111,8 +175,8 @@ export interface WorkflowCall extends WorkflowCallProgress {
 }
 
 /**
- * `failed`: the run failed after its pivot. `compensation`: a compensation keeps failing. `crashes`: the run keeps crashing its
- * process. `code`: the workflow function does not fit the stored history, or awaits something that is not a flow call.
+ * `failed`: the run failed after its pivot. `compensation`: a compensation or `onCancel` handler has failed. `crashes`: the run keeps crashing its
+ * process. `code`: the workflow function does not fit the stored history, has a programming error, or awaits something that is not a flow call.
  */
 export type ParkCause = 'failed' | 'compensation' | 'crashes' | 'code'
 
@@ -121,6 +185,9 @@ export interface WorkflowParked {
   /** The name of the step or child, if it is parked at one. */
   readonly step?: string
   readonly reason: string
+  /** With the cause `code`: the call that the history has, and what the function did instead. */
+  readonly expected?: string
+  readonly got?: string
   readonly error?: JobError
   readonly sinceMs: number
 }
@@ -146,9 +213,12 @@ export interface WorkflowView<Input, Result> extends WorkflowSummary<Input, Resu
 }
 
 /** One version of a workflow. It begins runs of that version; its other methods apply to the runs of all versions. */
-export interface Workflow<Input, Result, Signals = AnySignals> extends Beginning<Input, Result> {
+export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySignals>
+  extends Beginning<Input, Result> {
   readonly name: string
   readonly version: number
+  /** Only a type, from which `flow.signal` infers the payloads. */
+  readonly '~signals'?: Signals
 
   /**
    * Waits for the end of a run, in any process. A parked run has not ended.
@@ -187,6 +257,38 @@ export interface Workflow<Input, Result, Signals = AnySignals> extends Beginning
     input: Input,
     options?: SignalOrBeginOptions,
   ): Promise<{ readonly id: string; readonly isNew: boolean }>
+
+  /**
+   * Stores a request for a run, and gives the reply of its function.
+   * @throws {Refusal} the reply is a refusal.
+   * @throws {HoldfastError} `not-running`, with the outcome `not-applied`: the run is unknown, or has stopped without reading the
+   * request. `no-reply`, with the outcome `unknown`: it has read the request, and ended or continued as new without a reply.
+   * @throws {SchemaMismatchError} the payload does not match the request's schema.
+   */
+  ask<Reply = unknown, Name extends keyof Requests & string = keyof Requests & string>(
+    id: string,
+    name: Name,
+    ...rest: undefined extends Requests[Name]
+      ? [payload?: Requests[Name], options?: AskOptions]
+      : [payload: Requests[Name], options?: AskOptions]
+  ): Promise<Reply>
+  /**
+   * Yields the values that the run has emitted under this name, and then each new one, in any process. It ends when the run does.
+   * @throws {InvalidArgumentError} there is no such run, or the cursor is not one of its own.
+   */
+  stream<Value = unknown>(
+    id: string,
+    name: string,
+    options?: StreamOptions,
+  ): AsyncIterable<StreamItem<Value>>
+  /**
+   * Begins a run with the input and history that this run had before one of its calls. That call and the later ones run again,
+   * with new step ids. The original run is left as it is.
+   * @throws {InvalidArgumentError} there is no such run or stored call.
+   */
+  fork(id: string, options: ForkOptions): Promise<{ readonly id: string }>
+  /** The runs that `list` gives, with their histories, for `checkReplay` of `holdfast/testing`. All are held in memory. */
+  export(options?: ListOptions<WorkflowStatus>): Promise<ExportedRun[]>
 
   /**
    * Stops the run, compensates its steps and ends it as `cancelled`.

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { refuse } from '../../errors.ts'
 import { withWorkflows } from '../../testing/scenarios/workflow/fixture.sim.ts'
 import { workflow } from './workflow.ts'
 
@@ -38,41 +37,126 @@ const original = async (step, flow) => {
 }
 
 describe('a deploy', () => {
-  it(
-    'that adds and reorders steps finishes the runs in flight',
-    withWorkflows(async (fixture) => {
-      const { ran, client } = await deployOver(fixture, original, async (step, flow) => {
-        const {
-          rows: [user],
-        } = await step('load', { rows: [{ name: 'ada', isBanned: false }] })
-        const b = await step('b')
-        await step(`greet`, user.name.toUpperCase())
-        await flow.sleep('new', 6_000)
-        const a = await step('a')
-        await flow.waitForSignal('go')
-        return [a, b, await step('c')]
-      })
-      expect(await client.wait('r')).toEqual({ status: 'completed', result: ['a', 'b', 'c'] })
-      expect(ran).toEqual(['a', 'b', 'load', 'greet', 'c'])
-    }),
-  )
-
-  for (const [name, result, passes] of [
-    ['a flag', false, (isFraud) => !isFraud],
-    ['a member that must be false', { isFraud: false }, ({ isFraud }) => !isFraud],
-    ['a member that must be true', { isFine: true }, ({ isFine }) => isFine],
-  ]) {
+  const differences = {
+    'adds a step': [
+      (step, flow) => step('new').then(() => original(step, flow)),
+      'step "a"',
+      'step "new"',
+    ],
+    'adds a step before the open wait': [
+      async (step, flow) => [
+        await step('a'),
+        await step('b'),
+        await step('new'),
+        await flow.waitForSignal('go'),
+      ],
+      'wait for signal "go"',
+      'step "new"',
+    ],
+    'reorders steps': [async (step) => [await step('b'), await step('a')], 'step "a"', 'step "b"'],
+    'tries another step first': [
+      async (step, flow) => ((await step('new')) ? flow.waitForSignal('go') : original(step, flow)),
+      'step "a"',
+      'step "new"',
+    ],
+    'returns early': [(step) => step('a'), 'step "b"', 'the end of the function'],
+  }
+  for (const [change, [changed, expected, got]] of Object.entries(differences)) {
     it(
-      `that adds a check of ${name} finishes them too`,
+      `that ${change} parks the run, does nothing, and says what differs`,
       withWorkflows(async (fixture) => {
-        const { ran, client } = await deployOver(fixture, original, async (step, flow) =>
-          passes(await flow.step('check', () => result)) ? original(step, flow) : refuse('fraud'),
+        const { ran, undone, client, current, define } = await deployOver(
+          fixture,
+          original,
+          changed,
         )
-        expect((await client.find('r')).status).toBe('completed')
-        expect(ran).toEqual(['a', 'b', 'c'])
+        const { parked, signals } = await client.find('r')
+        expect(parked).toMatchObject({ cause: 'code', expected, got })
+        expect(parked.reason).toContain('flow.patched()')
+        expect([ran, undone, signals.length]).toEqual([['a', 'b'], [], 1])
+        await current.node.stop()
+        await fixture.deploy(define(original))
+        expect((await client.wait('r')).result).toEqual(['a', 'b', 'c'])
       }),
     )
   }
+
+  it(
+    'that removes the first of two steps of one name never gives its result to the second',
+    withWorkflows(async (fixture) => {
+      const rest = async (step, flow) => {
+        await step('check')
+        await flow.waitForSignal('go')
+        return step('balance', 'fresh')
+      }
+      const before = (step, flow) => step('balance', 'stale').then(() => rest(step, flow))
+      const { client } = await deployOver(fixture, before, rest)
+      await client.skip('r')
+      await fixture.pass(1_000)
+      expect((await client.find('r')).parked.reason).toContain('Another skip() executes it again')
+      await client.skip('r')
+      expect((await client.wait('r')).result).toBe('fresh')
+    }),
+  )
+
+  it(
+    'may remove a sleep that the run has left behind, and add or remove a value of its own name',
+    withWorkflows(async (fixture) => {
+      const before = async (step, flow) => {
+        await flow.sleep('pause', 10)
+        flow.now('removed')
+        return original(step, flow)
+      }
+      const { client } = await deployOver(fixture, before, async (step, flow) => {
+        flow.uuid('added')
+        await original(step, flow)
+        await flow.sleep('pause', 60_000)
+        return flow.patched('late')
+      })
+      expect((await client.find('r')).steps.at(-1)).toMatchObject({ number: 2, status: 'waiting' })
+      expect((await client.wait('r')).result).toBe(true)
+    }),
+  )
+
+  for (const [change, counts] of [
+    ['adds', [1, 2]],
+    ['removes', [2, 1]],
+  ]) {
+    it(
+      `that ${change} one of two unnamed values parks the run`,
+      withWorkflows(async (fixture) => {
+        const [before, after] = counts.map((count) => (step, flow) => {
+          for (let made = 0; made < count; made++) flow.uuid()
+          return original(step, flow)
+        })
+        const { client } = await deployOver(fixture, before, after)
+        expect((await client.find('r')).parked.reason).toContain('flow.uuid() #2')
+      }),
+    )
+  }
+
+  it(
+    'with a TypeError after the last stored call undoes nothing, and the fix is not yet passed',
+    withWorkflows(async (fixture) => {
+      const upTo = (last) => async (step, flow) => {
+        await Promise.all([
+          step('a')
+            .then(() => step('b'))
+            .then(() => flow.waitForSignal('go')),
+        ])
+        return last(flow)
+      }
+      const { client, undone, current, define } = await deployOver(
+        fixture,
+        original,
+        upTo(() => null.city),
+      )
+      expect((await client.find('r')).parked).toMatchObject({ error: { name: 'TypeError' } })
+      await current.node.stop()
+      await fixture.deploy(define(upTo((flow) => flow.patched('fix'))))
+      expect([(await client.wait('r')).result, undone]).toEqual([true, []])
+    }),
+  )
 
   const renamed = async (step, flow) => {
     const results = [await step('a'), await step('b2')]
@@ -90,7 +174,7 @@ describe('a deploy', () => {
         parked: { cause: 'code', step: 'b' },
       })
       expect(fixture.events('workflowParked')).toMatchObject([
-        { reason: expect.stringContaining('"b2" was not started') },
+        { reason: expect.stringContaining('expected step "b", but got step "b2"') },
       ])
       expect(ran).toEqual(['a', 'b'])
       await current.node.stop()
@@ -118,8 +202,9 @@ describe('a deploy', () => {
     'that removes a step parks the run, until an operator skips it',
     withWorkflows(async (fixture) => {
       const { client } = await deployOver(fixture, original, async (step, flow) => {
+        const a = await step('a')
         await flow.waitForSignal('go')
-        return step('a')
+        return a
       })
       expect((await client.find('r')).parked.step).toBe('b')
       expect(await client.skip('r', 'b')).toBe(true)
@@ -139,17 +224,21 @@ describe('a deploy', () => {
   )
 
   it(
-    'that adds a step still compensates the stored ones after a cancel',
+    'that adds a step does not run it after a cancel, and compensates after a rollback',
     withWorkflows(async (fixture) => {
       const added = (step, flow) => step('new').then(() => original(step, flow))
-      const { client, undone, ran } = await deployOver(fixture, original, added, {
+      const { client, undone, ran, current, define } = await deployOver(fixture, original, added, {
         isSignalled: false,
       })
       await client.cancel('r')
+      await fixture.pass(1_000)
+      expect((await client.find('r')).status).toBe('parked')
+      await current.node.stop()
+      await fixture.deploy(define(original))
       expect(await client.wait('r')).toEqual({ status: 'cancelled' })
       expect([ran, undone]).toEqual([
-        ['a', 'b', 'new'],
-        ['new', 'b', 'a'],
+        ['a', 'b'],
+        ['b', 'a'],
       ])
     }),
   )

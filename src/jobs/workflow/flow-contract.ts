@@ -2,6 +2,7 @@
  * `Flow`: what a workflow function calls to do work, wait and record values.
  */
 import type { Refusal } from '../../errors.ts'
+import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { Database, Isolation } from '../../ports/transaction.ts'
 import type { Backoff } from '../../runtime/backoff.ts'
 import type { JobEnd } from '../core/contract.ts'
@@ -22,6 +23,8 @@ export interface WorkflowStepContext {
   readonly attempt: number
   /** Aborts at the step's timeout, when the run is cancelled, and when this process loses the run. */
   readonly signal: AbortSignal
+  /** Appends to a stream of the run while the step runs. Readers get the value with this `attempt`. It never throws. */
+  readonly emit: (name: string, value: unknown) => void
 }
 
 export interface FlowCallOptions {
@@ -77,6 +80,50 @@ export interface SignalWaitOptions extends FlowCallOptions {
   readonly timeoutMs?: number
 }
 
+export interface WaitForAnyOptions<SignalName, RequestName> extends SignalWaitOptions {
+  readonly signals?: readonly SignalName[]
+  readonly requests?: readonly RequestName[]
+}
+
+export interface ReceivedSignal<Name, Payload> {
+  readonly kind: 'signal'
+  readonly name: Name
+  readonly payload: Payload
+}
+
+export interface ReceivedRequest<Name, Payload> {
+  readonly kind: 'request'
+  readonly name: Name
+  readonly payload: Payload
+  /** Gives the caller of `ask` this value, or throws it there if it is a refusal. Only the first call counts. It never throws. */
+  readonly reply: (value?: unknown) => void
+}
+
+/** What `waitForAny` gives. */
+export type Received<Signals, Requests, S extends keyof Signals, R extends keyof Requests> =
+  | { [Name in S]: ReceivedSignal<Name, Signals[Name]> }[S]
+  | { [Name in R]: ReceivedRequest<Name, Requests[Name]> }[R]
+
+export interface ChildHandle<Result> {
+  readonly id: string
+  /** As `flow.run`: the child's result, or its error. */
+  result(): Promise<Result>
+}
+
+/** What `workflow()` returns. */
+export interface SignalReceiver<Signals> {
+  readonly name: string
+  /** Only a type, which carries the payloads of its signals. */
+  readonly '~signals'?: Signals
+  signal(...args: never[]): unknown
+}
+
+/** What an `onCancel` handler can do. Its steps take neither `compensate` nor `pivot`. */
+export type Cleanup = Omit<
+  Flow,
+  'waitForSignal' | 'waitForRequest' | 'waitForAny' | 'onCancel' | 'continueAsNew'
+>
+
 export interface ChildOptions<Result> extends FlowCallOptions, CompensationOption<Result> {
   /**
    * The child goes on when this run ends or is cancelled. Not together with `compensate`.
@@ -89,6 +136,8 @@ export interface ChildOptions<Result> extends FlowCallOptions, CompensationOptio
   readonly group?: string
   /** As in `begin`. */
   readonly delayMs?: number
+  /** As in `begin`. */
+  readonly tags?: JobTags
 }
 
 /** What `job()` or `workflow()` returns. */
@@ -97,12 +146,15 @@ export interface Child<Input, Result> {
 }
 
 /**
- * Calls are matched with stored results by name, of 1 to 150 characters. A name that repeats is numbered, and must not repeat
- * while its earlier call is pending. Call these methods from the workflow function only, never from inside a step.
+ * Each call has a name of 1 to 150 characters. A name that repeats is numbered, and must not repeat while its earlier call is pending.
+ * A replay must make the stored calls in their order. Call these methods from the workflow function only, never from inside a step,
+ * except `progress`, `emit` and `tag`. A wrong call parks the run.
  */
-export interface Flow<Signals = AnySignals> {
+export interface Flow<Signals = AnySignals, Requests = AnySignals> {
   /** The id of this run. */
   readonly id: string
+  /** The id of the run that began this one as its child. */
+  readonly parentId: string | undefined
 
   /**
    * Runs `work` with retries and stores its result. A finished step never runs again; one that a crash interrupts does, so make
@@ -138,11 +190,33 @@ export interface Flow<Signals = AnySignals> {
     name: Name,
     options?: FlowCallOptions & { readonly timeoutMs?: never },
   ): Promise<Signals[Name]>
-  /** Gives the oldest unread signal of this name, or `undefined` if none has been sent by the timeout. */
+  /** Gives the oldest unread signal of this name, or `undefined` if none has been sent by the timeout. A signal without a payload gives `null`. */
   waitForSignal<Name extends keyof Signals & string>(
     name: Name,
     options: SignalWaitOptions,
   ): Promise<Signals[Name] | undefined>
+
+  /** Gives the oldest unread request of this name. Call its `reply`, now or after other calls. */
+  waitForRequest<Name extends keyof Requests & string>(
+    name: Name,
+    options?: FlowCallOptions & { readonly timeoutMs?: never },
+  ): Promise<ReceivedRequest<Name, Requests[Name]>>
+  /** Gives the oldest unread request of this name, or `undefined` if none has been sent by the timeout. */
+  waitForRequest<Name extends keyof Requests & string>(
+    name: Name,
+    options: SignalWaitOptions,
+  ): Promise<ReceivedRequest<Name, Requests[Name]> | undefined>
+
+  /** Consumes exactly one of these signals and requests: the one that was stored first. */
+  waitForAny<S extends keyof Signals & string = never, R extends keyof Requests & string = never>(
+    name: string,
+    options: WaitForAnyOptions<S, R> & { readonly timeoutMs?: never },
+  ): Promise<Received<Signals, Requests, S, R>>
+  /** Consumes exactly one of these signals and requests, or none if the timeout comes first. */
+  waitForAny<S extends keyof Signals & string = never, R extends keyof Requests & string = never>(
+    name: string,
+    options: WaitForAnyOptions<S, R>,
+  ): Promise<Received<Signals, Requests, S, R> | { readonly kind: 'timeout' }>
 
   /**
    * Runs a job or workflow as a child, and gives its result.
@@ -154,6 +228,32 @@ export interface Flow<Signals = AnySignals> {
     input: NoInfer<Input>,
     options?: ChildOptions<Result>,
   ): Promise<Result>
+
+  /** As `run`, but it resolves when the child is stored, and gives its id. */
+  begin<Input, Result>(
+    name: string,
+    child: Child<Input, Result>,
+    input: NoInfer<Input>,
+    options?: ChildOptions<Result>,
+  ): Promise<ChildHandle<Result>>
+
+  /**
+   * Sends a signal to any run, once. It is a step with the given `name`.
+   * @throws what `signal` of that workflow throws, such as `not-running`.
+   */
+  signal<Theirs, Name extends keyof Theirs & string>(
+    name: string,
+    workflow: SignalReceiver<Theirs>,
+    id: string,
+    signal: Name,
+    ...payload: undefined extends Theirs[Name] ? [Theirs[Name]?] : [NoInfer<Theirs[Name]>]
+  ): Promise<void>
+
+  /**
+   * If the run is cancelled from here on, `handler` runs after the compensations, and can step and sleep durably. Several handlers run
+   * in the reverse order of these calls. If one throws, the run is parked.
+   */
+  onCancel(name: string, handler: (cleanup: Cleanup) => unknown): void
 
   /**
    * The time in milliseconds since 1970, recorded for replays.
@@ -168,8 +268,14 @@ export interface Flow<Signals = AnySignals> {
   /** Guards a change of the code: `false` for a run that had passed this point before the change, and otherwise `true`. */
   patched(name: string): boolean
 
-  /** Sets the `progress` that `find` and `watch` show, also from inside a step. At most 16_384 characters when encoded. */
+  /** Sets the `progress` that `find` and `watch` show, also from inside a step. A value that cannot be stored, or has more than 16_384 characters when encoded, is dropped with a warning. */
   progress(value: unknown): void
+
+  /** Appends to a stream of the run, once, although the function replays. A value that cannot be stored is dropped with a warning. */
+  emit(name: string, value: unknown): void
+
+  /** Adds or changes tags of the run; `undefined` removes one. A call that would break the limits of tags is dropped with a warning. */
+  tag(tags: Readonly<Record<string, string | undefined>>): void
 
   /**
    * Ends this pass and calls the workflow function again with `input` and an empty history, under the same id. Unread signals

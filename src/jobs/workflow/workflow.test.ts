@@ -162,7 +162,7 @@ describe('steps', () => {
 
 describe('mistakes in a workflow function', () => {
   it(
-    'fail the run with a message that names them',
+    'park the run with a message that names them, also if the function catches errors',
     withWorkflows(async ({ node, pass }) => {
       const cases = {
         'is still pending': (flow) => Promise.all([flow.sleep('a', 1), flow.sleep('a', 1)]),
@@ -172,11 +172,39 @@ describe('mistakes in a workflow function', () => {
             await flow.step('b', () => 1)
           }),
         'flow.uuid() was called inside a step': (flow) => flow.step('a', () => flow.uuid()),
-        'step "a" has run, but its result': (flow) => flow.step('a', () => () => 1),
-        'result of workflow "w" cannot be stored': () => () => 1,
+        'name in flow.uuid()': (flow) => flow.step(flow.uuid(''), () => 1),
+        'input of continueAsNew cannot be stored': (flow) => flow.continueAsNew(() => 1),
+        'would wait for ever': (flow) => flow.waitForAny('a', {}),
+        'expected an AbortSignal': (flow) => flow.sleep('a', 1, { signal: new AbortController() }),
         'did you mean "attemptsMax"': (flow) => flow.step('a', () => 1, { retries: 3 }),
         'duration of sleep "a" is NaN': (flow) => flow.sleep('a', Number.NaN),
         'expected what job() or workflow() returns': (flow) => flow.run('a', {}, 1),
+      }
+      const undone = []
+      const made = workflow(node, 'w', {}, async (name, flow) => {
+        await flow.step('first', () => 1, { compensate: () => undone.push(name) })
+        for (;;) {
+          try {
+            return await cases[name](flow)
+          } catch {}
+        }
+      })
+      for (const name of Object.keys(cases)) await made.begin(name, { id: name })
+      await pass(3_000)
+      for (const name of Object.keys(cases)) {
+        const reason = expect.stringContaining(name)
+        expect((await made.find(name)).parked).toMatchObject({ cause: 'code', reason })
+      }
+      expect(undone).toEqual([])
+    }),
+  )
+
+  it(
+    'a result that cannot be stored fails the run',
+    withWorkflows(async ({ node }) => {
+      const cases = {
+        'step "a" has run, but its result': (flow) => flow.step('a', () => () => 1),
+        'result of workflow "w" cannot be stored': () => () => 1,
       }
       const made = workflow(node, 'w', {}, (name, flow) => cases[name](flow))
       for (const name of Object.keys(cases)) {

@@ -11,7 +11,7 @@ import {
   requireText,
   requireWork,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   requireSchema,
@@ -21,15 +21,16 @@ import {
 } from '../../ports/schema.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { jobCore } from '../core/core.ts'
-import type { JobCore } from '../core/core-contract.ts'
 import {
   checkSharedOptions,
+  durationMaxMs,
   requireJobName,
   sharedAliases,
   sharedOptionNames,
 } from '../core/options.ts'
 import { producer } from '../core/producer.ts'
 import { jobWorker } from '../core/worker/worker.ts'
+import { methodsOf } from './client/methods.ts'
 import type {
   ReceivedSignals,
   SentSignals,
@@ -37,11 +38,10 @@ import type {
   Workflow,
   WorkflowOptions,
 } from './contract.ts'
+import type { Definition, Versions } from './definition.ts'
 import type { AnySignals, Flow, StepResult } from './flow-contract.ts'
-import { methodsOf } from './methods.ts'
-import { nameLengthMax } from './replay/flow.ts'
+import { nameLengthMax } from './replay/call-plans.ts'
 import { runnerOf } from './worker/runner.ts'
-import type { Definition } from './worker/site.ts'
 
 const names = optionNames<WorkflowOptions>(
   {
@@ -49,13 +49,20 @@ const names = optionNames<WorkflowOptions>(
     version: true,
     schema: true,
     signals: true,
+    requests: true,
+    timeoutMs: true,
     concurrency: true,
     ttlMs: true,
   },
   { ...sharedAliases, input: 'schema' },
 )
 
-type Common = Omit<WorkflowOptions, 'schema' | 'signals'>
+type Common<Asked> = Omit<WorkflowOptions, 'schema' | 'signals' | 'requests'> & {
+  readonly requests?: Asked
+}
+
+/** Without schemas, an annotation of `flow` types the requests. */
+type SentRequests<Asked, Requests> = string extends keyof Asked ? Requests : SentSignals<Asked>
 
 /**
  * Defines a durable workflow: an async function whose steps are stored. After a crash it runs again, and finished steps return
@@ -70,33 +77,62 @@ type Common = Omit<WorkflowOptions, 'schema' | 'signals'>
  * })
  * await checkout.begin(order, { id: order.id })
  */
-export function workflow<Given extends Schema<unknown>, Schemas extends SignalSchemas, Returned>(
+export function workflow<
+  Given extends Schema<unknown>,
+  Schemas extends SignalSchemas,
+  Returned,
+  Asked extends SignalSchemas = SignalSchemas,
+  Requests = ReceivedSignals<Asked>,
+>(
   node: HoldfastNode,
   name: string,
-  options: Common & { readonly schema: Given; readonly signals: Schemas },
-  run: (input: SchemaOutput<Given>, flow: Flow<ReceivedSignals<Schemas>>) => Returned,
-): Workflow<SchemaInput<Given>, StepResult<Returned>, SentSignals<Schemas>>
+  options: Common<Asked> & { readonly schema: Given; readonly signals: Schemas },
+  run: (input: SchemaOutput<Given>, flow: Flow<ReceivedSignals<Schemas>, Requests>) => Returned,
+): Workflow<
+  SchemaInput<Given>,
+  StepResult<Returned>,
+  SentSignals<Schemas>,
+  SentRequests<Asked, Requests>
+>
 /** Defines a durable workflow whose input has a schema. Annotate `flow` as `Flow<{ approved: Approval }>` to type its signals. */
-export function workflow<Given extends Schema<unknown>, Returned, Signals = AnySignals>(
+export function workflow<
+  Given extends Schema<unknown>,
+  Returned,
+  Signals = AnySignals,
+  Asked extends SignalSchemas = SignalSchemas,
+  Requests = ReceivedSignals<Asked>,
+>(
   node: HoldfastNode,
   name: string,
-  options: Common & { readonly schema: Given; readonly signals?: never },
-  run: (input: SchemaOutput<Given>, flow: Flow<Signals>) => Returned,
-): Workflow<SchemaInput<Given>, StepResult<Returned>, Signals>
+  options: Common<Asked> & { readonly schema: Given; readonly signals?: never },
+  run: (input: SchemaOutput<Given>, flow: Flow<Signals, Requests>) => Returned,
+): Workflow<SchemaInput<Given>, StepResult<Returned>, Signals, SentRequests<Asked, Requests>>
 /** Defines a durable workflow whose signals have schemas. */
-export function workflow<Input, Schemas extends SignalSchemas, Returned>(
+export function workflow<
+  Input,
+  Schemas extends SignalSchemas,
+  Returned,
+  Asked extends SignalSchemas = SignalSchemas,
+  Requests = ReceivedSignals<Asked>,
+>(
   node: HoldfastNode,
   name: string,
-  options: Common & { readonly schema?: never; readonly signals: Schemas },
-  run: (input: Input, flow: Flow<ReceivedSignals<Schemas>>) => Returned,
-): Workflow<Input, StepResult<Returned>, SentSignals<Schemas>>
+  options: Common<Asked> & { readonly schema?: never; readonly signals: Schemas },
+  run: (input: Input, flow: Flow<ReceivedSignals<Schemas>, Requests>) => Returned,
+): Workflow<Input, StepResult<Returned>, SentSignals<Schemas>, SentRequests<Asked, Requests>>
 /** Defines a durable workflow without schemas. Annotate `flow` as `Flow<{ approved: Approval }>` to type its signals. */
-export function workflow<Input, Returned, Signals = AnySignals>(
+export function workflow<
+  Input,
+  Returned,
+  Signals = AnySignals,
+  Asked extends SignalSchemas = SignalSchemas,
+  Requests = ReceivedSignals<Asked>,
+>(
   node: HoldfastNode,
   name: string,
-  options: Common & { readonly schema?: never; readonly signals?: never },
-  run: (input: Input, flow: Flow<Signals>) => Returned,
-): Workflow<Input, StepResult<Returned>, Signals>
+  options: Common<Asked> & { readonly schema?: never; readonly signals?: never },
+  run: (input: Input, flow: Flow<Signals, Requests>) => Returned,
+): Workflow<Input, StepResult<Returned>, Signals, SentRequests<Asked, Requests>>
 export function workflow(
   node: HoldfastNode,
   name: string,
@@ -110,28 +146,41 @@ export function workflow(
   requireWork(`function of ${subject}`, run)
   checkOptionNames(node, subject, options, names)
   checkSharedOptions(node, subject, options)
-  const { version = 1, schema, signals, retainMs, permits, rate, groups } = options
+  const {
+    version = 1,
+    schema,
+    signals,
+    requests,
+    timeoutMs,
+    retainMs,
+    permits,
+    rate,
+    groups,
+  } = options
   const { concurrency = 64, ttlMs = 10_000 } = options
   requireInteger(`version of ${subject}`, version, 1, 1_000_000)
   requireInteger(`concurrency of ${subject}`, concurrency, 0, 10_000)
   requireInteger(`ttlMs of ${subject}`, ttlMs, 100, 3_600_000)
   requireSchema(`schema of ${subject}`, schema)
-  const requireSignal = signalCheck(subject, signals)
-  const definition: Definition = { version, schema, run: run as Definition['run'], requireSignal }
+  if (timeoutMs !== undefined)
+    requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, durationMaxMs)
+  const requireDeclared = messageCheck(subject, { signal: signals, request: requests })
+  const definition: Definition = {
+    version,
+    schema,
+    timeoutMs,
+    run: run as Definition['run'],
+    requireDeclared,
+  }
   const shared = { retainMs, permits, rate, groups, concurrency, ttlMs }
   const { core, definitions } = versionsOf(node, name, shared, definition)
-  const own = { schema, signals, function: run }
+  const own = { schema, signals, requests, timeoutMs, function: run }
   return node.part('workflow version', `${name} ${version}`, own, () => {
     definitions.set(version, definition)
     const beginning = producer(core, definition)
-    const made = methodsOf(core, definition, beginning, signals)
+    const made = methodsOf(core, definition, beginning, options)
     return { ...lifecycle(subject).running, start: beginning.start, made }
   }).made
-}
-
-interface Versions extends Part {
-  readonly core: JobCore
-  readonly definitions: Map<number, Definition>
 }
 
 type Shared = {
@@ -181,20 +230,23 @@ function versionsOf(
   }
 }
 
-function signalCheck(
+function messageCheck(
   subject: string,
-  signals: SignalSchemas | undefined,
-): Definition['requireSignal'] {
-  requireOptions(`signals of ${subject}`, signals)
-  for (const [name, schema] of Object.entries(signals ?? {})) {
-    requireText(`name of a signal of ${subject}`, name, nameLengthMax)
-    requireSchema(`schema of signal "${name}" of ${subject}`, schema ?? (null as never))
+  declared: Readonly<Record<'signal' | 'request', SignalSchemas | undefined>>,
+): Definition['requireDeclared'] {
+  for (const [kind, schemas] of Object.entries(declared)) {
+    requireOptions(`${kind}s of ${subject}`, schemas)
+    for (const [name, schema] of Object.entries(schemas ?? {})) {
+      requireText(`name of a ${kind} of ${subject}`, name, nameLengthMax)
+      requireSchema(`schema of ${kind} "${name}" of ${subject}`, schema ?? (null as never))
+    }
   }
-  return (name) => {
-    if (signals === undefined || Object.hasOwn(signals, name)) return
-    const known = Object.keys(signals).map((one) => `"${one}"`)
+  return (kind, name) => {
+    const schemas = declared[kind]
+    if (schemas === undefined || Object.hasOwn(schemas, name)) return
+    const known = Object.keys(schemas).map((one) => `"${one}"`)
     throw new InvalidArgumentError(
-      `${subject} has no signal "${name}"; its signals are ${known.join(', ') || 'none'}`,
+      `${subject} has no ${kind} "${name}"; its ${kind}s are ${known.join(', ') || 'none'}`,
     )
   }
 }

@@ -40,6 +40,12 @@ export const workflows: Section = {
   workflowContinuedAfterSuspension: error(
     '{workflow}: {id} awaited something that is not a flow call while it was suspended, and what followed was dropped; move it into flow.step()',
   ),
+  workflowValueDropped: warn(
+    '{workflow}: {id} could not store {what}[: {error}]; the run goes on without it',
+  ),
+  workflowRejectionIgnored: warn(
+    '{workflow}: {id} never awaited {count} of its rejected promises[; the first: {error}]',
+  ),
   workflowStoreFailed: warn('{workflow}: a call of the store for {id} failed[: {error}][; {next}]'),
   workflowNotesNotPurged: warn(
     '{workflow}: could not delete old rows of holdfast_workflow_step from your database[: {error}]; retrying later',

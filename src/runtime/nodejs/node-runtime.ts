@@ -13,6 +13,7 @@ import { nodeRandom } from './random.ts'
 import type { SqliteLibraryName } from './sqlite/sqlite-library.ts'
 import { nodeTasks, type TaskFailed } from './tasks.ts'
 import { nodeTimers } from './timers.ts'
+import { guardTurn } from './turn-guard.ts'
 
 export interface NodeRuntimeOptions {
   /** This process's name, stable over restarts. Default: machine and pid, which is not. */
@@ -103,6 +104,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
       (await import('./threads/handler-thread.ts')).startHandlerThread(url),
     sql: { open: async (request) => (await sql.load()).open(request) },
     tasks: nodeTasks(options.onTaskFailed ?? reportTo(options.observer)),
+    guardTurn,
     probe: { note() {}, chance: () => false },
     close,
     [Symbol.asyncDispose]: close,

@@ -9,13 +9,12 @@ import { retryJob } from '../../../jobs/job/commands.ts'
 import {
   cancelRun,
   forceRun,
-  offerSignal,
   retryRun,
   rollBackRun,
-  signalEntry,
   skipStep,
-} from '../../../jobs/workflow/commands.ts'
-import { nameLengthMax } from '../../../jobs/workflow/replay/flow.ts'
+} from '../../../jobs/workflow/client/commands.ts'
+import { messageEntry, offerSignal } from '../../../jobs/workflow/client/messages.ts'
+import { nameLengthMax } from '../../../jobs/workflow/replay/call-plans.ts'
 import { requireOneOf, requireText } from '../../../ports/arguments.ts'
 import type { JobKind } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
@@ -80,7 +79,7 @@ const commands: Readonly<Record<JobKind, typeof shared>> = {
     force: (core, { id }, { reason = '' }) => forceRun(core, id, reason),
     async signal(core, { id }, { signal }) {
       const { name = '', payload } = signal ?? {}
-      const entry = signalEntry(core, id, { name, payload, id: undefined })
+      const entry = messageEntry(core, id, { kind: 'signal', name, payload, id: undefined })
       return (await offerSignal(core, id, entry)) === undefined
     },
   },

@@ -3,7 +3,7 @@
  * so a repeated request begins nothing more.
  */
 import type { JobCore } from '../../../jobs/core/core-contract.ts'
-import { encodeValue, metaOf } from '../../../jobs/core/values.ts'
+import { encodeValue, metaOf, versionOf } from '../../../jobs/core/values.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkTarget } from '../contract.ts'
@@ -28,5 +28,6 @@ export async function runAgain(
   const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(plainJson(input))
   if (target.input !== undefined) input = isPlain() ? target.input : revived(target.input)
   const options = { id: idAgain(core.options.node, id), priority, ...(group !== '' && { group }) }
-  return (await core.add(core.prepare(input, options, { version: metaOf(meta).version }))).isNew
+  const extras = { version: versionOf(metaOf(meta)), timeoutMs: metaOf(meta).timeoutMs }
+  return (await core.add(core.prepare(input, options, extras))).isNew
 }

@@ -3,7 +3,7 @@
  */
 import { errorMessage, textOf } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../../jobs/core/contract.ts'
-import { type JobValues, metaOf } from '../../../jobs/core/values.ts'
+import { type JobValues, metaOf, versionOf } from '../../../jobs/core/values.ts'
 import type { JobEntry } from '../../../jobs/job/history.ts'
 import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
@@ -67,7 +67,8 @@ export function finalError(values: JobValues, job: StoredJob): JobError | undefi
 
 export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
   const { state, status, createdAtMs, startedAtMs, changedAtMs, dueAtMs, group, priority } = job
-  const { parent, version, traceparent } = metaOf(job.meta)
+  const meta = metaOf(job.meta)
+  const { parent, version, traceparent } = meta
   const isOver = hasEnded(status)
   const traceId = traceparent?.split('-')[1]
   const facts: (WorkFact | false)[] = [
@@ -81,7 +82,10 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
     kind === 'job' && { label: 'Attempts', text: String(job.attempt) },
     group !== '' && { label: 'Group', text: group },
     priority !== 0 && { label: 'Priority', text: String(priority) },
-    (kind === 'workflow' || version !== undefined) && { label: 'Version', text: `${version ?? 1}` },
+    (kind === 'workflow' || version !== undefined) && {
+      label: 'Version',
+      text: `${versionOf(meta)}`,
+    },
     parent !== undefined && {
       label: 'Parent',
       text: `${parent.name} ${parent.id}`,

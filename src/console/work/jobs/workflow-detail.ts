@@ -2,10 +2,11 @@
  * One workflow run with its timeline, which is read from its journal without the workflow function.
  */
 import { wholeJournal } from '../../../jobs/core/core.ts'
-import { isParkedAtPivot } from '../../../jobs/workflow/commands.ts'
+import { isParkedAtPivot } from '../../../jobs/workflow/client/commands.ts'
+import { callOf } from '../../../jobs/workflow/client/view.ts'
+import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'
 import { partsOf, type SignalEntry } from '../../../jobs/workflow/replay/entries.ts'
-import { type CallRecord, History } from '../../../jobs/workflow/replay/history.ts'
-import { callOf } from '../../../jobs/workflow/view.ts'
+import { History } from '../../../jobs/workflow/replay/history.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type {
   WorkAction,
@@ -38,7 +39,7 @@ export async function workflowDetail(reading: Reading, job: StoredJob): Promise<
   try {
     const history = new History(job.id, values)
     for (const stored of journal) history.append(stored)
-    const { continuations, records, signals } = history
+    const { continuations, records, messages } = history
     const parked = job.status === 'parked' ? history.parked : undefined
     const error = finalError(values, job) ?? parked?.error ?? history.stop?.error
     const steps = timelineOf(history, hasEnded(job.status), kindOf)
@@ -47,7 +48,7 @@ export async function workflowDetail(reading: Reading, job: StoredJob): Promise<
       parkedChildren.has(step) ? { ...step, status: 'parked' } : step,
     )
     const open = steps.filter(({ status }) => status === 'running' || status === 'waiting')
-    const count = records.size + signals.size
+    const count = records.size + messages.size
     return {
       ...plain,
       summary: open[0] && `current ${open[0].type}: ${open[0].label}`,
@@ -119,7 +120,7 @@ function timelineOf(history: History, isOver: boolean, kindOf: KindOf): WorkStep
     if (error !== undefined) attemptList.push({ attempt, status, endedAtMs, ...failureOf(error) })
     const at = record.signalAt ?? record.endAt
     return {
-      type: record.isUndo ? 'compensation' : kind === 'signal' ? 'wait' : kind,
+      type: record.isUndo ? 'compensation' : record.isWork || kind === 'sleep' ? kind : 'wait',
       label: number === 1 ? name : `${name} #${number}`,
       ...{ status, startedAtMs, endedAtMs, dueAtMs, attemptList },
       value: at === undefined ? undefined : valueAt(at, () => call.result),
@@ -127,12 +128,12 @@ function timelineOf(history: History, isOver: boolean, kindOf: KindOf): WorkStep
     }
   }
 
-  const calls = [...history.records.values()].map(
-    (record) => [record.startedAtMs, record.firstAt, () => stepOf(record)] as const,
-  )
-  const signals = [...history.signals.values()].map(({ at, name, atMs, isRead }) => {
+  const calls = [...history.records.values()]
+    .filter(({ kind }) => kind !== 'begin')
+    .map((record) => [record.startedAtMs, record.firstAt, () => stepOf(record)] as const)
+  const signals = [...history.messages.values()].map(({ at, kind, name, atMs, isRead }) => {
     const step = (): WorkStep => ({
-      ...{ type: 'signal', label: name, status: isRead ? 'received' : 'unread', endedAtMs: atMs },
+      ...{ type: kind, label: name, status: isRead ? 'received' : 'unread', endedAtMs: atMs },
       value: valueAt(at, () => (history.read(at) as SignalEntry).payload),
     })
     return [atMs, at, step] as const

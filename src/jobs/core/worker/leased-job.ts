@@ -95,10 +95,11 @@ export class LeasedJob implements Claim {
     await this.release(inMs, { attempt: this.job.attempt - 1 }, requeue)
   }
 
-  async end(end: StoredEnd, write?: ClaimWrite): Promise<ClaimWriteResult> {
+  async end(end: StoredEnd, write?: ClaimWrite, retainMinMs = 0): Promise<ClaimWriteResult> {
     const { options, internals } = this.#holder.core
     const { status, result } = end
-    const move = { to: 'end', inMs: retainMsOf(options, status), status, result } as const
+    const inMs = Math.max(retainMinMs, retainMsOf(options, status))
+    const move = { to: 'end', inMs, status, result } as const
     const written = await this.write(write === undefined ? { move } : { ...write, move })
     if (written.outcome === 'applied' && this.meta.parent !== undefined) {
       await internals.report({ ...this.job, ...end })
@@ -141,10 +142,25 @@ export class LeasedJob implements Claim {
     const parts = this.#pending.splice(0, mergeable(this.#pending))
     const { id, lease } = this.job
     const writes = parts.map(({ write }) => write)
-    const { seen, clears, entries, progress, attempt, status, move } = writes.reduce(merged)
+    const { seen, clears, keepsLater, entries, output, tags, progress, attempt, status, move } =
+      writes.reduce(merged)
     this.#serial += 1
     const receipt = `${lease}.${this.#serial}`
-    const write = { id, lease, receipt, seen, clears, entries, progress, attempt, status, move }
+    const write = {
+      id,
+      lease,
+      receipt,
+      seen,
+      clears,
+      keepsLater,
+      entries,
+      output,
+      tags,
+      progress,
+      attempt,
+      status,
+      move,
+    }
     this.#sent = { write, parts }
     return this.#sent.write
   }
@@ -253,6 +269,8 @@ function mergeable(pending: readonly Pending[]): number {
       !isSuspect &&
       write.seen === undefined &&
       !write.clears &&
+      write.output === undefined &&
+      write.tags === undefined &&
       write.entries?.[0]?.key === undefined
     if (!isPlain || length >= requestLengthMax) return Math.max(1, index)
     if (write.move !== undefined) return index + 1

@@ -2,11 +2,13 @@
  * The entries of a run's journal. This is a stored format: it only gains optional fields and new types. A process that meets an
  * unknown type leaves the run to a newer one.
  */
+import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/contract.ts'
 import type { ChildEntry } from '../../core/values.ts'
 import type { ParkCause, WorkflowCall } from '../contract.ts'
 
-export type CallKind = WorkflowCall['kind']
+/** `begin` is the part of `flow.begin` that gives the handle. The child's result is a `child` call of the same name. */
+export type CallKind = WorkflowCall['kind'] | 'begin'
 
 /** `step:2:charge` is the second step named `charge`. Its compensation is `undo:step:2:charge`. */
 export const keyOf = (kind: string, name: string, number: number): string =>
@@ -14,16 +16,21 @@ export const keyOf = (kind: string, name: string, number: number): string =>
 
 export const undoKeyOf = (key: string): string => `undo:${key}`
 
+/** Precedes the keys of the calls that `onCancel` handlers make. */
+export const cleanupPrefix = 'cleanup:'
+
 export interface KeyParts {
   readonly kind: CallKind
   readonly name: string
   readonly number: number
   readonly isUndo: boolean
+  readonly isCleanup: boolean
 }
 
 export function partsOf(key: string): KeyParts {
   const isUndo = key.startsWith('undo:')
-  const from = isUndo ? 5 : 0
+  const isCleanup = key.startsWith(cleanupPrefix)
+  const from = isUndo || isCleanup ? key.indexOf(':') + 1 : 0
   const first = key.indexOf(':', from)
   const second = key.indexOf(':', first + 1)
   return {
@@ -31,8 +38,19 @@ export function partsOf(key: string): KeyParts {
     number: Number(key.slice(first + 1, second)),
     name: key.slice(second + 1),
     isUndo,
+    isCleanup,
   }
 }
+
+/** The key of the reply to the request that is stored under this key. */
+export const replyKeyOf = (requestKey: string): string => `reply:${requestKey}`
+
+/**
+ * A turn of the workflow function is named by the position of the completion that it delivers. The first turn delivers none, and
+ * `beforeFirstTurn` says that the function has not run at all.
+ */
+export const firstTurn = -1
+export const beforeFirstTurn = -2
 
 interface OfCall {
   readonly key: string
@@ -55,6 +73,8 @@ export interface FailedEntry extends OfCall {
   readonly startedAtMs?: number
   readonly error: JobError
   readonly retryAtMs?: number
+  /** The attempt was abandoned because the run was parked, so it does not count against `attemptsMax`. */
+  readonly uncounted?: true
 }
 
 export type CallEnd = 'completed' | 'failed' | 'timed-out' | 'cancelled' | 'skipped'
@@ -65,8 +85,10 @@ export interface EndedEntry extends OfCall {
   readonly startedAtMs?: number
   readonly result?: unknown
   readonly error?: JobError
-  /** The position of the signal that a wait has consumed. */
+  /** The position of the signal or request that a wait has consumed. */
   readonly signal?: number
+  /** That signal has no payload, and the wait gives `null`, because `undefined` would mean its timeout. */
+  readonly empty?: true
   /** It is proven that no attempt took effect. */
   readonly clean?: true
 }
@@ -80,6 +102,39 @@ export interface SignalEntry {
   readonly orBegin?: { readonly input: unknown; readonly version: number }
 }
 
+/** It always has a key, which contains the id of the request. */
+export interface RequestEntry {
+  readonly type: 'request'
+  readonly name: string
+  readonly payload?: unknown
+  readonly atMs: number
+}
+
+/** Stored under `replyKeyOf` its request. */
+export interface ReplyEntry {
+  readonly type: 'reply'
+  readonly value?: unknown
+  readonly error?: JobError
+  readonly atMs: number
+}
+
+/** How far the calls of `flow.emit` and `flow.tag` have taken effect: all of earlier turns, and `count` of this one. */
+export interface EffectsEntry {
+  readonly type: 'effects'
+  readonly turn: number
+  readonly count: number
+}
+
+/** Follows the entries that `fork` has copied from another run, whose step ids these calls keep. */
+export interface ForkedEntry {
+  readonly type: 'forked'
+  readonly id: string
+  readonly createdAtMs: number
+  readonly salt?: string | undefined
+  readonly isStrict: boolean
+  readonly deadlineAtMs?: number | undefined
+}
+
 export interface ParkedEntry {
   readonly type: 'parked'
   readonly cause: ParkCause
@@ -87,6 +142,13 @@ export interface ParkedEntry {
   readonly keys: readonly string[]
   readonly reason: string
   readonly error?: JobError
+  /** With the cause `code`: the call that the history has, and what the function did instead. */
+  readonly expected?: string
+  readonly got?: string
+  /** The last turn that counts as passed, if the function failed in a later one. */
+  readonly passedTo?: number
+  /** The length of the journal that the worker had read, if the write did not depend on it. */
+  readonly seen?: number
   readonly atMs: number
 }
 
@@ -99,10 +161,14 @@ export type Entry =
   | FailedEntry
   | EndedEntry
   | SignalEntry
+  | RequestEntry
+  | ReplyEntry
+  | EffectsEntry
+  | ForkedEntry
   | ChildEntry
   | ParkedEntry
   | CommandEntry
-  /** Of `now`, `random`, `uuid`, `patched` or the input's schema. */
+  /** Of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
   | { readonly type: 'value'; readonly key: string; readonly value: unknown }
   | { readonly type: 'cancel'; readonly atMs: number }
   /** The workflow function has failed, and compensation begins. */
@@ -110,6 +176,33 @@ export type Entry =
   /** A run that was parked because of its code goes on by itself. */
   | { readonly type: 'resumed'; readonly atMs: number }
   /** The first entry after `continueAsNew`. */
-  | { readonly type: 'continued'; readonly count: number; readonly input?: unknown }
-  /** Keeps the id of a signal that was read before `continueAsNew`. */
+  | {
+      readonly type: 'continued'
+      readonly count: number
+      readonly input?: unknown
+      /** Absent if release 0.3 wrote it. */
+      readonly isStrict?: true
+      readonly deadlineAtMs?: number | undefined
+    }
+  /** With a key: keeps the id of a signal that was read before `continueAsNew`. Without: the function has got every earlier completion. */
   | { readonly type: 'read' }
+  /** The run uses something that release 0.3 lacks. That release does not know this type, so it leaves the run alone. */
+  | { readonly type: 'extended'; readonly hasOutput?: true }
+
+/** What waits to be stored for a run, in order. `effects` is stored with it. */
+export type PendingWrite =
+  | { readonly entry: Entry; readonly stored?: JournalEntry; readonly isStandIn?: true }
+  | { readonly output: string; readonly effects?: EffectsEntry | undefined }
+  | {
+      /** `undefined` removes a tag. */
+      readonly tags: Partial<JobTags>
+      readonly effects?: EffectsEntry | undefined
+    }
+
+/** One value of a stream, as it is stored in the run's output. */
+export interface StreamRecord {
+  readonly name: string
+  readonly value?: unknown
+  readonly step?: string
+  readonly attempt?: number
+}

@@ -1,85 +1,53 @@
 /**
- * The `flow` that a workflow function gets: it checks arguments, and turns them into calls of a `Replay`.
+ * The `flow` that a workflow function gets: it turns its methods into calls of a `Replay`. A wrong argument halts the replay and
+ * is never thrown, so that the function cannot catch it and try again for ever.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import {
-  requireBoolean,
-  requireFunction,
-  requireInteger,
-  requireOneOf,
-  requireOptions,
-  requireText,
-  requireWork,
-  shownValue,
-} from '../../../ports/arguments.ts'
+import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
+import { requireGiven, requireOneOf, requireText, requireWork } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { isolations } from '../../../ports/transaction.ts'
+import { decodeValue, encodeValue } from '../../core/values.ts'
+import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '../flow-contract.ts'
+import type { CallPlan } from './call.ts'
 import {
-  checkOptionNames,
-  type OptionNames,
-  optionNames,
-} from '../../../ports/options/option-names.ts'
-import { type Database, isolations } from '../../../ports/transaction.ts'
-import type { Backoff } from '../../../runtime/backoff.ts'
-import { targetOf } from '../../core/targets.ts'
-import { decodeValue, encodeValue, type JobValues } from '../../core/values.ts'
-import type {
-  ChildOptions,
-  Flow,
-  FlowCallOptions,
-  SignalWaitOptions,
-  WorkflowStepOptions,
-  WorkflowTransactionOptions,
-} from '../flow-contract.ts'
+  anyNames,
+  checkedDuration,
+  checkedNames,
+  childPlan,
+  nameLengthMax,
+  requireDatabase,
+  signalOf,
+  signalPlan,
+  sleepNames,
+  stepNames,
+  stepPlan,
+  transactionNames,
+  waitPlan,
+} from './call-plans.ts'
+import type { CallRecord } from './call-record.ts'
+import { describeCall, otherCall, programmingError } from './difference.ts'
+import type { Effects } from './effects.ts'
 import type { CallKind } from './entries.ts'
-import type { CallPlan, Replay } from './replay.ts'
+import { inboxOf, type StoredMessage } from './history.ts'
+import { callsMax, type Replay } from './replay.ts'
 
-export const nameLengthMax = 150
-export const defaultBackoff: Backoff = { baseMs: 100, capMs: 30_000 }
-const centuryMs = 3_153_600_000_000
-
-const ofStep = {
-  signal: true,
-  compensate: true,
-  pivot: true,
-  attemptsMax: true,
-  backoff: true,
-  timeoutMs: true,
-} as const
-const stepAliases = { retries: 'attemptsMax', attempts: 'attemptsMax', retry: 'backoff' } as const
-const stepNames = optionNames<WorkflowStepOptions<unknown>>(ofStep, stepAliases)
-const transactionNames = optionNames<WorkflowTransactionOptions<unknown>>(
-  { ...ofStep, isolation: true },
-  stepAliases,
-)
-const backoffNames = optionNames<Backoff>({ baseMs: true, capMs: true, jitter: true })
-const sleepNames = optionNames<FlowCallOptions>({ signal: true })
-const waitNames = optionNames<SignalWaitOptions>({ signal: true, timeoutMs: true })
-const childNames = optionNames<ChildOptions<unknown>>({
-  signal: true,
-  compensate: true,
-  detached: true,
-  priority: true,
-  group: true,
-  delayMs: true,
-})
-
-export interface FlowSite {
+export interface FlowOptions {
   readonly node: HoldfastNode
-  readonly id: string
-  readonly values: JobValues
-  /** @throws {InvalidArgumentError} the workflow declares its signals, and this is none of them. */
-  requireSignal(name: string): void
-  /** Arguments may hold placeholders, and nothing is stored. */
-  readonly isDryRun: boolean
+  readonly parentId: string | undefined
+  readonly effects: Effects
+  /** @throws {InvalidArgumentError} the workflow declares its signals or requests, and this is none of them. */
+  requireDeclared(kind: StoredMessage['kind'], name: string): void
 }
 
 const ignore = (): void => {}
 const never = (): Promise<never> => new Promise(ignore)
 
-export function flowOf(replay: Replay, site: FlowSite): Flow {
-  const { node, id, isDryRun } = site
+export function flowOf(replay: Replay, options: FlowOptions): Flow {
+  const { node, parentId, effects, requireDeclared } = options
+  const { history, matcher } = replay
   const { clock, random } = node.runtime
   const patches = new Map<string, boolean>()
+  let ignoredCalls = 0
 
   /** A rejection counts as handled, because the function may await the promise later, or after a suspension never. */
   function call(
@@ -88,176 +56,191 @@ export function flowOf(replay: Replay, site: FlowSite): Flow {
     name: string,
     planOf: (subject: string, key: string) => CallPlan,
   ): Promise<never> {
-    if (!replay.admits(method)) return never()
-    requireText(`name in flow.${method}()`, name, nameLengthMax)
-    const promise = replay.call(kind, name, (key) => planOf(`${kind} "${name}"`, key))
-    promise.catch(ignore)
-    return promise as Promise<never>
+    if (!replay.admits(method, true)) return never()
+    try {
+      requireText(`name in flow.${method}()`, name, nameLengthMax)
+      const promise = replay.call(kind, name, (key) => {
+        const plan = planOf(`${kind} "${name}"`, key)
+        if (matcher.isCleanup) requireFitForCleanup(`${kind} "${name}"`, plan)
+        return plan
+      })
+      promise.catch(ignore)
+      return promise as Promise<never>
+    } catch (error) {
+      replay.halt(programmingError(error))
+      return never()
+    }
+  }
+
+  /** A halted function gets `fallback`, and runs on without effect until its next await. */
+  function immediate<Value>(method: string, act: () => Value, fallback: () => Value): Value {
+    try {
+      if (replay.admits(method, false)) return act()
+    } catch (error) {
+      replay.halt(programmingError(error))
+    }
+    // Only an error can end a loop that never awaits.
+    if (++ignoredCalls > callsMax) throw new LimitExceededError('the run has been halted')
+    return fallback()
   }
 
   function recorded<Value>(method: string, name: string | undefined, make: () => Value): Value {
-    if (!replay.admits(method)) return make()
-    if (name !== undefined) requireText(`name in flow.${method}()`, name, nameLengthMax)
-    return replay.value(method, name ?? '', make)
+    const record = (): Value => {
+      if (name !== undefined) requireText(`name in flow.${method}()`, name, nameLengthMax)
+      return replay.value(method, name ?? '', make)
+    }
+    return immediate(method, record, make)
   }
 
-  const durationOf = (subject: string, value: number): number =>
-    isDryRun ? 0 : checkedDuration(subject, value)
+  function child(
+    method: string,
+    name: string,
+    target: unknown,
+    input: unknown,
+    given?: ChildOptions<never>,
+  ): Promise<never> {
+    return call(method, 'child', name, (subject, key) => {
+      const record = history.records.get(key)
+      // A copy from the time of the call. A child that has ended needs none.
+      const encoded = record?.end === undefined ? encodeValue(`input of ${subject}`, input) : 'null'
+      const plan = childPlan(node, subject, target, encoded, given as never)
+      const [stored, called] = [record?.child?.name, plan.child?.target.core.options.name]
+      if (stored !== undefined && stored !== called && replay.isStrict && record?.skips === 0)
+        replay.halt(otherCall(key, `${subject} of "${stored}"`, `${subject} of "${called}"`))
+      return plan
+    })
+  }
 
-  return {
-    id,
-    step: (name, work, options) =>
+  function inbox(kind: StoredMessage['kind'], name: string): string {
+    requireDeclared(kind, name)
+    return inboxOf(kind, name)
+  }
+
+  const messageOf = (record: CallRecord | undefined): StoredMessage | undefined =>
+    history.messages.get(record?.signalAt ?? -1)
+
+  function received(record: CallRecord): object | undefined {
+    const message = messageOf(record)
+    if (message === undefined) return undefined
+    const { kind, name, at } = message
+    const payload = history.resultOf(record)
+    if (kind === 'signal') return { kind, name, payload }
+    return { kind, name, payload, reply: (value?: unknown) => effects.reply(at, value) }
+  }
+
+  function anyPlan(subject: string, key: string, given: WaitForAnyOptions<string, string>) {
+    requireGiven(`options of ${subject}`, given)
+    const inboxes = [
+      ...checkedNames(`signals of ${subject}`, given.signals).map((one) => inbox('signal', one)),
+      ...checkedNames(`requests of ${subject}`, given.requests).map((one) => inbox('request', one)),
+    ]
+    const plan = waitPlan(node, subject, inboxes, given, anyNames)
+    if (inboxes.length === 0 && plan.durationMs === undefined) {
+      throw new InvalidArgumentError(
+        `${subject} would wait for ever; expected signals, requests or timeoutMs`,
+      )
+    }
+    const got = messageOf(history.records.get(key))
+    if (got !== undefined && !inboxes.includes(inboxOf(got.kind, got.name))) {
+      const expected = `${subject} that accepts the ${got.kind} "${got.name}"`
+      if (history.records.get(key)?.skips === 0)
+        replay.halt(otherCall(key, expected, 'one that does not'))
+    }
+    return { ...plan, resultOf: (record: CallRecord) => received(record) ?? { kind: 'timeout' } }
+  }
+
+  const flow: Flow = {
+    id: replay.turns.about.id,
+    parentId,
+    step: (name, work, given) =>
       call('step', 'step', name, (subject) => {
         requireWork(`work of ${subject}`, work)
-        return { work, ...stepPlan(node, subject, options as never, stepNames) }
+        return { work, ...stepPlan(node, subject, given as never, stepNames) }
       }),
-    transaction: (name, database, work, options) =>
+    transaction: (name, database, work, given) =>
       call('transaction', 'step', name, (subject) => {
         requireDatabase(subject, database)
         requireWork(`work of ${subject}`, work)
-        const plan = stepPlan(node, subject, options as never, transactionNames)
-        const isolation = options?.isolation
+        const plan = stepPlan(node, subject, given as never, transactionNames)
+        const isolation = given?.isolation
         if (isolation !== undefined) requireOneOf(`isolation of ${subject}`, isolation, isolations)
         return { ...plan, transaction: { database, isolation, work: work as never } }
       }),
-    sleep: (name, durationMs, options) =>
+    sleep: (name, durationMs, given) =>
       call('sleep', 'sleep', name, (subject) => ({
-        signal: signalOf(node, subject, options, sleepNames),
-        durationMs: durationOf(`duration of ${subject}`, durationMs),
+        signal: signalOf(node, subject, given, sleepNames),
+        durationMs: checkedDuration(`duration of ${subject}`, durationMs),
       })),
-    waitForSignal: (name: string, options?: SignalWaitOptions) =>
-      call('waitForSignal', 'signal', name, (subject) => {
-        site.requireSignal(name)
-        const signal = signalOf(node, subject, options, waitNames)
-        if (options?.timeoutMs === undefined) return { signal }
-        return { signal, durationMs: durationOf(`timeoutMs of ${subject}`, options.timeoutMs) }
-      }),
-    run: (name, child, input, options) =>
-      call('run', 'child', name, (subject, key) => {
-        // A copy from the time of the call. A child that has ended needs none.
-        const isNeeded = !isDryRun && replay.history.records.get(key)?.end === undefined
-        const encoded = isNeeded ? encodeValue(`input of ${subject}`, input) : 'null'
-        return childPlan(node, subject, child, encoded, options as never)
-      }),
+    waitForSignal: (name: string, given?: SignalWaitOptions) =>
+      call('waitForSignal', 'signal', name, (subject) => ({
+        ...waitPlan(node, subject, [inbox('signal', name)], given),
+        resultOf: (record) => (record.isEmptySignal ? null : history.resultOf(record)),
+      })),
+    waitForRequest: (name: string, given?: SignalWaitOptions) =>
+      call('waitForRequest', 'request', name, (subject) => ({
+        ...waitPlan(node, subject, [inbox('request', name)], given),
+        resultOf: received,
+      })),
+    waitForAny: (name: string, given: WaitForAnyOptions<string, string>) =>
+      call('waitForAny', 'any', name, (_, key) => anyPlan(describeCall(key), key, given)),
+    run: (name, target, input, given) => child('run', name, target, input, given as never),
+    begin(name, target, input, given) {
+      const result = child('begin', name, target, input, given as never)
+      return call('begin', 'begin', name, () => ({
+        signal: given?.signal,
+        childKey: matcher.lastKey('child', name) as string,
+        resultOf: (record) => ({ id: history.resultOf(record), result: () => result }),
+      }))
+    },
+    signal: (name, workflow, id, signal, ...[payload]) =>
+      call('signal', 'step', name, (subject) => signalPlan(subject, workflow, id, signal, payload)),
+    onCancel(name, handler) {
+      const register = (): void => {
+        requireText('name in flow.onCancel()', name, nameLengthMax)
+        requireWork(`handler of flow.onCancel("${name}")`, handler)
+        if (matcher.isCleanup)
+          throw new InvalidArgumentError('flow.onCancel() was called inside an onCancel handler')
+        replay.value('onCancel', name, () => true)
+        replay.cancelHandlers.push(() => handler(flow))
+      }
+      immediate('onCancel', register, ignore)
+    },
     now: (name) => recorded('now', name, () => Math.floor(clock.wallMs())),
     random: (name) => recorded('random', name, () => random.fraction('workflow-random')),
     uuid: (name) => recorded('uuid', name, () => uuidOf(random.id('workflow-uuid'))),
     patched(name) {
-      if (!replay.admits('patched')) return patches.get(name) ?? false
-      requireText('name in flow.patched()', name, nameLengthMax)
-      const isPatched =
-        patches.get(name) ?? replay.value('patched', name, () => !isReplaying(replay))
-      patches.set(name, isPatched)
-      return isPatched
+      const isNewHere = (): boolean => matcher.turn > replay.passedTo && !matcher.isReplaying()
+      const decide = (): boolean => {
+        requireText('name in flow.patched()', name, nameLengthMax)
+        patches.set(name, replay.value('patched', name, isNewHere))
+        return patches.get(name) as boolean
+      }
+      return patches.get(name) ?? immediate('patched', decide, () => false)
     },
-    progress(value) {
-      if (!isDryRun) replay.setProgress(() => site.values.progress(id, value))
-    },
+    progress: (value) => effects.progress(value),
+    emit: (name, value) => effects.emit(name, value),
+    tag: (tags) => effects.tag(tags),
     continueAsNew(input) {
-      if (!replay.admits('continueAsNew')) return never()
-      const copy = isDryRun ? null : decodeValue(encodeValue('input of continueAsNew', input))
-      replay.finish({ kind: 'continued', input: copy })
+      if (!replay.admits('continueAsNew', true)) return never()
+      try {
+        if (matcher.isCleanup)
+          throw new InvalidArgumentError('flow.continueAsNew() was called in an onCancel handler')
+        const copy = decodeValue(encodeValue('input of continueAsNew', input))
+        replay.finish({ kind: 'continued', input: copy })
+      } catch (error) {
+        replay.halt(programmingError(error))
+      }
       return never()
     },
   }
+  return flow
 }
 
-/** Whether earlier code has stored something that this execution has not come to. A removed guard does not count. */
-function isReplaying(replay: Replay): boolean {
-  for (const key of replay.unreached()) {
-    if (key.startsWith('patched:') || key.startsWith('input:')) continue
-    if (replay.history.records.get(key)?.isWaived !== true) return true
-  }
-  return false
-}
-
-function signalOf(
-  node: HoldfastNode,
-  subject: string,
-  options: FlowCallOptions | undefined,
-  names: OptionNames,
-): AbortSignal | undefined {
-  if (options === undefined) return undefined
-  requireOptions(`options of ${subject}`, options)
-  checkOptionNames(node, subject, options, names)
-  return options.signal
-}
-
-function stepPlan(
-  node: HoldfastNode,
-  subject: string,
-  options: WorkflowStepOptions<unknown> | undefined,
-  names: OptionNames,
-): CallPlan {
-  if (options === undefined) return {}
-  const signal = signalOf(node, subject, options, names)
-  const { compensate, pivot = false, attemptsMax, timeoutMs } = options
-  if (compensate !== undefined) requireWork(`compensate of ${subject}`, compensate)
-  requireBoolean(`pivot of ${subject}`, pivot)
-  if (pivot && compensate !== undefined) {
-    throw new InvalidArgumentError(
-      `${subject} is a pivot, which is never undone; remove its compensate`,
-    )
-  }
-  if (attemptsMax !== undefined) requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 1_000)
-  if (timeoutMs !== undefined) requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, centuryMs)
-  const backoff = backoffOf(node, `backoff of ${subject}`, options.backoff)
-  return { signal, compensate, isPivot: pivot, attemptsMax, timeoutMs, backoff }
-}
-
-function backoffOf(node: HoldfastNode, subject: string, given?: Partial<Backoff>): Backoff {
-  if (given === undefined) return defaultBackoff
-  requireOptions(subject, given)
-  checkOptionNames(node, subject, given, backoffNames)
-  const { baseMs = Math.min(defaultBackoff.baseMs, given.capMs ?? Number.POSITIVE_INFINITY) } =
-    given
-  const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = given
-  requireInteger(`baseMs in ${subject}`, baseMs, 1, 3_600_000)
-  requireInteger(`capMs in ${subject}`, capMs, baseMs, 86_400_000)
-  requireOneOf(`jitter in ${subject}`, jitter, ['full', 'equal', 'decorrelated', 'none'])
-  return { baseMs, capMs, jitter }
-}
-
-function childPlan(
-  node: HoldfastNode,
-  subject: string,
-  child: unknown,
-  input: string,
-  given: ChildOptions<unknown> | undefined,
-): CallPlan {
-  const target = targetOf(subject, child)
-  if (target.core.options.node !== node) {
-    throw new InvalidArgumentError(`${subject} is defined on another node than its parent`)
-  }
-  const signal = signalOf(node, subject, given, childNames)
-  const { compensate, detached = false, priority, group, delayMs } = given ?? {}
-  requireBoolean(`detached of ${subject}`, detached)
-  if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)
-  if (detached && compensate !== undefined) {
-    throw new InvalidArgumentError(
-      `${subject} is detached, so it goes on when its parent fails; remove its compensate`,
-    )
-  }
-  const options = {
-    ...(priority === undefined ? {} : { priority }),
-    ...(group === undefined ? {} : { group }),
-    ...(delayMs === undefined ? {} : { delayMs }),
-  }
-  return { signal, compensate, child: { target, input, options, isDetached: detached } }
-}
-
-function requireDatabase(subject: string, database: Database<unknown>): void {
-  if (typeof database?.session === 'function') return
+/** A cancelled run accepts no messages, and nothing comes after its cleanup. */
+function requireFitForCleanup(subject: string, { inboxes, compensate, isPivot }: CallPlan): void {
+  if (inboxes === undefined && compensate === undefined && !isPivot) return
   throw new InvalidArgumentError(
-    `database of ${subject} is ${shownValue(database)}; expected postgres(pool), mariadb(pool), sqlite(connection) or ormDatabase(orm)`,
-  )
-}
-
-/** A deadline minus `flow.now()` can be negative. */
-function checkedDuration(subject: string, value: number): number {
-  if (typeof value === 'number' && value <= centuryMs) return Math.max(0, value)
-  throw new InvalidArgumentError(
-    `${subject} is ${shownValue(value)}; expected a number of milliseconds up to ${centuryMs}`,
+    `${subject} is in an onCancel handler, which cannot wait for signals or requests, or use compensate or pivot`,
   )
 }
 

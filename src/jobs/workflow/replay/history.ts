@@ -6,104 +6,84 @@ import { FormatTooNewError } from '../../../errors.ts'
 import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/contract.ts'
 import type { ChildEntry, JobValues } from '../../core/values.ts'
-import type { FailedAttempt } from '../contract.ts'
+import { CallRecord, type ValueRecord } from './call-record.ts'
 import {
+  beforeFirstTurn,
   type CallEnd,
-  type CallKind,
   type CommandEntry,
+  type EffectsEntry,
   type EndedEntry,
   type Entry,
   type FailedEntry,
+  type ForkedEntry,
+  firstTurn,
   type ParkedEntry,
-  partsOf,
+  type RequestEntry,
   type SignalEntry,
   type StartedEntry,
 } from './entries.ts'
-
-const errorsMax = 20
-
-/** What the journal says about one call or compensation. */
-export class CallRecord {
-  readonly key: string
-  readonly kind: CallKind
-  readonly isUndo: boolean
-  /** Positions in the journal: of its first entry, its last one, and the one that ended it. */
-  readonly firstAt: number
-  lastAt: number
-  endAt: number | undefined = undefined
-  end: CallEnd | undefined = undefined
-  error: JobError | undefined = undefined
-  signalAt: number | undefined = undefined
-  readonly startedAtMs: number
-  endedAtMs: number | undefined = undefined
-  dueAtMs: number | undefined = undefined
-  attempts = 0
-  /** These two count since the last `retry` by an operator. */
-  failures = 0
-  crashes = 0
-  /** How often an operator has retried it. */
-  retries = 0
-  errors: readonly FailedAttempt[] = []
-  /** An attempt without a result may have taken effect. */
-  isInDoubt = false
-  hasUndo = false
-  /** The code need not reach it any more. */
-  isWaived = false
-  child: StartedEntry['child'] = undefined
-
-  constructor(key: string, at: number, startedAtMs: number) {
-    const { kind, isUndo } = partsOf(key)
-    this.key = key
-    this.kind = kind
-    this.isUndo = isUndo
-    this.firstAt = at
-    this.lastAt = at
-    this.startedAtMs = startedAtMs
-  }
-
-  get mayHaveEffect(): boolean {
-    if (this.end === undefined) return true
-    return this.end === 'completed' || this.end === 'skipped' || this.isInDoubt
-  }
-}
 
 export interface Completion {
   readonly at: number
   readonly record: CallRecord
 }
 
-export interface StoredSignal {
+/** A signal or a request. */
+export interface StoredMessage {
   readonly at: number
+  readonly kind: 'signal' | 'request'
   readonly name: string
   readonly atMs: number
+  readonly isEmpty: boolean
   isRead: boolean
 }
+
+/** The messages of one kind and name are read in FIFO order. */
+export const inboxOf = (kind: StoredMessage['kind'], name: string): string => `${kind}:${name}`
+
+/** Entries that a worker writes only after it has run the function up to them. */
+const signsOfProgress = new Set(['started', 'failed', 'ended', 'failing', 'effects'])
 
 export class History {
   readonly stored: JournalEntry[] = []
   readonly records: Map<string, CallRecord> = new Map()
-  readonly values: Map<string, unknown> = new Map()
-  /** The keys of calls and values, in the order in which they were first stored. */
-  readonly keys: string[] = []
+  readonly values: Map<string, ValueRecord> = new Map()
+  /** Calls and values, in the order in which they were first stored. */
+  readonly order: (CallRecord | ValueRecord)[] = []
   /** In journal order. One is void if its record has another `endAt`. */
   readonly completions: Completion[] = []
-  readonly signals: Map<number, StoredSignal> = new Map()
+  readonly messages: Map<number, StoredMessage> = new Map()
+  /** The positions of replies, by their keys. */
+  readonly replies: Map<string, number> = new Map()
+  /** The runs from which the entries before `at` were copied, oldest first. */
+  readonly origins: (ForkedEntry & { readonly at: number })[] = []
   readonly pivots: Set<CallRecord> = new Set()
   /** Set by the cancel or failure that takes effect. Later completions are not delivered. */
   stop: { readonly at: number; readonly error?: JobError } | undefined
   parked: ParkedEntry | undefined
+  /** When the run was first parked for the reason for which it was parked last. */
+  parkedSince: Pick<ParkedEntry, 'reason' | 'atMs'> | undefined
   continuations = 0
+  /** The last turn that the function is known to have run. */
+  passedTo: number = beforeFirstTurn
+  effects: EffectsEntry | undefined
+  isExtended = false
+  hasOutput = false
+  /** These two replace what was stored at `begin`. */
+  isStrict: boolean | undefined
+  deadlineAtMs: number | undefined
   /** Of all entries together. */
   textLength = 0
   hasCompensations = false
+  hasCleanup = false
   /** Grows when an operator changes the past, so that a replay in memory is out of date. */
   revision = 0
   readonly #id: string
-  readonly #codec: JobValues
-  readonly #unread = new Map<string, { readonly all: StoredSignal[]; from: number }>()
+  readonly #codec: Pick<JobValues, 'readEntry'>
+  readonly #unread = new Map<string, { readonly all: StoredMessage[]; from: number }>()
   readonly #children = new Map<string, CallRecord>()
 
-  constructor(id: string, codec: JobValues) {
+  constructor(id: string, codec: Pick<JobValues, 'readEntry'>) {
     this.#id = id
     this.#codec = codec
   }
@@ -125,14 +105,14 @@ export class History {
   /** A new copy of the result of a step or child, or of the payload that a wait got. */
   resultOf({ end, endAt, signalAt }: CallRecord): unknown {
     if (end !== 'completed' || endAt === undefined) return undefined
-    if (signalAt !== undefined) return (this.read(signalAt) as SignalEntry).payload
+    if (signalAt !== undefined) return (this.read(signalAt) as SignalEntry | RequestEntry).payload
     const entry = this.read(endAt) as EndedEntry | ChildEntry
     if (entry.type === 'ended') return entry.result
     return entry.end.status === 'completed' ? entry.end.result : undefined
   }
 
-  oldestUnread(name: string): StoredSignal | undefined {
-    const queue = this.#unread.get(name)
+  oldestUnread(inbox: string): StoredMessage | undefined {
+    const queue = this.#unread.get(inbox)
     if (queue === undefined) return undefined
     while (queue.all[queue.from]?.isRead) queue.from += 1
     return queue.all[queue.from]
@@ -141,12 +121,14 @@ export class History {
   /** @param known the decoded entry, if the caller has it. */
   append(stored: JournalEntry, known?: Entry): void {
     const entry = known ?? (this.#codec.readEntry(this.#id, stored) as Entry)
-    this.#apply(entry, this.stored.length)
+    const at = this.stored.length
+    this.#apply(entry, at, stored.key)
+    if (signsOfProgress.has(entry.type)) this.passedTo = at
     this.stored.push(stored)
     this.textLength += stored.value.length
   }
 
-  #apply(entry: Entry, at: number): void {
+  #apply(entry: Entry, at: number, key: string | undefined): void {
     switch (entry.type) {
       case 'started':
         this.#started(entry, at)
@@ -161,11 +143,24 @@ export class History {
         this.#childEnded(entry, at)
         break
       case 'signal':
-        this.#signalled(entry, at)
+      case 'request':
+        this.#received(entry, at)
+        break
+      case 'reply':
+        this.replies.set(key as string, at)
         break
       case 'value':
-        this.values.set(entry.key, entry.value)
-        this.keys.push(entry.key)
+        this.#recorded(entry.key, entry.value, at)
+        break
+      case 'effects':
+        this.effects = entry
+        break
+      case 'extended':
+        this.isExtended = true
+        this.hasOutput ||= entry.hasOutput === true
+        break
+      case 'forked':
+        this.#forked(entry, at)
         break
       case 'cancel':
         if (this.stop !== undefined || this.isPastPivot) break
@@ -176,7 +171,7 @@ export class History {
         this.stop ??= { at, error: entry.error }
         break
       case 'parked':
-        this.parked = entry
+        this.#parked(entry)
         break
       case 'resumed':
         this.parked = undefined
@@ -188,8 +183,11 @@ export class History {
         break
       case 'continued':
         this.continuations = entry.count
+        this.isStrict = entry.isStrict
+        this.deadlineAtMs = entry.deadlineAtMs
         break
       case 'read':
+        if (key === undefined) this.passedTo = at
         break
       default:
         throw new FormatTooNewError(
@@ -204,8 +202,9 @@ export class History {
     if (record === undefined) {
       record = new CallRecord(key, at, ('startedAtMs' in entry && entry.startedAtMs) || entry.atMs)
       this.records.set(key, record)
+      this.hasCleanup ||= record.isCleanup
       if (record.isUndo) this.hasCompensations = true
-      else this.keys.push(key)
+      else this.order.push(record)
     }
     record.lastAt = at
     record.hasUndo ||= entry.undo === true
@@ -227,14 +226,11 @@ export class History {
     const { error, startedAtMs, atMs, retryAtMs } = entry
     const record = this.#recordOf(entry, at)
     record.attempts += 1
-    record[retryAtMs === undefined ? 'crashes' : 'failures'] += 1
+    if (!entry.uncounted) record[retryAtMs === undefined ? 'crashes' : 'failures'] += 1
     record.dueAtMs = retryAtMs
     record.isInDoubt = true
     const times = { ...(startedAtMs === undefined ? {} : { startedAtMs }), endedAtMs: atMs }
-    record.errors = [
-      ...record.errors.slice(1 - errorsMax),
-      { attempt: record.attempts, error, ...times },
-    ]
+    record.addError({ attempt: record.attempts, error, ...times })
   }
 
   #ended(entry: EndedEntry, at: number): void {
@@ -242,6 +238,7 @@ export class History {
     // A wait was aborted after its signal had been stored, but before the workflow function got it.
     if (record.signalAt !== undefined) this.#setRead(record.signalAt, false)
     record.signalAt = entry.signal
+    record.isEmptySignal = entry.empty === true
     if (entry.signal !== undefined) this.#setRead(entry.signal, true)
     if (record.kind === 'step' || record.isUndo) record.attempts += 1
     this.#complete(record, at, entry.status, entry.atMs, entry.error)
@@ -266,20 +263,46 @@ export class History {
     if (!record.isUndo) this.completions.push({ at, record })
   }
 
-  #signalled({ name, atMs }: SignalEntry, at: number): void {
-    const signal = { at, name, atMs, isRead: false }
-    this.signals.set(at, signal)
-    const queue = this.#unread.get(name)
-    if (queue === undefined) this.#unread.set(name, { all: [signal], from: 0 })
-    else queue.all.push(signal)
+  #recorded(key: string, value: unknown, at: number): void {
+    const record = { key, value, firstAt: at, skips: 0, isMovable: false }
+    this.values.set(key, record)
+    if (key.startsWith('input:')) return
+    this.order.push(record)
+    this.passedTo = at
+  }
+
+  #received({ type, name, payload, atMs }: SignalEntry | RequestEntry, at: number): void {
+    const message = { at, kind: type, name, atMs, isEmpty: payload === undefined, isRead: false }
+    this.messages.set(at, message)
+    const queue = this.#unread.get(inboxOf(type, name))
+    if (queue === undefined) this.#unread.set(inboxOf(type, name), { all: [message], from: 0 })
+    else queue.all.push(message)
   }
 
   #setRead(at: number, isRead: boolean): void {
-    const signal = this.signals.get(at) as StoredSignal
-    signal.isRead = isRead
-    const queue = this.#unread.get(signal.name)
+    const message = this.messages.get(at) as StoredMessage
+    message.isRead = isRead
+    const queue = this.#unread.get(inboxOf(message.kind, message.name))
     if (!isRead && queue !== undefined)
-      queue.from = Math.min(queue.from, queue.all.lastIndexOf(signal))
+      queue.from = Math.min(queue.from, queue.all.lastIndexOf(message))
+  }
+
+  #parked(entry: ParkedEntry): void {
+    const hasMissedCancel = this.stop !== undefined && this.stop.at >= (entry.seen ?? Infinity)
+    if (hasMissedCancel) return
+    this.parked = entry
+    this.passedTo = entry.passedTo ?? this.passedTo
+    if (this.parkedSince?.reason !== entry.reason) this.parkedSince = entry
+  }
+
+  /** The turn that made the call before which the run was forked counts as new. */
+  #forked(entry: ForkedEntry, at: number): void {
+    this.origins.push({ ...entry, at })
+    this.isStrict = entry.isStrict
+    this.deadlineAtMs = entry.deadlineAtMs
+    this.parked = undefined
+    const [before, last] = [this.completions.at(-2), this.completions.at(-1)]
+    this.passedTo = last === undefined ? beforeFirstTurn : (before?.at ?? firstTurn)
   }
 
   #commanded(entry: CommandEntry, at: number): void {
@@ -292,36 +315,23 @@ export class History {
       this.stop = { at, error: entry.error }
       return
     }
-    const records = parked.keys.flatMap((key) => this.records.get(key) ?? [])
     if (parked.cause === 'code') {
-      if (entry.type === 'skip') for (const record of records) record.isWaived = true
+      for (const key of entry.type === 'skip' ? parked.keys : []) {
+        const record = this.records.get(key) ?? this.values.get(key)
+        if (record !== undefined) record.skips += 1
+      }
       return
     }
+    const records = parked.keys.flatMap((key) => this.records.get(key) ?? [])
     const [first] = records
     if (first === undefined) return
-    if (parked.cause === 'failed') this.#waiveAfter(first.endAt ?? at)
+    if (parked.cause === 'failed' || first.isCleanup) this.#loosenAfter(first.endAt ?? at)
     if (entry.type === 'skip') this.#complete(first, at, 'skipped', entry.atMs)
-    else for (const record of records) reopen(record)
+    else for (const record of records) record.reopen()
   }
 
   /** The function may have made these calls only because of an error that is now taken back. */
-  #waiveAfter(at: number): void {
-    for (const record of this.records.values()) record.isWaived ||= record.firstAt > at
+  #loosenAfter(at: number): void {
+    for (const record of this.order) record.isMovable ||= record.firstAt > at
   }
-}
-
-function reopen(record: CallRecord): void {
-  const { error, attempts, endedAtMs = record.startedAtMs } = record
-  if (error !== undefined) {
-    record.errors = [...record.errors.slice(1 - errorsMax), { attempt: attempts, error, endedAtMs }]
-  }
-  record.end = undefined
-  record.endAt = undefined
-  record.endedAtMs = undefined
-  record.error = undefined
-  record.dueAtMs = undefined
-  record.child = undefined
-  record.failures = 0
-  record.crashes = 0
-  record.retries += 1
 }

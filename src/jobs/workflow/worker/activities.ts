@@ -3,35 +3,38 @@
  * only when there is none.
  */
 import { deadlineOf } from '../../../runtime/lifecycle/deadlines.ts'
-import type { Call } from '../replay/replay.ts'
+import type { Call } from '../replay/call.ts'
 import type { Attempt } from './attempt.ts'
 import type { Journal } from './journal.ts'
-import type { Site } from './site.ts'
+import type { RunContext } from './run-context.ts'
 
 /** A step that runs for longer gets a `started` entry, so that `find` shows it. Shorter ones cost one write. */
 const announceAfterMs = 1_000
+/** Nobody knows which step has made a flow call, so the others get this long to finish. */
+const abandonAfterMs = 1_000
 
 export class Activities {
   /** Calls that must be left alone: their activity is running, or its entry is not stored yet. */
   readonly busy: Map<Call, Attempt | undefined> = new Map()
-  readonly #site: Site
+  readonly #context: RunContext
   readonly #journal: Journal
   #finished: Call[] = []
   /** Oldest first. */
   readonly #unannounced = new Set<Attempt>()
   #failure: { readonly thrown: unknown } | undefined
+  #abandonAtMs = Number.POSITIVE_INFINITY
   #isWoken = false
   #resume: (() => void) | undefined
   readonly #deadline = deadlineOf(0, () => this.wake())
 
-  constructor(site: Site, journal: Journal) {
-    this.#site = site
+  constructor(context: RunContext, journal: Journal) {
+    this.#context = context
     this.#journal = journal
   }
 
   readonly wake = (): void => {
     this.#isWoken = true
-    this.#site.deadlines.remove(this.#deadline)
+    this.#context.deadlines.remove(this.#deadline)
     this.#resume?.()
     this.#resume = undefined
   }
@@ -52,6 +55,14 @@ export class Activities {
     for (const attempt of this.busy.values()) attempt?.abort(reason)
   }
 
+  /** Gives up the attempts that do not end soon, because one of them never will. Call it again when the time has come. */
+  abandonSoon(nowMs: number, error: Error): void {
+    this.#abandonAtMs = Math.min(this.#abandonAtMs, nowMs + abandonAfterMs)
+    if (this.#abandonAtMs > nowMs) return
+    this.#abandonAtMs = Number.POSITIVE_INFINITY
+    for (const attempt of this.busy.values()) attempt?.abandon(error)
+  }
+
   /**
    * Stores what activities have added to the journal.
    * @returns the calls that are no longer busy.
@@ -61,7 +72,7 @@ export class Activities {
     const finished = this.#finished
     this.#finished = []
     this.#isWoken = false
-    if (!this.#journal.isCurrent) await this.#journal.sync()
+    if (!this.#journal.isCurrent || this.#hasProgress) await this.#journal.sync()
     for (const call of finished) {
       const attempt = this.busy.get(call)
       this.busy.delete(call)
@@ -74,11 +85,11 @@ export class Activities {
 
   /** Waits until something has happened since `collect`, or until this wall time. */
   async idle(untilMs: number): Promise<void> {
-    const { deadlines, node } = this.#site
+    const { deadlines, node } = this.#context
     const { clock } = node.runtime
     const nowMs = clock.wallMs()
-    const dueMs = Math.min(untilMs, this.#announce(Math.floor(nowMs)))
-    if (this.#isWoken || this.#journal.hasUnstored) return
+    const dueMs = Math.min(untilMs, this.#abandonAtMs, this.#announce(Math.floor(nowMs)))
+    if (this.#isWoken || this.#journal.hasUnstored || this.#hasProgress) return
     if (dueMs !== Number.POSITIVE_INFINITY) {
       this.#deadline.atMs = clock.monotonicMs() + Math.max(0, dueMs - nowMs)
       deadlines.add(this.#deadline)
@@ -86,6 +97,11 @@ export class Activities {
     await new Promise<void>((resolve) => {
       this.#resume = resolve
     })
+  }
+
+  /** While nothing runs, progress can wait for the next write. */
+  get #hasProgress(): boolean {
+    return this.#journal.progress !== undefined && this.busy.size > 0
   }
 
   /** @returns when the next attempt is to be announced. */

@@ -4,17 +4,27 @@
  */
 import { errorFields, errorMessage } from '../../../errors/describe-error.ts'
 import { innerOutcomeOf, unlessRefusal } from '../../../errors/inner-outcome.ts'
-import { DeadlineExceededError, InvalidArgumentError, isRefusal } from '../../../errors.ts'
+import { retryAfterMsOf } from '../../../errors/retry-after.ts'
+import {
+  DeadlineExceededError,
+  InvalidArgumentError,
+  isHoldfastError,
+  isRefusal,
+} from '../../../errors.ts'
 import type { Span } from '../../../observability/observer.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
+import { continuation } from '../../../runtime/lifecycle/continuation.ts'
 import { jobErrorOf } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-contract.ts'
+import type { Call } from '../replay/call.ts'
+import { defaultBackoff } from '../replay/call-plans.ts'
+import type { CallRecord } from '../replay/call-record.ts'
+import { encodeStreamRecord } from '../replay/effects.ts'
 import { type EndedEntry, undoKeyOf } from '../replay/entries.ts'
-import { defaultBackoff } from '../replay/flow.ts'
-import type { CallRecord } from '../replay/history.ts'
-import type { Call, Replay } from '../replay/replay.ts'
+import type { Replay } from '../replay/replay.ts'
+import type { Execution, Host } from './execution.ts'
 import type { Journal } from './journal.ts'
-import { callIdOf, type Site } from './site.ts'
+import { callIdOf, type RunContext } from './run-context.ts'
 
 /** These are the limits of sagas. */
 export const crashesMax = 10
@@ -32,11 +42,13 @@ class StepContext implements WorkflowStepContext {
   readonly id: string
   readonly attempt: number
   declare readonly signal: AbortSignal
+  readonly emit: WorkflowStepContext['emit']
   readonly #owner: Attempt
 
   constructor(id: string, attempt: number, owner: Attempt) {
     this.id = id
     this.attempt = attempt
+    this.emit = (name, value) => owner.emit(name, value)
     this.#owner = owner
     Object.defineProperty(this, 'signal', StepContext.#signal)
   }
@@ -51,27 +63,39 @@ export class Attempt {
   isAnnounced: boolean
   /** Its entry is in the journal, or on its way there. */
   hasEnded = false
-  readonly #site: Site
+  readonly #context: RunContext
   readonly #replay: Replay
+  readonly #host: Host
   readonly #journal: Journal
   readonly #record: CallRecord | undefined
-  readonly #context: StepContext
+  readonly #stepContext: StepContext
   #controller: AbortController | undefined
   #aborted: Error | undefined
+  /** Ends the wait for the user's code. */
+  #giveUp: ((error: Error) => void) | undefined
+  #isAbandoned = false
+  #isOver = false
 
-  constructor(site: Site, replay: Replay, journal: Journal, call: Call, isUndo: boolean) {
+  constructor(
+    context: RunContext,
+    { replay, host }: Execution,
+    journal: Journal,
+    call: Call,
+    isUndo: boolean,
+  ) {
     const { history } = replay
     this.call = call
     this.isUndo = isUndo
     this.key = isUndo ? undoKeyOf(call.key) : call.key
-    this.startedAtMs = Math.floor(site.node.runtime.clock.wallMs())
-    this.#site = site
+    this.startedAtMs = Math.floor(context.node.runtime.clock.wallMs())
+    this.#context = context
     this.#replay = replay
+    this.#host = host
     this.#journal = journal
     this.#record = history.records.get(this.key)
     this.isAnnounced = this.#record !== undefined && this.#record.dueAtMs === undefined
-    const id = callIdOf(site, history.continuations, call.key)
-    this.#context = new StepContext(id, (this.#record?.attempts ?? 0) + 1, this)
+    const id = callIdOf(context, history, call.key)
+    this.#stepContext = new StepContext(id, (this.#record?.attempts ?? 0) + 1, this)
   }
 
   get signal(): AbortSignal {
@@ -87,24 +111,51 @@ export class Attempt {
     this.#controller?.abort(reason)
   }
 
+  abandon(reason: Error): void {
+    if (this.#isOver) return
+    this.#isAbandoned = true
+    this.#giveUp?.(reason)
+    this.abort(reason)
+  }
+
+  /** An attempt that has timed out emits nothing more, so the values of two attempts never alternate. */
+  emit(name: string, value: unknown): void {
+    const { core, about } = this.#context
+    try {
+      if (this.#isOver) throw new InvalidArgumentError(`this attempt at ${this.#subject()} is over`)
+      const record = { name, value, step: this.call.name, attempt: this.#stepContext.attempt }
+      this.#host.store({ output: encodeStreamRecord(core.values, about.id, record) })
+    } catch (error) {
+      this.#host.onDropped('a value of a stream', error)
+    }
+  }
+
   note(phase: 'started' | 'ran' | 'stored'): void {
-    const { node, about } = this.#site
+    const { node, about } = this.#context
     const data = { ...about, step: this.call.name, phase }
     node.runtime.probe.note('workflowStep', this.isUndo ? { ...data, compensation: true } : data)
   }
 
   /** Resolves when its entry has been added to the journal. */
   run(): Promise<void> {
-    const { node, about } = this.#site
-    const { name } = this.call
-    const attributes = { ...about, step: name, attempt: this.#context.attempt }
+    const { node, about } = this.#context
+    const { call } = this
+    const attributes = { ...about, step: call.name, attempt: this.#stepContext.attempt }
     // The names of steps can come from data, so they are not part of the span's name.
     const spanName = `${this.isUndo ? 'compensate' : 'step'} ${about.workflow}`
-    return node.observer.span(spanName, { attributes }, (span) => this.#run(span))
+    const run = () => node.observer.span(spanName, { attributes }, (span) => this.#run(span))
+    const { inContext } = call
+    if (inContext === undefined) return run()
+    return new Promise((resolve, reject) =>
+      inContext(() => {
+        call.inContext = continuation() // for a retry or the compensation
+        run().then(resolve, reject)
+      }),
+    )
   }
 
   async #run(span: Span): Promise<void> {
-    const { node, about } = this.#site
+    const { node, about } = this.#context
     const { clock } = node.runtime
     const fromMs = clock.monotonicMs()
     let result: unknown
@@ -115,9 +166,10 @@ export class Attempt {
     } catch (thrown) {
       failure = { thrown }
     }
+    this.#isOver = true
     this.note('ran')
     node.observer.measure('workflowStepMs', clock.monotonicMs() - fromMs, { name: about.workflow })
-    if (this.#site.claim.stopped !== undefined) return
+    if (this.#context.claim.stopped !== undefined) return
     failure ??= this.#completed(result)
     if (failure === undefined) return
     span.set('error.type', jobErrorOf(failure.thrown).name ?? 'Error')
@@ -129,8 +181,12 @@ export class Attempt {
     this.#replay.attemptsOpen += 1
     try {
       if (this.isUndo) return await this.#compensate()
-      if (transaction === undefined) return await work?.(this.#context)
-      return await this.#site.transactions.run(this.#site.about.id, this.call, this.#context)
+      if (transaction === undefined) return await work?.(this.#stepContext)
+      return await this.#context.transactions.run(
+        this.#context.about.id,
+        this.call,
+        this.#stepContext,
+      )
     } finally {
       this.#replay.attemptsOpen -= 1
     }
@@ -151,25 +207,28 @@ export class Attempt {
       if (committed === undefined) return
       result = committed.result
     }
-    unlessRefusal(await call.plan.compensate?.(result, this.#context))
+    unlessRefusal(await call.plan.compensate?.(result, this.#stepContext))
   }
 
   #closeTransaction(attempt: number): Promise<{ readonly result: unknown } | undefined> {
-    const { transactions, about } = this.#site
-    return transactions.close(about.id, this.call, this.#context.id, attempt)
+    const { transactions, about } = this.#context
+    return transactions.close(about.id, this.call, this.#stepContext.id, attempt)
   }
 
   #withinTimeout<Result>(work: Promise<Result>): Promise<Result> {
     const { timeoutMs } = this.call.plan
-    if (timeoutMs === undefined) return work
     return new Promise((resolve, reject) => {
+      this.#giveUp = reject
+      if (timeoutMs === undefined) return void work.then(resolve, reject)
       const expire = (): void => {
         const message = `${this.#subject()} did not finish within ${timeoutMs} ms`
         const error = new DeadlineExceededError('unknown', message)
         reject(error)
         this.abort(error)
       }
-      const timer = this.#site.node.runtime.timers.schedule(timeoutMs, expire, { background: true })
+      const timer = this.#context.node.runtime.timers.schedule(timeoutMs, expire, {
+        background: true,
+      })
       work.finally(() => timer.cancel()).then(resolve, reject)
     })
   }
@@ -179,7 +238,7 @@ export class Attempt {
   }
 
   #fields(): Pick<EndedEntry, 'key' | 'atMs' | 'startedAtMs' | 'undo'> {
-    const atMs = Math.floor(this.#site.node.runtime.clock.wallMs())
+    const atMs = Math.floor(this.#context.node.runtime.clock.wallMs())
     const fields = { key: this.key, atMs, startedAtMs: this.startedAtMs }
     return this.isUndo || this.call.plan.compensate === undefined
       ? fields
@@ -200,7 +259,7 @@ export class Attempt {
   }
 
   #ended(ending: string): void {
-    const { node, about } = this.#site
+    const { node, about } = this.#context
     this.hasEnded = true
     const name = this.isUndo ? 'workflowCompensationsRun' : 'workflowStepsRun'
     node.observer.count(name, { name: about.workflow, ending })
@@ -209,27 +268,47 @@ export class Attempt {
   async #failed(thrown: unknown): Promise<void> {
     const { plan } = this.call
     const { history } = this.#replay
+    if (this.#isAbandoned && !this.isUndo) {
+      const fields = this.#fields()
+      const error = jobErrorOf(thrown)
+      this.#journal.add({
+        type: 'failed',
+        ...fields,
+        error,
+        retryAtMs: fields.atMs,
+        uncounted: true,
+      })
+      this.#ended('failed')
+      return
+    }
     const isForward = !this.isUndo && !history.isPastPivot
     const attemptsMax =
       (this.isUndo ? undefined : plan.attemptsMax) ??
       (isForward ? attemptsBeforePivot : attemptsBeforeParking)
     const failures = (this.#record?.failures ?? 0) + 1
     const isRefused = isRefusal(thrown)
-    const error = jobErrorOf(thrown)
+    const isNotSent =
+      plan.isSignal &&
+      isHoldfastError(thrown) &&
+      (thrown.code === 'not-running' || thrown.outcome === 'invalid')
+    // An earlier attempt may have stored the signal in a run that has expired since.
+    const isKnown = isNotSent && this.#stepContext.attempt === 1
+    const error = jobErrorOf(thrown, isKnown ? thrown.outcome : 'unknown')
     // An `invalid` error would come again. Its outcome is that of one call, so the step may still have had an effect.
-    const isFinal = isRefused || failures >= attemptsMax || innerOutcomeOf(thrown) === 'invalid'
+    const isFinal =
+      isRefused || isNotSent || failures >= attemptsMax || innerOutcomeOf(thrown) === 'invalid'
     if (!isFinal) {
-      const { random } = this.#site.node.runtime
-      const retryMs = Math.ceil(
-        backoffMs(plan.backoff ?? defaultBackoff, random, 'workflow-retry', failures),
-      )
+      const { random } = this.#context.node.runtime
+      const ownMs = backoffMs(plan.backoff ?? defaultBackoff, random, 'workflow-retry', failures)
+      const retryMs = Math.ceil(Math.max(ownMs, retryAfterMsOf(thrown)))
       const fields = this.#fields()
       this.#journal.add({ type: 'failed', ...fields, error, retryAtMs: fields.atMs + retryMs })
-      const isRetried = this.isUndo || (history.stop === undefined && this.call.state === 'pending')
+      const isRetried =
+        this.isUndo || (this.#replay.stop === undefined && this.call.state === 'pending')
       this.#report(thrown, { attemptsMax, ...(isRetried ? { retryMs } : {}) })
       return
     }
-    const isCertain = isRefused && this.#context.attempt === 1
+    const isCertain = isRefused && this.#stepContext.attempt === 1
     const isTransaction = plan.transaction !== undefined && !this.isUndo
     const found = isTransaction && !isCertain ? await this.#lookUp() : 'unknown'
     if (typeof found === 'object' && this.#completed(found.result) === undefined) return
@@ -247,7 +326,8 @@ export class Attempt {
   async #lookUp(): Promise<{ readonly result: unknown } | 'rolled-back' | 'unknown'> {
     try {
       return (
-        (await this.#withinTimeout(this.#closeTransaction(this.#context.attempt))) ?? 'rolled-back'
+        (await this.#withinTimeout(this.#closeTransaction(this.#stepContext.attempt))) ??
+        'rolled-back'
       )
     } catch {
       return 'unknown' // the step's own error is stored and reported, with the outcome `unknown`
@@ -258,9 +338,9 @@ export class Attempt {
     thrown: unknown,
     next: { readonly attemptsMax: number; readonly retryMs?: number },
   ): void {
-    const { node, about } = this.#site
+    const { node, about } = this.#context
     const ending = isRefusal(thrown) ? 'refused' : 'failed'
-    const { attempt } = this.#context
+    const { attempt } = this.#stepContext
     const fields = {
       ...about,
       step: this.call.name,

@@ -4,10 +4,10 @@
  */
 import { outcomeOf } from '../../../errors.ts'
 import { decodeValue, jobErrorOf } from '../../core/values.ts'
+import type { Call, CallPlan } from '../replay/call.ts'
 import type { History } from '../replay/history.ts'
-import type { Call, CallPlan } from '../replay/replay.ts'
 import type { Journal } from './journal.ts'
-import { persistently, type Site } from './site.ts'
+import { persistently, type RunContext } from './run-context.ts'
 
 export interface Children {
   begin(calls: readonly Call[]): Promise<void>
@@ -28,8 +28,8 @@ async function inBatches(
   }
 }
 
-export function childrenOf(site: Site, history: History, journal: Journal): Children {
-  const { node, core, claim, about } = site
+export function childrenOf(context: RunContext, history: History, journal: Journal): Children {
+  const { node, core, claim, about } = context
   const idOf = (call: Call): string => history.records.get(call.key)?.child?.id as string
   const planOf = (call: Call) => call.plan.child as NonNullable<CallPlan['child']>
 
@@ -39,7 +39,7 @@ export function childrenOf(site: Site, history: History, journal: Journal): Chil
     const extras = { parent: { name: about.workflow, id: about.id, key: id } }
     try {
       const job = await target.prepare(decodeValue(input), { ...options, id }, extras)
-      if (claim.isHeld()) await persistently(site, () => target.core.add(job))
+      if (claim.isHeld()) await persistently(context, () => target.core.add(job))
     } catch (thrown) {
       if (outcomeOf(thrown) !== 'invalid') throw thrown
       const error = jobErrorOf(thrown, 'invalid')
@@ -53,18 +53,20 @@ export function childrenOf(site: Site, history: History, journal: Journal): Chil
     async beginIfAbsent(calls) {
       const absent = new Set(calls)
       await inBatches(calls, async (call) => {
-        const found = await persistently(site, () => planOf(call).target.core.get(idOf(call)))
+        const found = await persistently(context, () => planOf(call).target.core.get(idOf(call)))
         if (found !== undefined) absent.delete(call)
       })
       if (absent.size === 0) return
       // A child expires only after its end is in this journal, so a read after the lookup tells "gone" from "never added".
-      const later = await persistently(site, () => core.journal(about.id, history.length))
+      const later = await persistently(context, () => core.journal(about.id, history.length))
       const ended = new Set(later.map(({ key }) => key))
       const isOpen = (call: Call): boolean =>
         history.records.get(call.key)?.end === undefined && !ended.has(idOf(call))
       await inBatches([...absent].filter(isOpen), beginOne)
     },
     cancel: (calls) =>
-      inBatches(calls, (call) => persistently(site, () => planOf(call).target.cancel(idOf(call)))),
+      inBatches(calls, (call) =>
+        persistently(context, () => planOf(call).target.cancel(idOf(call))),
+      ),
   }
 }

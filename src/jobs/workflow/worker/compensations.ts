@@ -3,19 +3,20 @@
  * are those of sagas.
  */
 import { errorText } from '../../../errors/describe-error.ts'
+import type { Call } from '../replay/call.ts'
 import { undoKeyOf } from '../replay/entries.ts'
-import type { Call, Replay } from '../replay/replay.ts'
 import { thrownOf } from '../replay/stored-error.ts'
 import type { Activities } from './activities.ts'
 import { Attempt, crashesMax } from './attempt.ts'
+import type { Execution } from './execution.ts'
 import type { Exit } from './exits.ts'
 import type { Journal } from './journal.ts'
 import { interruption } from './planner.ts'
-import type { Site } from './site.ts'
+import type { RunContext } from './run-context.ts'
 
 export class Compensations {
-  readonly #site: Site
-  readonly #replay: Replay
+  readonly #context: RunContext
+  readonly #execution: Execution
   readonly #journal: Journal
   readonly #activities: Activities
   /** The next is the last. */
@@ -24,14 +25,15 @@ export class Compensations {
   #isInDoubt: boolean
 
   /** Make it when no step is running and no child is open. */
-  constructor(site: Site, replay: Replay, journal: Journal, activities: Activities) {
+  constructor(context: RunContext, execution: Execution, journal: Journal, activities: Activities) {
+    const { replay } = execution
     const { records } = replay.history
     const lastAt = (call: Call): number => records.get(call.key)?.lastAt ?? 0
-    this.#site = site
-    this.#replay = replay
+    this.#context = context
+    this.#execution = execution
     this.#journal = journal
     this.#activities = activities
-    this.#isInDoubt = site.claim.job.attempt > 1 && site.claim.job.status === 'compensating'
+    this.#isInDoubt = context.claim.job.attempt > 1 && context.claim.job.status === 'compensating'
     this.#calls = [...replay.calls.values()]
       .filter(({ key, plan }) => plan.compensate !== undefined && records.get(key)?.mayHaveEffect)
       .sort((one, other) => lastAt(one) - lastAt(other))
@@ -39,7 +41,7 @@ export class Compensations {
 
   /** @returns `undefined` if it has started a compensation or added to the journal. */
   next(nowMs: number, beforeWork: () => void): Exit | 'done' | undefined {
-    const { records, parked } = this.#replay.history
+    const { records, parked } = this.#execution.replay.history
     for (let call = this.#calls.at(-1); call !== undefined; call = this.#calls.at(-1)) {
       const key = undoKeyOf(call.key)
       const record = records.get(key)
@@ -63,9 +65,11 @@ export class Compensations {
       if (dueAtMs > nowMs) return { kind: 'suspend', untilMs: dueAtMs }
       if (isInDoubt) this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruption })
       else if (parked !== undefined) beforeWork()
-      else if (this.#site.claim.isDraining) return { kind: 'suspend', untilMs: nowMs }
-      else if (this.#site.claim.isHeld())
-        this.#activities.attempt(new Attempt(this.#site, this.#replay, this.#journal, call, true))
+      else if (this.#context.claim.isDraining) return { kind: 'suspend', untilMs: nowMs }
+      else if (this.#context.claim.isHeld())
+        this.#activities.attempt(
+          new Attempt(this.#context, this.#execution, this.#journal, call, true),
+        )
       return undefined
     }
     return 'done'

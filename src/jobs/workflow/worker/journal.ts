@@ -1,18 +1,20 @@
 /**
  * Keeps a `History` equal to the stored journal while a worker holds the run. An entry reaches the history only after the store
- * has it, and at the position that the store gave it.
+ * has it, and at the position that the store gave it. Tags and the values of streams travel in the same writes, in order.
  */
 import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
-import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
+import { CapabilityMissingError } from '../../../errors.ts'
+import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { ClaimWrite } from '../../core/core-contract.ts'
+import { requireTags } from '../../core/options.ts'
 import { storableRefusal } from '../../core/store/refusal.ts'
 import { jobErrorOf } from '../../core/values.ts'
-import type { Entry } from '../replay/entries.ts'
+import type { EffectsEntry, Entry, PendingWrite } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
-import { persistently, type Site } from './site.ts'
+import { persistently, type RunContext } from './run-context.ts'
 
 /** Of one write. */
-const entriesMax = 500
+const countMax = 500
 const lengthMax = 1_000_000
 
 /** The journal cannot be decrypted or decoded by this process. */
@@ -24,51 +26,85 @@ export class UnreadableRun extends Error {
 /** The store has refused an entry, and nothing can stand in for it. */
 export class RefusedEntry extends Error {}
 
+interface Queued {
+  readonly entry?: Entry
+  readonly stored?: JournalEntry
+  readonly isStandIn?: true
+  readonly output?: string
+  readonly tags?: JobTags
+  readonly effects?: EffectsEntry | undefined
+}
+
 export class Journal {
   /** For the next write. */
   status: ClaimWrite['status']
   progress: string | undefined
-  readonly #site: Site
+  readonly #context: RunContext
   readonly #history: History
-  #unstored: { readonly stored: JournalEntry; readonly entry: Entry; readonly isStandIn?: true }[] =
-    []
+  #queue: Queued[] = []
+  #tags: JobTags
+  /** Whether the entry `extended` is on its way, without and with `hasOutput`. */
+  #isExtended = false
+  #hasOutput = false
   /** The count of leases is set back by the first result, so it counts crashes without progress. */
   #isCountingCrashes: boolean
 
-  constructor(site: Site, history: History) {
-    this.#site = site
+  constructor(context: RunContext, history: History) {
+    this.#context = context
     this.#history = history
-    this.#isCountingCrashes = site.claim.job.attempt > 1
+    this.#tags = context.claim.job.tags ?? {}
+    this.#isCountingCrashes = context.claim.job.attempt > 1
   }
 
+  /** Progress is left out: nothing waits for it, and the write that gives up the run can carry it. */
   get hasUnstored(): boolean {
-    return this.#unstored.length > 0 || this.status !== undefined || this.progress !== undefined
+    return this.#queue.length > 0 || this.status !== undefined
   }
 
   get isCurrent(): boolean {
-    return !this.hasUnstored && this.#site.claim.entries <= this.#history.length
+    return !this.hasUnstored && this.#context.claim.entries <= this.#history.length
   }
 
   /** @throws {InvalidArgumentError} it holds a value that cannot be stored. */
   add(entry: Entry, subject = 'a journal entry'): void {
-    const { core, about } = this.#site
-    this.#unstored.push({ stored: core.values.entry(about.id, subject, entry), entry })
+    const stored = this.#encode(entry, subject)
+    if (isBeyondRelease03(entry)) this.#extend(false)
+    this.#queue.push({ stored, entry })
+  }
+
+  /** @throws the tags are not valid, or the store keeps neither tags nor streams. */
+  push(write: PendingWrite): void {
+    if ('entry' in write) {
+      if (write.stored === undefined) this.add(write.entry)
+      else this.#queue.push(write)
+      return
+    }
+    if (this.#context.core.internals.current()?.output === undefined)
+      throw new CapabilityMissingError('the driver of jobs keeps neither streams nor tags')
+    if ('output' in write) {
+      this.#extend(true)
+      this.#queue.push(write)
+      return
+    }
+    const all = Object.entries({ ...this.#tags, ...write.tags })
+    const tags = Object.fromEntries(all.filter(([, value]) => value !== undefined))
+    requireTags('tags in flow.tag()', tags)
+    this.#tags = tags
+    this.#queue.push({ tags, effects: write.effects })
   }
 
   /** Stores what has been added so far, and reads what other processes have appended. */
   async sync(): Promise<void> {
-    const { claim } = this.#site
-    let left = this.#unstored.length
-    while (left > 0 || this.status !== undefined || this.progress !== undefined) {
-      left -= await this.#write()
-    }
-    if (claim.entries > this.#history.length) await this.read()
+    let left = this.#queue.length
+    if (left === 0 && this.progress !== undefined) await this.#write(0)
+    while (left > 0 || this.status !== undefined) left -= await this.#write(countMax)
+    if (this.#context.claim.entries > this.#history.length) await this.read()
   }
 
   async read(): Promise<void> {
-    const { core, about } = this.#site
+    const { core, about } = this.#context
     const history = this.#history
-    const entries = await persistently(this.#site, () => core.journal(about.id, history.length))
+    const entries = await persistently(this.#context, () => core.journal(about.id, history.length))
     try {
       for (const stored of entries) history.append(stored)
     } catch (cause) {
@@ -76,55 +112,96 @@ export class Journal {
     }
   }
 
-  /** @returns the number of entries written. */
-  async #write(countMax = entriesMax): Promise<number> {
-    const history = this.#history
-    let count = 0
-    for (let length = 0; count < this.#unstored.length && count < countMax; count++) {
-      length += this.#unstored[count]?.stored.value.length ?? 0
-      if (length > lengthMax && count > 0) break
-    }
-    const batch = this.#unstored.splice(0, count)
-    const isProgress = this.#isCountingCrashes && batch.some(({ entry }) => entry.type === 'ended')
-    const write = {
-      entries: batch.map(({ stored }) => stored),
-      status: this.status,
-      progress: this.progress,
-      attempt: isProgress ? 1 : undefined,
-    }
-    this.status = undefined
-    this.progress = undefined
-    let entries: number
-    try {
-      entries = (await this.#site.claim.write(write)).entries
-    } catch (error) {
-      if (!isRefusedValue(error)) throw error
-      this.status ??= write.status
-      this.#unstored.unshift(...batch)
-      return this.#writeAfterRefusal(error, count, write.progress)
-    }
-    if (isProgress) this.#isCountingCrashes = false
-    if (entries !== history.length + count) await this.read()
-    else for (const { stored, entry } of batch) history.append(stored, entry)
-    return count
+  #encode(entry: Entry, subject = 'a journal entry', key?: string): JournalEntry {
+    const { core, about } = this.#context
+    return core.values.entry(about.id, subject, entry, key)
   }
 
-  /** Narrows a refused write down. Refused progress is dropped, and a refused result or error is replaced by the server's reason. */
+  #extend(hasOutput: boolean): void {
+    const history = this.#history
+    if (hasOutput ? this.#hasOutput || history.hasOutput : this.#isExtended || history.isExtended)
+      return
+    this.#isExtended = true
+    this.#hasOutput ||= hasOutput
+    this.add({ type: 'extended', ...(hasOutput && { hasOutput }) })
+  }
+
+  #take(atMost: number): Queued[] {
+    let count = 0
+    for (let length = 0; count < this.#queue.length && count < atMost; count++) {
+      const { stored, output } = this.#queue[count] as Queued
+      length += (stored?.value ?? output ?? '').length
+      if (length > lengthMax && count > 0) break
+    }
+    return this.#queue.splice(0, count)
+  }
+
+  /** @returns how many items have left the queue. */
+  async #write(atMost: number): Promise<number> {
+    const history = this.#history
+    const batch = this.#take(atMost)
+    const added: Queued[] = []
+    let output: string[] | undefined
+    let tags: JobTags | undefined
+    let effects: EffectsEntry | undefined
+    for (const item of batch) {
+      if (item.stored !== undefined) added.push(item)
+      else if (item.output === undefined) tags = item.tags
+      else if (output === undefined) output = [item.output]
+      else output.push(item.output)
+      effects = item.effects ?? effects
+    }
+    if (effects !== undefined) added.push({ entry: effects, stored: this.#encode(effects) })
+    const isProgress = this.#isCountingCrashes && added.some(({ entry }) => entry?.type === 'ended')
+    const { status, progress } = this
+    const entries = added.map(({ stored }) => stored as JournalEntry)
+    const write = { entries, output, tags, status, progress, attempt: isProgress ? 1 : undefined }
+    this.status = undefined
+    this.progress = undefined
+    let length: number
+    try {
+      length = (await this.#context.claim.write(write)).entries
+    } catch (error) {
+      if (!isRefusedValue(error)) throw error
+      this.status ??= status
+      this.#queue.unshift(...batch)
+      return this.#writeAfterRefusal(error, batch.length, progress)
+    }
+    if (isProgress) this.#isCountingCrashes = false
+    if (length !== history.length + added.length) await this.read()
+    else for (const { stored, entry } of added) history.append(stored as JournalEntry, entry)
+    return batch.length
+  }
+
+  /**
+   * Narrows a refused write down; the claim has reported it. Refused progress, tags and values of streams are dropped, and a refused
+   * result, reply or error is replaced by the server's reason.
+   */
   async #writeAfterRefusal(cause: unknown, count: number, progress?: string): Promise<number> {
     if (progress !== undefined) return count === 0 ? 0 : this.#write(count)
     if (count > 1) return this.#write(Math.ceil(count / 2))
-    const { core, about } = this.#site
-    const [first] = this.#unstored
-    const entry = first && !first.isStandIn ? standInFor(first.entry, cause) : undefined
+    const [first] = this.#queue
+    if (first !== undefined && first.entry === undefined) return this.#take(1).length
+    const entry = first?.entry && !first.isStandIn ? standInFor(first.entry, cause) : undefined
     if (entry === undefined)
       throw new RefusedEntry(storableRefusal('an entry of its journal', cause).message, { cause })
-    const stored = core.values.entry(about.id, 'a journal entry', entry)
-    this.#unstored[0] = { stored, entry, isStandIn: true }
+    const stored = this.#encode(entry, undefined, first?.stored?.key)
+    this.#queue[0] = { stored, entry, isStandIn: true }
     return this.#write(1)
   }
 }
 
+/** Release 0.3 knows the type of such an entry, but would misread it. */
+function isBeyondRelease03(entry: Entry): boolean {
+  if (!('key' in entry) || entry.key.startsWith('step:')) return false
+  return 'empty' in entry || /^(request|any|begin|onCancel|cleanup):/.test(entry.key)
+}
+
 function standInFor(entry: Entry, cause: unknown): Entry | undefined {
+  if (entry.type === 'reply') {
+    const error = jobErrorOf(storableRefusal('the reply to a request that was handled', cause))
+    return { type: 'reply', error, atMs: entry.atMs }
+  }
   if (entry.type === 'ended' && entry.result !== undefined) {
     const { result: _, ...rest } = entry
     const error = jobErrorOf(storableRefusal('the result of a step that has run', cause))

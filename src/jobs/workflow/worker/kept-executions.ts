@@ -53,8 +53,8 @@ export function keptExecutions(core: JobCore): KeptExecutions {
     async take(job) {
       const kept = remove(job.id)
       if (kept?.createdAtMs !== job.createdAtMs || job.attempt > 1) return undefined
-      const { history, isAstray } = kept.execution.replay
-      if (isAstray || job.entries < history.length) return undefined
+      const { history, halted } = kept.execution.replay
+      if (halted !== undefined || job.entries < history.length) return undefined
       // `continueAsNew` in another process replaces the first entry.
       const [first] = await (await core.open()).journal(name, job.id, 0, 1)
       return first?.value === history.stored[0]?.value ? kept.execution : undefined

@@ -4,18 +4,15 @@
  */
 import { CancelledError } from '../../../errors.ts'
 import type { JobError } from '../../core/contract.ts'
-import { wayToStoredSteps } from '../replay/dry-run.ts'
-import { type ParkedEntry, partsOf } from '../replay/entries.ts'
-import type { CallRecord } from '../replay/history.ts'
-import type { Call } from '../replay/replay.ts'
+import type { Call } from '../replay/call.ts'
+import type { CallRecord } from '../replay/call-record.ts'
 import type { Activities } from './activities.ts'
 import { Attempt, crashesMax } from './attempt.ts'
 import { childrenOf } from './children.ts'
-import { type Execution, startDryRun } from './execution.ts'
+import type { Execution } from './execution.ts'
+import type { Parking } from './exits.ts'
 import type { Journal } from './journal.ts'
-import { callIdOf, type Site } from './site.ts'
-
-export type Parking = Omit<ParkedEntry, 'type' | 'atMs'>
+import { callIdOf, type RunContext } from './run-context.ts'
 
 export const interruption: JobError = {
   name: 'OutcomeUnknownError',
@@ -24,30 +21,35 @@ export const interruption: JobError = {
   outcome: 'unknown',
 }
 
-/** Of one parked entry. */
-export const keysMax = 1_000
+/** A run that always has another message gives its slot to other runs after this time. */
+const timeSliceMs = 1_000
 
 export class Planner {
   readonly todo: Set<Call> = new Set()
   /** Nothing more is started, and the run is parked when its activities have ended. */
   parking: Parking | undefined
-  /** A step was not started because the process is shutting down. */
+  /** A step was not started, or a message not read, because the process is shutting down. */
   isCutShort = false
-  readonly #site: Site
+  /** A message was not read because the run's time slice is over. */
+  isYielding = false
+  readonly #context: RunContext
   readonly #execution: Execution
   readonly #journal: Journal
   readonly #activities: Activities
   /** Children that the journal names may not have been added. */
   readonly #doubtsChildren: boolean
+  /** `begin` calls whose children have not been added yet. */
+  readonly #begins = new Set<Call>()
+  #firstMessageAtMs: number | undefined
 
   constructor(
-    site: Site,
+    context: RunContext,
     execution: Execution,
     journal: Journal,
     activities: Activities,
     doubtsChildren: boolean,
   ) {
-    this.#site = site
+    this.#context = context
     this.#execution = execution
     this.#journal = journal
     this.#activities = activities
@@ -64,7 +66,7 @@ export class Planner {
   }
 
   /** After a crash, any step that the function has called and that has no end may have been running. */
-  noteInterruptions(nowMs: number): void {
+  recordInterruptions(nowMs: number): void {
     const { calls, history } = this.#execution.replay
     if (history.hasCompensations) return
     for (const call of calls.values()) {
@@ -75,8 +77,8 @@ export class Planner {
       if ((record?.dueAtMs ?? 0) > nowMs || (plan.isPivot && record === undefined)) continue
       const undo = plan.compensate === undefined ? {} : { undo: true as const }
       this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruption, ...undo })
-      this.#site.node.observer.event('workflowStepInterrupted', {
-        ...this.#site.about,
+      this.#context.node.observer.event('workflowStepInterrupted', {
+        ...this.#context.about,
         step: call.name,
       })
     }
@@ -85,38 +87,35 @@ export class Planner {
   /** @param beforeWork called before anything is started. */
   async plan(nowMs: number, beforeWork: () => void): Promise<void> {
     const { replay, waits } = this.#execution
-    const { history } = replay
-    const isForward = replay.end === undefined && history.stop === undefined
+    const { claim } = this.#context
+    const isForward = replay.end === undefined && replay.stop === undefined
     const wanted: Call[] = []
     const children: Call[] = []
     const examine = (call: Call): void => {
       if (call.kind === 'step') this.#examineStep(call, nowMs, wanted)
       else if (call.kind === 'child') (this.#isToBegin(call) ? wanted : children).push(call)
+      else if (call.kind === 'begin') this.#begins.add(call)
       else if (isForward) waits.examine(call, this.#journal, nowMs)
     }
     for (const call of this.todo) examine(call)
     this.todo.clear()
-    for (const call of waits.settle(this.#journal, nowMs)) examine(call)
-    if (children.length > 0) this.#tend(children)
+    const isIdle = wanted.length === 0 && this.#activities.busy.size === 0
+    const isSliceOver = isIdle && nowMs - (this.#firstMessageAtMs ?? nowMs) >= timeSliceMs
+    const mayConsume = !isSliceOver && !claim.isDraining
+    const { steps, hasMessage } = waits.settle(this.#journal, nowMs, mayConsume)
+    if (hasMessage) this.#firstMessageAtMs ??= nowMs
+    this.isYielding = hasMessage && isSliceOver
+    this.isCutShort ||= hasMessage && claim.isDraining
+    for (const call of steps) examine(call)
+    if (children.length > 0) this.#followChildren(children)
+    if (this.#begins.size > 0 && isForward) this.#completeBegins(nowMs)
     if (wanted.length === 0 || this.parking !== undefined) return
-    if (replay.isMissingAny() && !(await this.#vouchFor(wanted))) return
-    if (this.#site.claim.isDraining) {
+    if (claim.isDraining) {
       this.isCutShort = true
       return
     }
     beforeWork()
     await this.#start(wanted, nowMs)
-  }
-
-  /** @param next the call that would have been started. */
-  parkAtMissing(next?: Call): void {
-    const keys: string[] = []
-    for (const { key } of this.#execution.replay.missing()) if (keys.push(key) === keysMax) break
-    const { kind, name } = partsOf(keys[0] as string)
-    const more = keys.length > 1 ? ` and ${keys.length - 1} more` : ''
-    const unstarted = next === undefined ? '' : `, so ${next.kind} "${next.name}" was not started`
-    const reason = `the workflow function no longer reaches the stored ${kind} "${name}"${more}${unstarted}; restore the name, guard the change with flow.patched(), or call skip() to go on without it`
-    this.parking ??= { cause: 'code', keys, reason }
   }
 
   #recordOf(call: Call): CallRecord | undefined {
@@ -141,28 +140,24 @@ export class Planner {
   }
 
   #mayRun(call: Call, record: CallRecord | undefined): boolean {
-    const { replay } = this.#execution
-    const { end, history } = replay
-    if (call.state !== 'pending') return false
-    if (history.stop !== undefined) {
-      return end === undefined && call.plan.isPivot !== true && replay.isMissingAny()
-    }
+    const { end, stop } = this.#execution.replay
+    if (call.state !== 'pending' || stop !== undefined) return false
     // A step that the function did not await gets one whole attempt.
     return end === undefined || (end.kind !== 'threw' && (record?.failures ?? 0) === 0)
   }
 
   #isToBegin(call: Call): boolean {
-    const { end, history } = this.#execution.replay
+    const { end, stop } = this.#execution.replay
     const record = this.#recordOf(call)
     if (record?.child !== undefined || record?.end !== undefined) return false
-    if (call.state !== 'pending' || history.stop !== undefined) return false
+    if (call.state !== 'pending' || stop !== undefined) return false
     return end === undefined || call.plan.child?.isDetached === true
   }
 
-  #tend(calls: readonly Call[]): void {
+  #followChildren(calls: readonly Call[]): void {
     const { replay, children, cancelledChildren } = this.#execution
-    const { end, history } = replay
-    const isOver = history.stop !== undefined || (end !== undefined && end.kind !== 'threw')
+    const { end, stop, history } = replay
+    const isOver = stop !== undefined || (end !== undefined && end.kind !== 'threw')
     const doubted: Call[] = []
     const unwanted: Call[] = []
     for (const call of calls) {
@@ -178,19 +173,28 @@ export class Planner {
         unwanted.push(call)
       }
     }
-    const { beginIfAbsent, cancel } = childrenOf(this.#site, history, this.#journal)
+    const { beginIfAbsent, cancel } = childrenOf(this.#context, history, this.#journal)
     this.#activities.track(doubted, beginIfAbsent)
     this.#activities.track(unwanted, cancel)
   }
 
-  async #vouchFor(wanted: readonly Call[]): Promise<boolean> {
-    const execution = this.#execution
-    const next = wanted.find(({ key }) => !execution.vouched.has(key))
-    if (next === undefined) return true
-    const way = await wayToStoredSteps(() => startDryRun(this.#site, execution.replay.history))
-    if (way === undefined) this.parkAtMissing(next)
-    else execution.vouched = way
-    return way !== undefined
+  /** A `begin` call ends when its child has been added, or with the error that kept it from being added. */
+  #completeBegins(atMs: number): void {
+    const { replay, children } = this.#execution
+    for (const call of this.#begins) {
+      const { key } = call
+      const child = replay.calls.get(call.plan.childKey as string) as Call
+      const { endAt, error, child: stored } = this.#recordOf(child) ?? {}
+      const isOpen = call.state === 'pending' && this.#recordOf(call) === undefined
+      const isAdded = children.has(child) && !this.#activities.busy.has(child)
+      if (isOpen && endAt === undefined && !isAdded) continue
+      this.#begins.delete(call)
+      if (!isOpen) continue
+      const wasRefused =
+        error !== undefined && replay.history.read(endAt as number).type === 'ended'
+      if (wasRefused) this.#journal.add({ type: 'ended', key, atMs, status: 'failed', error })
+      else this.#journal.add({ type: 'ended', key, atMs, status: 'completed', result: stored?.id })
+    }
   }
 
   /** Recorded values, and the entries of pivots and children, are stored first. */
@@ -201,17 +205,17 @@ export class Planner {
     const { stop } = history
     for (const call of calls) this.#announce(call, nowMs)
     if (journal.hasUnstored) await journal.sync()
-    if (history.revision !== replay.revision || !this.#site.claim.isHeld()) return
+    if (history.revision !== replay.revision || !this.#context.claim.isHeld()) return
     const begun: Call[] = []
     for (const call of calls) {
       if (call.kind === 'child') begun.push(call)
       else if (history.stop === stop) {
-        this.#activities.attempt(new Attempt(this.#site, replay, journal, call, false))
+        this.#activities.attempt(new Attempt(this.#context, this.#execution, journal, call, false))
       }
     }
     if (begun.length === 0) return
     for (const call of begun) children.add(call)
-    this.#activities.track(begun, childrenOf(this.#site, history, journal).begin)
+    this.#activities.track(begun, childrenOf(this.#context, history, journal).begin)
   }
 
   #announce(call: Call, atMs: number): void {
@@ -219,7 +223,7 @@ export class Planner {
     const { key, plan } = call
     const record = this.#recordOf(call)
     if (plan.child !== undefined) {
-      const id = callIdOf(this.#site, history.continuations, key, record?.retries)
+      const id = callIdOf(this.#context, history, key, record?.retries)
       const child = { name: plan.child.target.core.options.name, id }
       const undo = plan.compensate === undefined ? {} : { undo: true as const }
       this.#journal.add({ type: 'started', key, atMs, child, ...undo })

@@ -5,19 +5,19 @@
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
 import { causedBy } from '../../../observability/tracing/propagation.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobCore } from '../../core/core-contract.ts'
-import { jobErrorOf } from '../../core/values.ts'
+import { jobErrorOf, versionOf } from '../../core/values.ts'
 import { isolationAfter } from '../../core/worker/crash-isolation.ts'
+import type { Definition } from '../definition.ts'
 import { History } from '../replay/history.ts'
+import { transactionSteps } from '../transactions/transaction-steps.ts'
 import { type Execution, startExecution } from './execution.ts'
-import { type Exit, leave } from './exits.ts'
+import { type Exit, leave, missesMax } from './exits.ts'
 import { Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import { keptExecutions } from './kept-executions.ts'
+import type { RunContext } from './run-context.ts'
 import { Segment } from './segment.ts'
-import type { Definition, Site } from './site.ts'
-import { transactionSteps } from './transaction-steps.ts'
 
 export interface Runner {
   work(claim: Claim): Promise<void>
@@ -62,44 +62,52 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
     await (hadStarted ? claim.release(passOnMs, { attempt: 1 }) : claim.putBack(passOnMs))
   }
 
-  async function execute(site: Site): Promise<void> {
-    const { claim } = site
+  async function execute(context: RunContext): Promise<void> {
+    const { claim } = context
     const resumed = kept.has(claim.job.id) ? await kept.take(claim.job) : undefined
     const history = resumed?.replay.history ?? new History(claim.job.id, core.values)
-    const journal = new Journal(site, history)
+    const journal = new Journal(context, history)
     if (claim.entries > history.length) await journal.read()
-    if (await staysParked(site, history, journal)) return
+    if (await staysParked(context, history, journal)) return
     let execution: Execution
     try {
       const isCurrent = resumed?.replay.revision === history.revision
-      execution = isCurrent ? resumed : await startExecution(site, history, journal)
+      execution = isCurrent ? resumed : await startExecution(context, history, journal)
     } catch (error) {
       if (!(error instanceof SchemaMismatchError)) throw error
-      const exit = exitAtInput(site, history, error)
-      while (!(await leave(site, history, exit, claim.job.attempt > 1))) await journal.read()
+      const exit = exitAtInput(context, history, error)
+      await leaveUnexecuted(context, history, journal, context.isInDoubt ? 1 : 0, () => exit)
       return
     }
-    const suspended = await new Segment(site, journal, execution).run()
+    const suspended = await new Segment(context, journal, execution).run()
     if (suspended !== undefined) kept.keep(claim.job, suspended)
   }
 
   return {
     async work(claim) {
-      const { id } = claim.job
-      const about = { workflow, id }
-      const { version = 1 } = claim.meta
+      const about = { workflow, id: claim.job.id }
+      const { meta, job } = claim
+      const version = versionOf(meta)
       const definition = definitions.get(version)
       if (definition === undefined) {
         const report = (): void => observer.event('workflowVersionMissing', { ...about, version })
         return passOn(claim, `version ${version}`, false, report)
       }
-      const site: Site = { ...shared, claim, definition, about }
+      const readInput = (): unknown => {
+        try {
+          return core.values.readInput(job)
+        } catch (cause) {
+          throw new UnreadableRun('its input cannot be read', { cause })
+        }
+      }
+      const isInDoubt = job.attempt > 1
+      const context = { ...shared, claim, meta, definition, about, isInDoubt, readInput }
       const options = causedBy(claim.meta, 'consumer', { ...about, version })
       try {
-        await observer.span(`run ${workflow}`, options, () => execute(site))
+        await observer.span(`run ${workflow}`, options, () => execute(context))
       } catch (error) {
         if (claim.stopped !== undefined) return
-        if (error instanceof RefusedEntry) return parkAfterRefusal(site, error)
+        if (error instanceof RefusedEntry) return parkAfterRefusal(context, error)
         if (!(error instanceof UnreadableRun)) throw error
         const fields = { ...about, ...errorFields(error.cause) }
         const report = (): void => observer.event('workflowUnreadable', fields)
@@ -115,34 +123,50 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
   }
 }
 
-/** Releases a run that a signal has woken although it is parked, and parks one that keeps crashing its workers. */
-async function staysParked(site: Site, history: History, journal: Journal): Promise<boolean> {
-  const { claim } = site
-  const crashes = claim.job.attempt - 1
-  for (;;) {
-    if (history.parked !== undefined && history.parked.cause !== 'code') {
-      const { outcome } = await claim.release(neverMs, { seen: history.length, attempt: crashes })
-      if (outcome === 'applied') return true
-    } else if (crashes >= crashesWithoutProgressMax) {
-      const reason = `its process was lost ${crashes} times without any progress`
-      const exit: Exit = { kind: 'park', parking: { cause: 'crashes', keys: [], reason } }
-      if (await leave(site, history, exit, true)) return true
-    } else return false
+/** Gives up a run without a segment. @returns `false` if `exitOf` gives no exit, which it is asked after each change. */
+async function leaveUnexecuted(
+  context: RunContext,
+  history: History,
+  journal: Journal,
+  attempt: number,
+  exitOf: () => Exit | undefined,
+): Promise<boolean> {
+  for (let misses = 0; ; misses++) {
+    const exit = exitOf()
+    if (exit === undefined) return false
+    if (await leave(context, history, exit, { attempt, misses })) return true
+    if (exit.kind === 'end' && misses >= missesMax) journal.status = 'compensating'
+    await journal.sync()
     await journal.read()
   }
 }
 
+/** Releases a run that a signal has woken although it is parked, and parks one that keeps crashing its workers. */
+function staysParked(context: RunContext, history: History, journal: Journal): Promise<boolean> {
+  const crashes = context.claim.job.attempt - 1
+  const isParked = (): boolean => history.parked !== undefined && history.parked.cause !== 'code'
+  return leaveUnexecuted(context, history, journal, isParked() ? crashes : 1, () => {
+    if (isParked()) return { kind: 'suspend', untilMs: Number.POSITIVE_INFINITY }
+    if (crashes < crashesWithoutProgressMax) return undefined
+    const reason = `its process was lost ${crashes} times without any progress`
+    return { kind: 'park', parking: { cause: 'crashes', keys: [], reason } }
+  })
+}
+
 /** The run cannot record what it does, as with a step's name that the database cannot encode, so going on would repeat it. */
-async function parkAfterRefusal(site: Site, { message: reason }: RefusedEntry): Promise<void> {
-  const history = new History(site.claim.job.id, site.core.values)
-  const journal = new Journal(site, history)
+async function parkAfterRefusal(
+  context: RunContext,
+  { message: reason }: RefusedEntry,
+): Promise<void> {
+  const history = new History(context.claim.job.id, context.core.values)
+  const journal = new Journal(context, history)
   const exit: Exit = { kind: 'park', parking: { cause: 'failed', keys: [], reason } }
-  do await journal.read()
-  while (!(await leave(site, history, exit, true)))
+  await journal.read()
+  await leaveUnexecuted(context, history, journal, 1, () => exit)
 }
 
 /** If the schema has changed under a run that has done work, that work cannot be compensated without the function. */
-function exitAtInput({ core, about }: Site, history: History, thrown: Error): Exit {
+function exitAtInput({ core, about }: RunContext, history: History, thrown: Error): Exit {
   const error = jobErrorOf(thrown, 'invalid')
   const reason = errorText(thrown)
   if (history.records.size > 0)

@@ -1,45 +1,37 @@
 /**
  * One segment of a run: from taking its lease to suspending, parking or ending it. The loop stores what has happened, lets the
- * workflow function catch up, and starts what the function has asked for. The function is never told of a suspension or a cancel:
- * its promises just do not settle.
+ * workflow function catch up, checks that it fits the history, and only then starts what it has asked for. The function is never
+ * told of a suspension or a cancel: its promises just do not settle.
  */
 import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
-import { errorText } from '../../../errors/describe-error.ts'
-import { CancelledError } from '../../../errors.ts'
+import { errorFields, errorText } from '../../../errors/describe-error.ts'
+import { CancelledError, DeadlineExceededError } from '../../../errors.ts'
 import type { JobError } from '../../core/contract.ts'
 import { storableRefusal } from '../../core/store/refusal.ts'
 import { jobErrorOf, type StoredEnd } from '../../core/values.ts'
+import { isMisfit, passedToOf } from '../definition.ts'
+import { type Difference, keysMax } from '../replay/difference.ts'
 import type { History } from '../replay/history.ts'
-import type { Call } from '../replay/replay.ts'
 import { thrownOf } from '../replay/stored-error.ts'
 import { Activities } from './activities.ts'
 import { Compensations } from './compensations.ts'
 import { type Execution, startExecution } from './execution.ts'
-import { type Exit, exitAtReturn, leave } from './exits.ts'
+import { type Exit, exitAtReturn, leave, missesMax, type Parking } from './exits.ts'
 import { type Journal, RefusedEntry, UnreadableRun } from './journal.ts'
-import { keysMax, type Parking, Planner } from './planner.ts'
-import type { Site } from './site.ts'
+import { Planner } from './planner.ts'
+import { deadlineOf, type RunContext } from './run-context.ts'
 
 /** A shorter wait is spent in the process, because a suspension would cost more. */
 const lingerMs = 100
 
-const astray: Parking = {
-  cause: 'code',
-  keys: [],
-  reason:
-    'the workflow function awaits something that is not a flow call, or its AbortSignal was aborted from outside; move that work into flow.step(), and use flow.sleep() for timers',
-}
-
 export class Segment {
-  readonly #site: Site
+  readonly #context: RunContext
   readonly #history: History
   readonly #journal: Journal
   readonly #activities: Activities
   #execution: Execution
   #planner: Planner
   #compensations: Compensations | undefined
-  /** The last worker did not release the run, and the steps that it may have been running are not marked yet. */
-  #isInDoubt: boolean
   #hasSeenEnd = false
   #hasSeenStop = false
   /** Of a function that has returned. */
@@ -47,51 +39,67 @@ export class Segment {
   /** Of a function that has thrown. */
   #failure: { readonly thrown: unknown } | undefined
 
-  constructor(site: Site, journal: Journal, execution: Execution) {
-    this.#site = site
-    this.#history = execution.replay.history
+  constructor(context: RunContext, journal: Journal, execution: Execution) {
+    const { replay } = execution
+    const { history } = replay
+    this.#context = context
+    this.#history = history
     this.#journal = journal
-    this.#activities = new Activities(site, journal)
-    this.#isInDoubt = site.claim.job.attempt > 1
+    this.#activities = new Activities(context, journal)
     this.#execution = execution
-    this.#planner = new Planner(site, execution, journal, this.#activities, this.#isInDoubt)
+    this.#planner = new Planner(context, execution, journal, this.#activities, context.isInDoubt)
+    replay.passedTo = passedToOf(context, history)
+    // An exit under a stream of signals can leave another status behind.
+    const isRunning = history.parked === undefined && history.stop === undefined
+    if (isRunning && context.claim.job.status !== 'running') journal.status = 'running'
   }
 
   /** @returns the execution, if the run was suspended and can go on from it. */
   async run(): Promise<Execution | undefined> {
-    const { claim } = this.#site
+    const { claim } = this.#context
     const activities = this.#activities
-    this.#execution.wake = activities.wake
+    const journal = this.#journal
+    Object.assign(this.#execution.host, { journal, wake: activities.wake })
     claim.onChange(() => {
       if (claim.stopped !== undefined) activities.abortAll(claim.stopped)
       activities.wake()
     })
     try {
-      for (;;) {
-        if (claim.stopped !== undefined) return undefined
+      for (let misses = 0; claim.stopped === undefined; ) {
         const exit = await this.#advance()
         if (exit === undefined) continue
-        if (await this.#leave(exit)) {
+        if (await this.#leave(exit, misses))
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
-        }
-        await this.#journal.read()
+        misses += 1
+        // No other status refuses signals. It lasts for the two round trips until the end.
+        if (exit.kind === 'end' && misses >= missesMax) journal.status = 'compensating'
+        else await journal.read()
       }
+      return undefined
     } catch (error) {
       activities.abortAll(new CancelledError('this process has given up the run', { cause: error }))
       if (error instanceof UnreadableRun) error.hadStarted = true
       throw error
     } finally {
       claim.onChange(undefined)
-      this.#execution.wake = undefined
+      Object.assign(this.#execution.host, { journal: undefined, wake: undefined })
     }
   }
 
   /** A result or next input that the store refuses fails the run, as one that cannot be encoded does. */
-  async #leave(exit: Exit): Promise<boolean> {
+  async #leave(exit: Exit, misses: number): Promise<boolean> {
+    const context = this.#context
+    const { progress } = this.#journal
+    const { turn } = this.#execution.replay.matcher
+    const options = { attempt: context.isInDoubt ? 1 : 0, misses, progress, turn }
     try {
-      return await leave(this.#site, this.#history, exit, this.#isInDoubt)
+      const hasLeft = await leave(context, this.#history, exit, options)
+      if (hasLeft && (exit.kind === 'end' || exit.kind === 'continue')) this.#reportUnhandled()
+      return hasLeft
     } catch (cause) {
       if (!isRefusedValue(cause)) throw cause
+      this.#journal.progress = undefined
+      if (progress !== undefined) return false
       const isOwn = exit.kind === 'continue' || (exit.kind === 'end' && exit.end === this.#result)
       const thrown = storableRefusal(isOwn ? 'the result of the run' : 'its new state', cause)
       if (!isOwn) throw new RefusedEntry(thrown.message, { cause })
@@ -100,11 +108,21 @@ export class Segment {
     }
   }
 
+  #reportUnhandled(): void {
+    const { node, about } = this.#context
+    const { unhandled } = this.#execution.replay.turns
+    if (unhandled.size === 0) return
+    const [reason] = unhandled.values()
+    const fields = { ...about, count: unhandled.size, ...errorFields(reason) }
+    node.observer.event('workflowRejectionIgnored', fields)
+  }
+
   async #advance(): Promise<Exit | undefined> {
+    const context = this.#context
     const history = this.#history
     const journal = this.#journal
     const activities = this.#activities
-    const { claim } = this.#site
+    const { claim, node } = context
     const finished = await activities.collect()
     if (history.revision !== this.#execution.replay.revision) await this.#restart()
     const { replay, waits } = this.#execution
@@ -113,149 +131,210 @@ export class Segment {
     const { length } = history
     for (const call of finished) planner.todo.add(call)
     for (const call of replay.changed.splice(0)) planner.todo.add(call)
-    for (const entry of replay.unstored.splice(0)) journal.add(entry)
-    journal.progress ??= replay.progress
-    replay.progress = undefined
-    const nowMs = Math.floor(this.#site.node.runtime.clock.wallMs())
-    // While stored steps are missing, the pending calls are those of other code than the one that crashed.
-    if (this.#isInDoubt && !replay.isAstray && !replay.isMissingAny()) {
-      planner.noteInterruptions(nowMs)
+    const difference = replay.difference()
+    const isParking = difference !== undefined && (await isMisfit(context, replay, difference))
+    const nowMs = Math.floor(node.runtime.clock.wallMs())
+    if (replay.blockedStep !== undefined) activities.abandonSoon(nowMs, replay.blockedStep)
+    this.#onStop()
+    if (!isParking && (difference === undefined || replay.stop === undefined)) this.#storeEffects()
+    // While the function differs, its pending calls are those of other code than the one that crashed.
+    if (
+      context.isInDoubt &&
+      !isParking &&
+      (difference === undefined || replay.stop !== undefined)
+    ) {
+      planner.recordInterruptions(nowMs)
       await journal.sync()
-      this.#isInDoubt = false
+      context.isInDoubt = false
       return undefined
     }
-    this.#noteTransitions()
-    await planner.plan(nowMs, () => this.#unpark(nowMs))
-    this.#failIfFinal(nowMs)
-    if (!journal.isCurrent || history.length !== length) return undefined
-    const exit = activities.busy.size === 0 ? this.#conclude(nowMs) : undefined
-    if (exit?.kind === 'suspend') this.#unpark(nowMs)
+    if (!isParking) {
+      if (this.#failIfLate(nowMs)) return undefined
+      this.#onEnd()
+      await planner.plan(nowMs, () => this.#unpark(nowMs))
+      this.#failIfFinal(nowMs)
+    }
+    if (!journal.isCurrent || history.length !== length || claim.stopped !== undefined)
+      return undefined
+    if (activities.busy.size > 0) {
+      await activities.idle(isParking ? Infinity : Math.min(waits.earliestMs, this.#deadlineAtMs))
+      return undefined
+    }
+    const exit = isParking ? this.#parkAt(difference) : await this.#conclude(nowMs)
+    if (exit?.kind !== 'suspend') return exit
+    this.#unpark(nowMs)
     if (!journal.isCurrent) return undefined
-    if (claim.stopped !== undefined) return undefined
-    if (exit === undefined) await activities.idle(waits.earliestMs)
-    else if (exit.kind !== 'suspend' || exit.untilMs - nowMs > lingerMs) return exit
-    else if (claim.isDraining) return exit
-    else await activities.idle(exit.untilMs)
+    if (exit.isYielding || exit.untilMs - nowMs > lingerMs || claim.isDraining) return exit
+    await activities.idle(exit.untilMs)
     return undefined
+  }
+
+  #storeEffects(): void {
+    const { replay, host } = this.#execution
+    for (const write of replay.unstored.splice(0)) {
+      try {
+        this.#journal.push(write)
+      } catch (error) {
+        if ('entry' in write) throw error
+        host.onDropped('tags' in write ? 'tags' : 'a value of a stream', error)
+      }
+    }
   }
 
   /** An operator has changed the past while this worker was checking a parked run. Nothing is running. */
   async #restart(): Promise<void> {
-    this.#execution = await startExecution(this.#site, this.#history, this.#journal)
-    this.#execution.wake = this.#activities.wake
-    this.#planner = new Planner(this.#site, this.#execution, this.#journal, this.#activities, true)
-    this.#hasSeenEnd = false
+    const context = this.#context
+    this.#execution.host.journal = undefined
+    this.#execution = await startExecution(context, this.#history, this.#journal)
+    this.#execution.host.wake = this.#activities.wake
+    this.#compensations = undefined
     this.#hasSeenStop = false
+    this.#resetFunction(true)
+  }
+
+  #resetFunction(doubtsChildren: boolean): void {
+    const execution = this.#execution
+    const activities = this.#activities
+    this.#planner = new Planner(this.#context, execution, this.#journal, activities, doubtsChildren)
+    this.#hasSeenEnd = false
     this.#result = undefined
     this.#failure = undefined
   }
 
   #unpark(atMs: number): void {
     if (this.#history.parked === undefined) return
-    const { node, about } = this.#site
+    const { node, about } = this.#context
     this.#journal.add({ type: 'resumed', atMs })
     this.#journal.status = this.#history.stop === undefined ? 'running' : 'compensating'
     node.observer.event('workflowUnparked', about)
   }
 
-  #noteTransitions(): void {
-    const { core, claim, about } = this.#site
-    const { replay } = this.#execution
-    const { stop, parked } = this.#history
-    const planner = this.#planner
-    if (stop !== undefined) {
-      if (this.#hasSeenStop) return
-      this.#hasSeenStop = true
-      planner.parking = undefined
-      planner.reconsider()
-      if (parked === undefined && claim.job.status !== 'compensating')
-        this.#journal.status = 'compensating'
-      if (stop.error === undefined)
-        this.#activities.abortAll(new CancelledError('the run was cancelled'))
-      return
-    }
-    if (replay.isAstray) planner.parking ??= astray
-    const { end } = replay
-    if (end === undefined || this.#hasSeenEnd) return
+  #onStop(): void {
+    const { stop } = this.#execution.replay
+    if (stop === undefined || this.#hasSeenStop) return
+    this.#hasSeenStop = true
+    this.#planner.parking = undefined
+    this.#planner.reconsider()
+    if (this.#history.parked === undefined && this.#context.claim.job.status !== 'compensating')
+      this.#journal.status = 'compensating'
+    if (stop.error === undefined)
+      this.#activities.abortAll(new CancelledError('the run was cancelled'))
+  }
+
+  #onEnd(): void {
+    const { core, about } = this.#context
+    const { end, stop } = this.#execution.replay
+    if (end === undefined || stop !== undefined || this.#hasSeenEnd) return
     this.#hasSeenEnd = true
-    planner.reconsider()
+    this.#planner.reconsider()
     if (end.kind === 'threw') this.#failure = { thrown: end.error }
     try {
-      if (end.kind === 'returned') {
+      if (end.kind === 'returned')
         this.#result = core.values.end(about.id, { status: 'completed', result: end.result })
-      }
     } catch (thrown) {
       this.#failure = { thrown }
     }
-    if (!replay.isMissingAny()) return
-    planner.parkAtMissing()
-    if (this.#failure !== undefined && planner.parking !== undefined) {
-      planner.parking = { ...planner.parking, error: jobErrorOf(this.#failure.thrown) }
-    }
+  }
+
+  /** `Infinity` once the run cannot time out. */
+  get #deadlineAtMs(): number {
+    const history = this.#history
+    const atMs = deadlineOf(this.#context, history)
+    if (atMs === undefined || history.stop !== undefined || history.isPastPivot) return Infinity
+    const { end } = this.#execution.replay
+    return end === undefined || end.kind === 'continued' ? atMs : Infinity
+  }
+
+  #failIfLate(nowMs: number): boolean {
+    if (this.#deadlineAtMs > nowMs) return false
+    const error = new DeadlineExceededError('unknown', 'the run did not end within its timeoutMs')
+    this.#fail(jobErrorOf(error), nowMs)
+    this.#activities.abortAll(error)
+    return true
   }
 
   /** A pivot that is still running may yet refuse, so this is asked after every change. */
-  #failIfFinal(atMs: number): void {
+  #failIfFinal(nowMs: number): void {
     const history = this.#history
     if (this.#failure === undefined || history.stop !== undefined || history.isPastPivot) return
     if (this.#planner.parking !== undefined || this.#planner.isCutShort) return
+    this.#fail(jobErrorOf(this.#failure.thrown), nowMs)
+  }
+
+  #fail(error: JobError, atMs: number): void {
     this.#unpark(atMs)
-    this.#journal.add({ type: 'failing', error: jobErrorOf(this.#failure.thrown), atMs })
+    this.#journal.add({ type: 'failing', error, atMs })
     this.#journal.status = 'compensating'
   }
 
+  #parkAt(difference: Difference): Exit {
+    const { halted, lastGoodTurn } = this.#execution.replay
+    const passed = halted?.error === undefined ? {} : { passedTo: lastGoodTurn }
+    return { kind: 'park', parking: { cause: 'code', ...difference, ...passed } }
+  }
+
   /** Nothing is in flight, and the function has caught up. @returns `undefined` if it has started something. */
-  #conclude(nowMs: number): Exit | undefined {
+  #conclude(nowMs: number): Exit | undefined | Promise<undefined> {
     const { replay, waits } = this.#execution
-    const { stop } = this.#history
+    const { stop, end, matcher } = replay
     const planner = this.#planner
     if (planner.parking !== undefined) return { kind: 'park', parking: planner.parking }
     if (planner.isCutShort) return { kind: 'suspend', untilMs: nowMs }
     if (stop !== undefined) return this.#stopping(stop.error, nowMs)
     if (this.#failure !== undefined)
-      return { kind: 'park', parking: this.#pastPivot(this.#failure.thrown) }
-    if (this.#result !== undefined) return exitAtReturn(this.#site, replay, this.#result)
-    if (replay.end?.kind === 'continued')
-      return { kind: 'continue', input: replay.end.input, replay }
-    return { kind: 'suspend', untilMs: waits.nextDueMs() }
+      return { kind: 'park', parking: this.#parkingAfter(this.#failure.thrown) }
+    if (this.#result !== undefined)
+      return matcher.isCleanup
+        ? this.#cancelled()
+        : exitAtReturn(this.#context, replay, this.#result)
+    if (end?.kind === 'continued') return { kind: 'continue', input: end.input, replay }
+    if (planner.isYielding) return { kind: 'suspend', untilMs: nowMs, isYielding: true }
+    return { kind: 'suspend', untilMs: Math.min(waits.nextDueMs(), this.#deadlineAtMs) }
   }
 
-  #stopping(error: JobError | undefined, nowMs: number): Exit | undefined {
-    const { core, about } = this.#site
-    const execution = this.#execution
-    const { replay, waits, children } = execution
-    if (replay.isMissingAny()) {
-      const untilMs = waits.nextDueMs()
-      if (untilMs !== Number.POSITIVE_INFINITY) return { kind: 'suspend', untilMs }
-      this.#planner.parkAtMissing()
-      return this.#conclude(nowMs)
-    }
+  #stopping(error: JobError | undefined, nowMs: number): Exit | undefined | Promise<undefined> {
+    const { core, about } = this.#context
+    const { replay, children } = this.#execution
     for (const call of children) {
       const isOpen = this.#history.records.get(call.key)?.end === undefined
-      if (isOpen && !call.plan.child?.isDetached)
-        return { kind: 'suspend', untilMs: Number.POSITIVE_INFINITY }
+      if (isOpen && !call.plan.child?.isDetached) return { kind: 'suspend', untilMs: Infinity }
       children.delete(call)
     }
-    this.#compensations ??= new Compensations(this.#site, replay, this.#journal, this.#activities)
+    this.#compensations ??= new Compensations(
+      this.#context,
+      this.#execution,
+      this.#journal,
+      this.#activities,
+    )
     const next = this.#compensations.next(nowMs, () => this.#unpark(nowMs))
     if (next !== 'done') return next
-    if (error === undefined)
-      return { kind: 'end', end: core.values.end(about.id, { status: 'cancelled' }) }
-    const end = core.values.end(about.id, { status: 'failed', error })
-    return { kind: 'end', end, error: errorText(thrownOf(error)) }
+    if (error !== undefined) {
+      const end = core.values.end(about.id, { status: 'failed', error })
+      return { kind: 'end', end, error: errorText(thrownOf(error)) }
+    }
+    if (replay.cancelHandlers.length === 0) return this.#cancelled()
+    this.#resetFunction(this.#context.claim.job.attempt > 1)
+    return replay.startCleanup().then(() => undefined)
+  }
+
+  #cancelled(): Exit {
+    const { core, about } = this.#context
+    return { kind: 'end', end: core.values.end(about.id, { status: 'cancelled' }) }
   }
 
   /** Parks at the call whose error ended the function. `retry` also takes back failures that the function has not seen. */
-  #pastPivot(thrown: unknown): Parking {
+  #parkingAfter(thrown: unknown): Parking {
     const { replay } = this.#execution
-    const cause: Call | undefined = replay.failed.get(thrown) ?? replay.lastFailed
+    const call = replay.failed.get(thrown) ?? replay.lastFailed
     const unseen = [...replay.pending].filter(
       ({ key }) => this.#history.records.get(key)?.end === 'failed',
     )
-    const keys = [...(cause === undefined ? [] : [cause]), ...unseen]
+    const keys = [...(call === undefined ? [] : [call]), ...unseen]
       .slice(0, keysMax)
       .map(({ key }) => key)
-    const reason = `it failed after its pivot, so nothing is undone: ${errorText(thrown)}`
-    return { cause: 'failed', keys, reason, error: jobErrorOf(thrown) }
+    const [cause, what] = replay.matcher.isCleanup
+      ? (['compensation', 'an onCancel handler failed'] as const)
+      : (['failed', 'it failed after its pivot, so nothing is undone'] as const)
+    return { cause, keys, reason: `${what}: ${errorText(thrown)}`, error: jobErrorOf(thrown) }
   }
 }

@@ -1,21 +1,35 @@
 /**
- * The timers and signal waits of one execution. A wait ends by an entry that names its signal, so a replay repeats the choice,
+ * The timers and waits of one execution. A wait ends by an entry that names its signal or request, so a replay repeats the choice,
  * whatever the clock says then.
  */
-import type { EndedEntry } from '../replay/entries.ts'
-import type { History } from '../replay/history.ts'
-import type { Call } from '../replay/replay.ts'
+import type { Call } from '../replay/call.ts'
+import type { History, StoredMessage } from '../replay/history.ts'
 import type { Journal } from './journal.ts'
+
+interface Timer {
+  readonly dueAtMs: number
+  /** The length of the journal when it was first seen to be due. Messages from there on are later, whatever their sender's clock says. */
+  dueBefore?: number
+}
+
+/** What `settle` has found, besides the entries that it has added. */
+export interface Settled {
+  /** Their backoff is over. */
+  readonly steps: readonly Call[]
+  /** A wait can consume a message, or has. */
+  readonly hasMessage: boolean
+}
+
+const nothing: Settled = { steps: [], hasMessage: false }
 
 export class Waits {
   readonly #history: History
-  /** Sleeps, timeouts of waits, and backoffs of steps, each with its due time. */
-  readonly #timers = new Map<Call, number>()
-  /** At most one for each name. */
-  readonly #signalWaits = new Set<Call>()
+  /** Sleeps, timeouts of waits, and backoffs of steps. */
+  readonly #timers = new Map<Call, Timer>()
+  readonly #messageWaits = new Set<Call>()
   /** No timer is due before this. */
   #earliestMs = Number.POSITIVE_INFINITY
-  /** An aborted wait gives its signal back. Until that is stored, a later wait would take the wrong one. */
+  /** An aborted wait gives its message back. Until that is stored, a later wait would take the wrong one. */
   #isReturning = false
 
   constructor(history: History) {
@@ -29,26 +43,26 @@ export class Waits {
   /** Exact, and linear in the number of timers. */
   nextDueMs(): number {
     this.#earliestMs = Number.POSITIVE_INFINITY
-    for (const [call, dueAtMs] of this.#timers) {
-      if (this.#history.records.get(call.key)?.end !== undefined) this.#timers.delete(call)
+    for (const [call, { dueAtMs }] of this.#timers) {
+      if (this.#hasEnded(call)) this.#timers.delete(call)
       else this.#earliestMs = Math.min(this.#earliestMs, dueAtMs)
     }
     return this.#earliestMs
   }
 
   setTimer(call: Call, dueAtMs: number): void {
-    this.#timers.set(call, dueAtMs)
+    this.#timers.set(call, { dueAtMs })
     this.#earliestMs = Math.min(this.#earliestMs, dueAtMs)
   }
 
   remove(call: Call): void {
     this.#timers.delete(call)
-    this.#signalWaits.delete(call)
+    this.#messageWaits.delete(call)
   }
 
   clear(): void {
     this.#timers.clear()
-    this.#signalWaits.clear()
+    this.#messageWaits.clear()
     this.#earliestMs = Number.POSITIVE_INFINITY
   }
 
@@ -75,43 +89,89 @@ export class Waits {
       })
     }
     if (dueAtMs !== undefined) this.setTimer(call, dueAtMs)
-    if (call.kind === 'signal') this.#signalWaits.add(call)
+    if (plan.inboxes !== undefined) this.#messageWaits.add(call)
   }
 
   /**
-   * Ends the sleeps and waits that are over, in the order of their times. That order decides a race that no worker saw.
-   * @returns the steps whose backoff is over.
+   * Ends the timers that were due before the next message, or else gives that message to its wait. Messages go one at a time and in
+   * their stored order, because the function may wait for an older one after each.
    */
-  settle(journal: Journal, nowMs: number): readonly Call[] {
+  settle(journal: Journal, nowMs: number, mayConsume: boolean): Settled {
     if (this.#isReturning) {
       this.#isReturning = false
-      return []
+      return nothing
     }
-    const ends: { readonly overMs: number; readonly entry: EndedEntry }[] = []
-    const end = (call: Call, overMs: number, how: Pick<EndedEntry, 'status' | 'signal'>): void => {
+    if (this.#messageWaits.size === 0 && this.#earliestMs > nowMs) return nothing
+    const { steps, due } = this.#dueTimers(nowMs)
+    let next: { readonly call: Call; readonly message: StoredMessage } | undefined
+    for (const call of this.#messageWaits) {
+      const message = this.#messageFor(call)
+      if (message !== undefined && message.at < (next?.message.at ?? Number.POSITIVE_INFINITY))
+        next = { call, message }
+    }
+    let hasEndedTimer = false
+    for (const [call, timer] of due) {
+      if (next !== undefined && !isAfter(next.message, timer)) break
+      if (this.#messageFor(call) !== undefined) continue
       this.remove(call)
-      if (this.#history.records.get(call.key)?.end !== undefined) return
-      ends.push({ overMs, entry: { type: 'ended', key: call.key, atMs: nowMs, ...how } })
+      const status = call.kind === 'sleep' ? 'completed' : 'timed-out'
+      journal.add({ type: 'ended', key: call.key, atMs: nowMs, status })
+      hasEndedTimer = true
     }
-    for (const call of this.#signalWaits) {
-      const signal = this.#history.oldestUnread(call.name)
-      const dueAtMs = this.#timers.get(call) ?? Number.POSITIVE_INFINITY
-      const isNew = !this.#history.records.has(call.key)
-      if (signal === undefined || (!isNew && dueAtMs <= nowMs && signal.atMs > dueAtMs)) continue
-      end(call, Math.min(signal.atMs, nowMs), { status: 'completed', signal: signal.at })
-    }
+    if (next !== undefined && !hasEndedTimer && mayConsume) this.#consume(next, journal, nowMs)
+    if (this.#earliestMs <= nowMs) this.nextDueMs()
+    return { steps, hasMessage: next !== undefined && !hasEndedTimer }
+  }
+
+  #consume(
+    { call, message }: { readonly call: Call; readonly message: StoredMessage },
+    journal: Journal,
+    atMs: number,
+  ): void {
+    const { key, kind, plan } = call
+    const looksLikeTimeout = message.isEmpty && kind === 'signal' && plan.durationMs !== undefined
+    const empty = looksLikeTimeout ? { empty: true as const } : {}
+    this.remove(call)
+    journal.add({ type: 'ended', key, atMs, status: 'completed', signal: message.at, ...empty })
+  }
+
+  /** `due` has the sleeps and timeouts, earliest first. */
+  #dueTimers(nowMs: number): { readonly steps: Call[]; readonly due: [Call, Timer][] } {
     const steps: Call[] = []
-    if (this.#earliestMs <= nowMs) {
-      for (const [call, dueAtMs] of this.#timers) {
-        if (dueAtMs > nowMs) continue
-        if (call.kind === 'step') {
-          this.remove(call)
-          steps.push(call)
-        } else end(call, dueAtMs, { status: call.kind === 'sleep' ? 'completed' : 'timed-out' })
-      }
-      this.nextDueMs()
+    const due: [Call, Timer][] = []
+    for (const [call, timer] of this.#earliestMs <= nowMs ? this.#timers : []) {
+      if (timer.dueAtMs > nowMs) continue
+      timer.dueBefore ??= this.#history.length
+      if (call.kind !== 'step' && !this.#hasEnded(call)) due.push([call, timer])
+      else this.remove(call)
+      if (call.kind === 'step') steps.push(call)
     }
-    for (const { entry } of ends.sort((one, other) => one.overMs - other.overMs)) journal.add(entry)
-    return steps
+    return { steps, due: due.sort(([, one], [, other]) => one.dueAtMs - other.dueAtMs) }
+  }
+
+  /** The oldest message that the wait accepts, unless that came after its timeout. */
+  #messageFor(call: Call): StoredMessage | undefined {
+    if (this.#hasEnded(call)) {
+      this.remove(call)
+      return undefined
+    }
+    let oldest: StoredMessage | undefined
+    for (const inbox of call.plan.inboxes ?? []) {
+      const message = this.#history.oldestUnread(inbox)
+      if (message !== undefined && message.at < (oldest?.at ?? Number.POSITIVE_INFINITY))
+        oldest = message
+    }
+    const timer = this.#timers.get(call)
+    if (oldest === undefined || timer === undefined || !isAfter(oldest, timer)) return oldest
+    const startedAt = this.#history.records.get(call.key)?.firstAt ?? Number.POSITIVE_INFINITY
+    return oldest.at < startedAt ? oldest : undefined
+  }
+
+  /** Another worker may have ended it while this execution was kept in memory. */
+  #hasEnded(call: Call): boolean {
+    return this.#history.records.get(call.key)?.end !== undefined
   }
 }
+
+const isAfter = ({ at, atMs }: StoredMessage, { dueAtMs, dueBefore }: Timer): boolean =>
+  dueBefore !== undefined && (atMs > dueAtMs || at >= dueBefore)

@@ -24,7 +24,7 @@ import { runAsync, runSync, type Steps } from '../../../transactions/participant
 import type { JobCore } from '../../core/core-contract.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-contract.ts'
-import type { Call, CallPlan } from '../replay/replay.ts'
+import type { Call, CallPlan } from '../replay/call.ts'
 import {
   changeNote,
   lockNote,

@@ -2,18 +2,19 @@
  * What `find` shows of a run, and the one read of its journal that `find` and the commands share.
  */
 
-import { hasEnded } from '../../ports/jobs/stored-job.ts'
-import type { JobCore } from '../core/core-contract.ts'
-import { isImpossibleId } from '../core/options.ts'
-import { metaOf } from '../core/values.ts'
+import { hasEnded } from '../../../ports/jobs/stored-job.ts'
+import type { JobCore } from '../../core/core-contract.ts'
+import { isImpossibleId } from '../../core/options.ts'
+import { metaOf, versionOf } from '../../core/values.ts'
 import type {
   WorkflowCall,
   WorkflowCallProgress,
   WorkflowParked,
   WorkflowView,
-} from './contract.ts'
-import { type ParkedEntry, partsOf, type SignalEntry, undoKeyOf } from './replay/entries.ts'
-import { type CallRecord, History } from './replay/history.ts'
+} from '../contract.ts'
+import type { CallRecord } from '../replay/call-record.ts'
+import { type ParkedEntry, partsOf, type SignalEntry, undoKeyOf } from '../replay/entries.ts'
+import { History } from '../replay/history.ts'
 
 export async function readHistory(core: JobCore, id: string): Promise<History> {
   const history = new History(id, core.values)
@@ -28,17 +29,17 @@ export async function findRun(
   const job = isImpossibleId(id) ? undefined : await core.get(id)
   if (job === undefined) return undefined
   const history = job.entries === 0 ? new History(id, core.values) : await readHistory(core, id)
-  const { records, signals, parked, stop, continuations } = history
+  const { records, messages, parked, stop, continuations } = history
   const isOver = hasEnded(job.status)
   return {
     ...core.summaryOf(job),
-    version: metaOf(job.meta).version ?? 1,
+    version: versionOf(metaOf(job.meta)),
     continuations,
     steps: [...records.values()].flatMap((record) =>
-      record.isUndo ? [] : [callOf(history, record, isOver)],
+      record.isUndo || record.kind === 'begin' ? [] : [callOf(history, record, isOver)],
     ),
-    signals: [...signals.values()]
-      .filter(({ isRead }) => !isRead)
+    signals: [...messages.values()]
+      .filter(({ kind, isRead }) => kind === 'signal' && !isRead)
       .map(({ at, name, atMs }) => ({
         name,
         payload: (history.read(at) as SignalEntry).payload,
@@ -49,9 +50,16 @@ export async function findRun(
   }
 }
 
-export function parkedOf({ cause, keys, reason, error, atMs }: ParkedEntry): WorkflowParked {
-  const step = keys[0] === undefined ? {} : { step: partsOf(keys[0]).name }
-  return { cause, ...step, reason, ...(error === undefined ? {} : { error }), sinceMs: atMs }
+export function parkedOf(entry: ParkedEntry): WorkflowParked {
+  const { cause, keys, reason, error, expected, got, atMs } = entry
+  return {
+    cause,
+    ...(keys[0] !== undefined && { step: partsOf(keys[0]).name }),
+    reason,
+    ...(expected !== undefined && got !== undefined && { expected, got }),
+    ...(error !== undefined && { error }),
+    sinceMs: atMs,
+  }
 }
 
 export function callOf(history: History, record: CallRecord, isOver: boolean): WorkflowCall {
@@ -62,10 +70,11 @@ export function callOf(history: History, record: CallRecord, isOver: boolean): W
     isOver ||
     (history.stop !== undefined &&
       !record.isUndo &&
+      !record.isCleanup &&
       kind !== 'child' &&
       (kind !== 'step' || record.dueAtMs !== undefined))
   return {
-    kind,
+    kind: kind === 'begin' ? 'child' : kind,
     name,
     number,
     ...progressOf(history, record, isAbandoned),
@@ -79,11 +88,10 @@ function progressOf(
   record: CallRecord,
   isAbandoned: boolean,
 ): WorkflowCallProgress {
-  const { kind, end, attempts, startedAtMs, dueAtMs, endedAtMs, error, errors } = record
-  const isWaiting = kind === 'sleep' || kind === 'signal' || dueAtMs !== undefined
-  const open = isWaiting ? 'waiting' : 'running'
+  const { end, attempts, startedAtMs, dueAtMs, endedAtMs, error, errors } = record
+  const isTimer = !record.isWork
+  const open = isTimer || dueAtMs !== undefined ? 'waiting' : 'running'
   const result = history.resultOf(record)
-  const isTimer = kind === 'sleep' || kind === 'signal'
   return {
     status: end ?? (isAbandoned ? 'cancelled' : open),
     attempts,

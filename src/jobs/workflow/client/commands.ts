@@ -1,118 +1,24 @@
 /**
- * What other processes can do to a run: signal it, cancel it, and release it from parking. Each appends an entry and wakes the
+ * What other processes can do to a run: cancel it, and release it from parking. Each appends an entry and wakes the
  * run; only its worker calls user code. None of them needs the workflow function, so a console can offer them.
  */
-import { HoldfastError, KeyReusedError } from '../../errors.ts'
-import type { NewJob } from '../../ports/jobs/job-store.ts'
-import { hasEnded, type JournalEntry, type StoredStatus } from '../../ports/jobs/stored-job.ts'
-import type { JobError } from '../core/contract.ts'
-import type { JobCore } from '../core/core-contract.ts'
-import { retainMsOf } from '../core/options.ts'
-import { metaOf } from '../core/values.ts'
-import { type Entry, partsOf, type SignalEntry } from './replay/entries.ts'
-import type { History } from './replay/history.ts'
+import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { JobError } from '../../core/contract.ts'
+import type { JobCore } from '../../core/core-contract.ts'
+import { retainMsOf } from '../../core/options.ts'
+import { type Entry, partsOf } from '../replay/entries.ts'
+import type { History } from '../replay/history.ts'
+import { reportEnd } from '../worker/exits.ts'
+import { receptive } from './messages.ts'
 import { readHistory } from './view.ts'
-import { reportEnd } from './worker/exits.ts'
 
 const wake = { to: 'wake' } as const
 const unstarted: readonly StoredStatus[] = ['delayed', 'waiting']
-const receptive: readonly StoredStatus[] = [...unstarted, 'running', 'parked']
-/** Each further try of `signalOrBegin` means that a whole run began and ended in between. */
-const beginTriesMax = 10
-
-export interface Signal {
-  readonly name: string
-  readonly payload: unknown
-  /** For deduplication. */
-  readonly id: string | undefined
-}
 
 const nowOf = (core: JobCore): number => Math.floor(core.options.node.runtime.clock.wallMs())
 
 const entryOf = (core: JobCore, id: string, entry: Entry): JournalEntry =>
   core.values.entry(id, 'a journal entry', entry)
-
-const hashedPrefix = 'signal:#'
-const hashKey = new Uint8Array(32)
-
-/** The name of a signal may have a NUL, which some engines cannot store in a key. */
-const storableKey = (core: JobCore, key: string): string =>
-  key.includes('\0')
-    ? `${hashedPrefix}${core.options.node.runtime.cryptography.hmac(hashKey, key)}`
-    : key
-
-/** Release 0.3 stored such a key as it is, on the engines that can. */
-async function isStoredUnhashed(core: JobCore, id: string, hashed: string): Promise<boolean> {
-  const journal = await core.journal(id)
-  return journal.some(({ key }) => key?.includes('\0') && storableKey(core, key) === hashed)
-}
-
-/** @throws {InvalidArgumentError} the payload cannot be stored. */
-export function signalEntry(core: JobCore, id: string, signal: Signal): JournalEntry {
-  const { name, payload } = signal
-  const key =
-    signal.id === undefined
-      ? undefined
-      : storableKey(core, `signal:${name.length}:${name}:${signal.id}`)
-  const entry: Entry = {
-    type: 'signal',
-    name,
-    atMs: nowOf(core),
-    ...(payload === undefined ? {} : { payload }),
-  }
-  return core.values.entry(id, `payload of signal "${name}"`, entry, key)
-}
-
-/** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */
-export async function offerSignal(
-  core: JobCore,
-  id: string,
-  entry: JournalEntry,
-): Promise<StoredStatus | 'unknown' | undefined> {
-  if (entry.key?.startsWith(hashedPrefix) && (await isStoredUnhashed(core, id, entry.key)))
-    return undefined
-  const written = await core.write({ id, from: receptive, entries: [entry], move: wake })
-  if (written.outcome === 'absent') return 'unknown'
-  if (written.outcome === 'refused') return written.status
-  const { node, name } = core.options
-  if (written.outcome === 'applied') node.observer.count('workflowSignalsSent', { name })
-  return undefined
-}
-
-function notRunning(core: JobCore, id: string, status: string): HoldfastError {
-  const state = status === 'unknown' ? 'does not exist' : `is ${status}`
-  const message = `run "${id}" of ${core.subject} ${state}, so the signal was not stored`
-  return new HoldfastError('not-running', 'not-applied', message, { details: { id, status } })
-}
-
-export async function sendSignal(core: JobCore, id: string, entry: JournalEntry): Promise<void> {
-  const refused = await offerSignal(core, id, entry)
-  if (refused !== undefined) throw notRunning(core, id, refused)
-}
-
-/** @param job has the signal as its first entry. @returns whether it has begun a run. */
-export async function signalOrBegin(
-  core: JobCore,
-  job: NewJob,
-  entry: JournalEntry,
-): Promise<boolean> {
-  const { id } = job
-  const { values } = core
-  const orBegin = { input: values.readInput(job), version: metaOf(job.meta).version ?? 1 }
-  const signal: Entry = { ...(values.readEntry(id, entry) as SignalEntry), orBegin }
-  const offered = values.entry(id, 'payload and input of signalOrBegin()', signal, entry.key)
-  for (let tries = 1; ; tries++) {
-    const refused = await offerSignal(core, id, offered)
-    if (refused === undefined) return false
-    if (refused === 'compensating' || tries === beginTriesMax) throw notRunning(core, id, refused)
-    if (refused !== 'unknown') await core.discard(id)
-    try {
-      if ((await core.add(job)).isNew) return true
-    } catch (error) {
-      if (!(error instanceof KeyReusedError)) throw error // another caller has begun it first
-    }
-  }
-}
 
 export async function cancelRun(core: JobCore, id: string): Promise<boolean> {
   const { node, name: workflow } = core.options

@@ -3,35 +3,28 @@
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import type { Schema } from '../../../ports/schema.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { Claim, JobCore } from '../../core/core-contract.ts'
-import type { Flow } from '../flow-contract.ts'
+import type { Claim } from '../../core/core-contract.ts'
+import type { JobMeta } from '../../core/values.ts'
+import type { ReplayedRun } from '../definition.ts'
 import { partsOf } from '../replay/entries.ts'
-import type { TransactionSteps } from './transaction-steps.ts'
+import type { History } from '../replay/history.ts'
+import type { TransactionSteps } from '../transactions/transaction-steps.ts'
 
-/** One version of a workflow. */
-export interface Definition {
-  readonly version: number
-  readonly schema: Schema<unknown> | undefined
-  run(input: unknown, flow: Flow): unknown
-  /** @throws {InvalidArgumentError} the workflow declares its signals, and this is none of them. */
-  requireSignal(name: string): void
-}
-
-export interface Site {
-  readonly node: HoldfastNode
-  readonly core: JobCore
+export interface RunContext extends ReplayedRun {
   readonly claim: Claim
-  readonly definition: Definition
+  readonly meta: JobMeta
   readonly deadlines: Deadlines
   readonly transactions: TransactionSteps
-  /** The fields with which every event begins. */
-  readonly about: { readonly workflow: string; readonly id: string }
+  /** It ends when the steps that the last worker may have been running are recorded as interrupted. */
+  isInDoubt: boolean
 }
+
+/** When the run times out. A continuation or a fork brings its own time. */
+export const deadlineOf = ({ meta }: RunContext, history: History): number | undefined =>
+  history.isStrict === undefined ? meta.deadlineAtMs : history.deadlineAtMs
 
 const idLengthMax = 200
 const hashKey = new Uint8Array(32)
@@ -42,18 +35,21 @@ const escaped = (text: string): string => text.replace(/[%/#@]/g, encodeURICompo
  * id. Other systems store it, so its form never changes.
  * @param retries of a child by an operator: each needs a new job.
  */
-export function callIdOf(site: Site, continuations: number, key: string, retries = 0): string {
-  const { name, number, kind } = partsOf(key)
-  const { id, createdAtMs } = site.claim.job
+export function callIdOf(context: RunContext, history: History, key: string, retries = 0): string {
+  const { name, number, kind, isCleanup } = partsOf(key)
+  const { continuations, origins, records } = history
+  const origin = origins.find(({ at }) => (records.get(key)?.firstAt ?? at) < at)
+  const { id, createdAtMs } = origin ?? context.claim.job
+  const { salt } = origin ?? context.meta
   // The id of a child is that of a job, which cannot have a NUL.
   const own = kind === 'child' ? escaped(name).replaceAll('\0', '%00') : escaped(name)
   const call = number === 1 ? own : `${own}#${number}`
   const pass = continuations === 0 ? '' : `.${continuations}`
   const child = kind === 'child' ? `-${retries + 1}` : ''
-  const run = `${Math.floor(createdAtMs).toString(36)}${pass}${child}`
-  const whole = `${escaped(site.about.workflow)}/${id}/${call}@${run}`
+  const run = `${Math.floor(createdAtMs).toString(36)}${pass}${child}${isCleanup ? '-cleanup' : ''}${salt ? `+${salt}` : ''}`
+  const whole = `${escaped(context.about.workflow)}/${id}/${call}@${run}`
   if (whole.length <= idLengthMax) return whole
-  const hash = site.node.runtime.cryptography.hmac(hashKey, whole).slice(0, 32)
+  const hash = context.node.runtime.cryptography.hmac(hashKey, whole).slice(0, 32)
   return `${whole.slice(0, idLengthMax - 33).toWellFormed()}~${hash}`
 }
 
@@ -61,10 +57,10 @@ const outageBackoff = { baseMs: 100, capMs: 5_000 }
 
 /** Retries a call of the store for as long as the run is held, so that an outage does not abandon the steps that are running. */
 export async function persistently<Result>(
-  site: Site,
+  context: RunContext,
   work: () => Promise<Result>,
 ): Promise<Result> {
-  const { node, claim, about } = site
+  const { node, claim, about } = context
   const { timers, random } = node.runtime
   for (let failures = 1; ; failures++) {
     try {

@@ -1,0 +1,169 @@
+/**
+ * `fork`: a new run whose journal is a copy of another's, up to one call. The store takes a journal only in parts, so the run is
+ * added with a delay that never ends, and made due when the copy is whole. A repeat with the same id goes on where that stopped.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../../errors.ts'
+import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { JobCore } from '../../core/core-contract.ts'
+import { durationMaxMs } from '../../core/options.ts'
+import { metaOf, versionOf } from '../../core/values.ts'
+import type { ForkOptions } from '../contract.ts'
+import type { CallRecord } from '../replay/call-record.ts'
+import { describeCall } from '../replay/difference.ts'
+import { type Entry, partsOf } from '../replay/entries.ts'
+import { History } from '../replay/history.ts'
+import { readHistory } from './view.ts'
+
+interface Copied {
+  readonly entry: Entry
+  readonly key?: string | undefined
+}
+
+/** Of one write. */
+const countMax = 500
+const lengthMax = 1_000_000
+
+export async function forkRun(core: JobCore, id: string, options: ForkOptions): Promise<string> {
+  const { node, name: workflow } = core.options
+  const origin = await core.get(id)
+  if (origin === undefined) {
+    throw new InvalidArgumentError(
+      `${core.subject} has no id "${id}": it was never begun, or is no longer retained`,
+    )
+  }
+  const history = await readHistory(core, id)
+  const cut = recordOf(core, id, history, options).firstAt
+  const meta = metaOf(origin.meta)
+  const { timeoutMs } = meta
+  const forked: Entry = {
+    type: 'forked',
+    id,
+    createdAtMs: origin.createdAtMs,
+    salt: meta.salt,
+    isStrict: history.isStrict ?? meta.isStrict === true,
+    deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
+  }
+  const copy = [...entriesBefore(core, id, history, cut), { entry: forked }]
+  const forkOf = `${id}@${origin.createdAtMs}:${cut}`
+  const { group, priority, tags } = origin
+  const job = core.prepare(
+    core.values.readInput(origin),
+    {
+      priority,
+      delayMs: durationMaxMs,
+      ...(options.id !== undefined && { id: options.id }),
+      ...(group !== '' && { group }),
+      ...(tags && { tags }),
+    },
+    { version: versionOf(meta), timeoutMs, forkOf },
+  )
+  const entries = copy.map(({ entry, key }) => core.values.entry(job.id, 'an entry', entry, key))
+  const found = (await core.add(job)).isNew ? undefined : await core.get(job.id)
+  if (found !== undefined && metaOf(found.meta).forkOf !== forkOf) {
+    throw new KeyReusedError(`${core.subject} already has another run with the id "${job.id}"`, {
+      details: { id: job.id },
+    })
+  }
+  if (found !== undefined && found.status !== 'delayed') return job.id
+  await fill(core, job.id, copy, entries, found).catch((cause: unknown) => {
+    const message = `the fork "${job.id}" may be incomplete, and then does not start; fork again with this id: ${errorMessage(cause)}`
+    throw new OutcomeUnknownError(message, { cause, details: { id: job.id } })
+  })
+  node.observer.event('workflowOperated', { workflow, id, command: 'fork' })
+  return job.id
+}
+
+function recordOf(
+  { subject }: JobCore,
+  id: string,
+  history: History,
+  { before, number = 1 }: ForkOptions,
+): CallRecord {
+  const calls = [...history.records.values()].filter(
+    ({ isUndo, isCleanup }) => !isUndo && !isCleanup,
+  )
+  const found = calls.find(({ key }) => {
+    const parts = partsOf(key)
+    return parts.name === before && parts.number === number
+  })
+  if (found !== undefined) return found
+  const names = [...new Set(calls.map(({ key }) => `"${partsOf(key).name}"`))]
+  throw new InvalidArgumentError(
+    `run "${id}" of ${subject} has not stored a call "${before}"${number === 1 ? '' : ` #${number}`}; its calls are ${names.slice(0, 20).join(', ') || 'none'}${names.length > 20 ? ', …' : ''}`,
+  )
+}
+
+/**
+ * Calls that were still open at the cut are left out, and so are made again. Entries refer to each other by position, so one that
+ * is left out keeps its place.
+ */
+function entriesBefore(core: JobCore, id: string, history: History, cut: number): Copied[] {
+  const before = new History(id, core.values)
+  for (const stored of history.stored.slice(0, cut)) before.append(stored)
+  const childEnds = new Map<string, Copied>()
+  for (const begun of before.records.values()) {
+    if (begun.kind !== 'begin' || begun.end !== 'completed') continue
+    const childId = before.resultOf(begun)
+    const open = [...before.records.values()].find(
+      ({ child, end }) => child?.id === childId && !end,
+    )
+    if (open === undefined) continue
+    // The function has the child's id, so the fork cannot begin another.
+    const { end, endAt = 0 } = history.records.get(open.key) as CallRecord
+    if (end === undefined || end === 'cancelled') {
+      throw new InvalidArgumentError(
+        `${describeCall(open.key)} of run "${id}" was begun before that call and has no result; fork before "${partsOf(open.key).name}"`,
+      )
+    }
+    childEnds.set(open.key, { entry: history.read(endAt), key: history.stored[endAt]?.key })
+  }
+  const isKept = (entry: Entry, at: number): boolean => {
+    if (entry.type === 'request') return before.messages.get(at)?.isRead === true
+    if (entry.type !== 'started' && entry.type !== 'failed' && entry.type !== 'ended')
+      return entry.type !== 'cancel' && entry.type !== 'failing' && entry.type !== 'rollBack'
+    const { end, isUndo } = before.records.get(entry.key) ?? {}
+    return !isUndo && (end !== undefined || childEnds.has(entry.key))
+  }
+  const kept = before.stored.map(({ key }, at): Copied => {
+    const entry = before.read(at)
+    return isKept(entry, at) ? { entry, key } : { entry: { type: 'extended' } }
+  })
+  return [...kept, ...childEnds.values()]
+}
+
+/** @param found the run, if an earlier call has added it. */
+async function fill(
+  core: JobCore,
+  id: string,
+  copy: readonly Copied[],
+  entries: readonly JournalEntry[],
+  found: StoredJob | undefined,
+): Promise<void> {
+  const from = ['delayed'] as const
+  let isShared = found !== undefined
+  for (let seen = found?.entries ?? 0; seen < entries.length; ) {
+    const written = await core.write({ id, from, seen, entries: partAt(entries, seen) })
+    if (written.outcome === 'absent' || written.outcome === 'refused') return
+    isShared ||= written.outcome !== 'applied'
+    seen = written.entries
+  }
+  // Another call may have copied a part. Anything else in between would shift the positions.
+  const stored = isShared ? await core.journal(id) : []
+  const typeAt = (at: number): string =>
+    (core.values.readEntry(id, stored[at] as JournalEntry) as Entry).type
+  if (isShared && copy.some(({ entry }, at) => typeAt(at) !== entry.type))
+    throw new Error('it got a signal before it was complete, so cancel and discard it first')
+  await core.write({ id, from, move: { to: 'promote' } })
+}
+
+function partAt(entries: readonly JournalEntry[], from: number): readonly JournalEntry[] {
+  const part: JournalEntry[] = []
+  let length = 0
+  for (const entry of entries.slice(from, from + countMax)) {
+    length += entry.value.length
+    if (length > lengthMax && part.length > 0) break
+    part.push(entry)
+  }
+  return part
+}

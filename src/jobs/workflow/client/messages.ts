@@ -1,0 +1,121 @@
+/**
+ * Signals and requests: how they are stored in a run's journal, and which runs accept them.
+ */
+import { HoldfastError, KeyReusedError } from '../../../errors.ts'
+import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
+import type { NewJob } from '../../../ports/jobs/job-store.ts'
+import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { JobCore } from '../../core/core-contract.ts'
+import { metaOf, versionOf } from '../../core/values.ts'
+import type { Entry, SignalEntry } from '../replay/entries.ts'
+import { readHistory } from './view.ts'
+
+export interface Message {
+  readonly kind: 'signal' | 'request'
+  readonly name: string
+  readonly payload: unknown
+  /** For deduplication. */
+  readonly id: string | undefined
+}
+
+export const receptive: readonly StoredStatus[] = ['delayed', 'waiting', 'running', 'parked']
+/** Each further try of `signalOrBegin` means that a whole run began and ended in between, or that one is about to end. */
+const beginTriesMax = 10
+const endingMs = 25
+
+const hashKey = new Uint8Array(32)
+
+/** A name may have a NUL, which some engines cannot store in a key. */
+function storableKey(core: JobCore, key: string): string {
+  if (!key.includes('\0')) return key
+  const hash = core.options.node.runtime.cryptography.hmac(hashKey, key)
+  return `${key.slice(0, key.indexOf(':'))}:#${hash}`
+}
+
+/** Release 0.3 stored such a key as it is, on the engines that can. */
+async function isStoredUnhashed(core: JobCore, id: string, hashed: string): Promise<boolean> {
+  const journal = await core.journal(id)
+  return journal.some(({ key }) => key?.includes('\0') && storableKey(core, key) === hashed)
+}
+
+/** @throws {InvalidArgumentError} the payload cannot be stored. */
+export function messageEntry(core: JobCore, id: string, message: Message): JournalEntry {
+  const { kind, name, payload } = message
+  const key =
+    message.id === undefined
+      ? undefined
+      : storableKey(core, `${kind}:${name.length}:${name}:${message.id}`)
+  const atMs = Math.floor(core.options.node.runtime.clock.wallMs())
+  const entry: Entry = { type: kind, name, atMs, ...(payload === undefined ? {} : { payload }) }
+  return core.values.entry(id, `payload of ${kind} "${name}"`, entry, key)
+}
+
+export const appendMessage = (
+  core: JobCore,
+  id: string,
+  entry: JournalEntry,
+): Promise<WriteResult> =>
+  core.write({ id, from: receptive, entries: [entry], move: { to: 'wake' } })
+
+/** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */
+export async function offerSignal(
+  core: JobCore,
+  id: string,
+  entry: JournalEntry,
+): Promise<StoredStatus | 'unknown' | undefined> {
+  if (entry.key?.startsWith('signal:#') && (await isStoredUnhashed(core, id, entry.key)))
+    return undefined
+  const written = await appendMessage(core, id, entry)
+  if (written.outcome === 'absent') return 'unknown'
+  if (written.outcome === 'refused') return written.status
+  const { node, name } = core.options
+  if (written.outcome === 'applied') node.observer.count('workflowSignalsSent', { name })
+  return undefined
+}
+
+export function notRunning(
+  core: JobCore,
+  id: string,
+  status: string,
+  kind: Message['kind'] = 'signal',
+): HoldfastError {
+  const state = status === 'unknown' ? 'does not exist' : `is ${status}`
+  const message = `run "${id}" of ${core.subject} ${state}, so the ${kind} was not stored`
+  return new HoldfastError('not-running', 'not-applied', message, { details: { id, status } })
+}
+
+export async function sendSignal(core: JobCore, id: string, entry: JournalEntry): Promise<void> {
+  const refused = await offerSignal(core, id, entry)
+  if (refused !== undefined) throw notRunning(core, id, refused)
+}
+
+/** @param job has the signal as its first entry. @returns whether it has begun a run. */
+export async function signalOrBegin(
+  core: JobCore,
+  job: NewJob,
+  entry: JournalEntry,
+): Promise<boolean> {
+  const { id } = job
+  const { values } = core
+  const orBegin = { input: values.readInput(job), version: versionOf(metaOf(job.meta)) }
+  const signal: Entry = { ...(values.readEntry(id, entry) as SignalEntry), orBegin }
+  const offered = values.entry(id, 'payload and input of signalOrBegin()', signal, entry.key)
+  for (let tries = 1; ; tries++) {
+    const refused = await offerSignal(core, id, offered)
+    if (refused === undefined) return false
+    if (tries === beginTriesMax) throw notRunning(core, id, refused)
+    if (refused === 'compensating') {
+      // Without a stop, the status only keeps signals out while the run ends.
+      if ((await readHistory(core, id)).stop !== undefined) throw notRunning(core, id, refused)
+      await sleep(core.options.node.runtime.timers, tries * endingMs)
+      continue
+    }
+    if (refused !== 'unknown') await core.discard(id)
+    try {
+      if ((await core.add(job)).isNew) return true
+    } catch (error) {
+      if (!(error instanceof KeyReusedError)) throw error // another caller has begun it first
+    }
+  }
+}

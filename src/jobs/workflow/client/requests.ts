@@ -1,0 +1,207 @@
+/**
+ * `ask`: stores a request in a run's journal, and waits for the entry with its reply. The callers that wait for one run share one
+ * reader of that journal.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { HoldfastError, isHoldfastError, outcomeOf } from '../../../errors.ts'
+import { hasEnded, type JournalEntry } from '../../../ports/jobs/stored-job.ts'
+import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
+import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
+import { type Notifier, notifier } from '../../../runtime/notifier.ts'
+import type { JobCore } from '../../core/core-contract.ts'
+import { type ReplyEntry, replyKeyOf } from '../replay/entries.ts'
+import type { History } from '../replay/history.ts'
+import { thrownOf } from '../replay/stored-error.ts'
+import { appendMessage, notRunning } from './messages.ts'
+import { readHistory } from './view.ts'
+
+/** An entry at its position. If it is no longer there, the run has continued as new. */
+interface Anchor {
+  readonly at: number
+  readonly entry: JournalEntry
+}
+
+/** The reply, or the history of a run that has ended without one. */
+type Answer = { readonly reply: JournalEntry } | { readonly history: History }
+
+interface Waiter {
+  readonly key: string
+  resolve(answer: Answer): void
+  reject(error: unknown): void
+}
+
+export type Ask = (
+  id: string,
+  request: JournalEntry,
+  requestId: string,
+  signal: AbortSignal | undefined,
+) => Promise<unknown>
+
+const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
+/** A read that overlaps `continueAsNew` can miss a reply, so the whole journal is read again at doubling intervals from this one. */
+const rereadMs = 5_000
+
+export function requester(core: JobCore): Ask {
+  const readers = new Map<string, ReplyReader>()
+
+  function answerTo(id: string, key: string, from?: Anchor, signal?: AbortSignal): Promise<Answer> {
+    const reader = readers.get(id) ?? new ReplyReader(core, id, () => readers.delete(id))
+    readers.set(id, reader)
+    return reader.wait(key, from, signal)
+  }
+
+  return async (id, request, requestId, signal) => {
+    if (signal?.aborted) throw cancelled(signal)
+    const key = request.key as string
+    const details = { id, requestId }
+    const unknown = (cause: unknown): never => {
+      const code = isHoldfastError(cause) && cause.code === 'cancelled' ? cause.code : undefined
+      const message = `the request may have been handled; ask again with the id "${requestId}": ${errorMessage(cause)}`
+      throw new HoldfastError(code ?? 'outcome-unknown', 'unknown', message, { cause, details })
+    }
+    const written = await appendMessage(core, id, request).catch((error: unknown) => {
+      if (outcomeOf(error) !== 'unknown') throw error
+      return unknown(error)
+    })
+    if (written.outcome === 'absent') throw notRunning(core, id, 'unknown', 'request')
+    const from =
+      written.outcome === 'applied' ? { at: written.entries - 1, entry: request } : undefined
+    // A run that refuses requests may still hold this one, from an earlier call with its id.
+    const isStored =
+      written.outcome !== 'refused' || (await core.journal(id)).some((one) => one.key === key)
+    if (!isStored) throw notRunning(core, id, written.status, 'request')
+    const answer = await answerTo(id, replyKeyOf(key), from, signal).catch(unknown)
+    if ('history' in answer) throw unanswered(core, answer.history, key, details)
+    const { value, error } = core.values.readEntry(id, answer.reply) as ReplyEntry
+    if (error === undefined) return value
+    if (error.outcome !== 'unknown') throw thrownOf(error)
+    throw new HoldfastError('no-reply', 'unknown', error.message, { details })
+  }
+}
+
+function unanswered(
+  { subject }: JobCore,
+  history: History,
+  key: string,
+  details: { readonly id: string },
+): HoldfastError {
+  const message = history.messages.get(history.stored.findIndex((one) => one.key === key))
+  const ended = `run "${details.id}" of ${subject} has ended`
+  return message?.isRead === false
+    ? new HoldfastError('not-running', 'not-applied', `${ended} without reading the request`, {
+        details,
+      })
+    : new HoldfastError('no-reply', 'unknown', `${ended} without a reply`, { details })
+}
+
+class ReplyReader {
+  readonly #core: JobCore
+  readonly #id: string
+  readonly #waiters = new Map<string, Set<Waiter>>()
+  readonly #closed = new AbortController()
+  readonly #changed: Notifier
+  readonly #onClose: () => void
+  /** The next read begins at the earliest. `undefined` stands for the beginning of the journal. */
+  #anchors: (Anchor | undefined)[] = []
+  #hasEnded = false
+
+  constructor(core: JobCore, id: string, onClose: () => void) {
+    const { tasks, timers } = core.options.node.runtime
+    this.#core = core
+    this.#id = id
+    this.#onClose = onClose
+    this.#changed = notifier(timers)
+    const both = () => Promise.all([this.#watch(), this.#readReplies()])
+    tasks.spawn(`replies of ${core.subject}`, async () => {
+      await withoutContext(timers, both).catch((error: unknown) => this.#close({ error }))
+    })
+  }
+
+  wait(key: string, from: Anchor | undefined, signal: AbortSignal | undefined): Promise<Answer> {
+    let abort = (): void => {}
+    return new Promise<Answer>((resolve, reject) => {
+      const waiter = { key, resolve, reject }
+      const all = this.#waiters.get(key) ?? new Set()
+      this.#waiters.set(key, all.add(waiter))
+      this.#anchors.push(from)
+      this.#changed.notify()
+      abort = () => {
+        reject(cancelled(signal as AbortSignal))
+        if (all.delete(waiter) && all.size === 0) this.#waiters.delete(key)
+        if (this.#waiters.size === 0) this.#close()
+      }
+      if (signal?.aborted) abort()
+      else signal?.addEventListener('abort', abort, { once: true })
+    }).finally(() => signal?.removeEventListener('abort', abort))
+  }
+
+  async #watch(): Promise<void> {
+    for await (const { status } of this.#core.changes(this.#id, { signal: this.#closed.signal })) {
+      this.#hasEnded = hasEnded(status)
+      this.#changed.notify()
+    }
+  }
+
+  async #readReplies(): Promise<void> {
+    const { node } = this.#core.options
+    const { signal } = this.#closed
+    const reading = outage(node, { task: `waiting for a reply of ${this.#core.subject}`, signal })
+    const isFinal = (error: unknown): boolean => outcomeOf(error) === 'invalid'
+    const retry = { outage: reading, signal, backoff, stream: 'workflow-replies', isFinal }
+    const fromMs = node.runtime.clock.monotonicMs()
+    for (let rereadAfterMs = rereadMs; !signal.aborted; ) {
+      this.#changed.clear()
+      const waitedMs = node.runtime.clock.monotonicMs() - fromMs
+      if (waitedMs >= rereadAfterMs) {
+        rereadAfterMs = Math.min(2 * waitedMs, waitedMs + 10 * rereadMs)
+        this.#anchors.push(undefined)
+      }
+      await retryUntilDone(node.runtime, retry, () => this.#read())
+      if (this.#waiters.size === 0) this.#close()
+      else await this.#changed.wait({ signal })
+    }
+  }
+
+  async #read(): Promise<void> {
+    if (this.#hasEnded) {
+      const history = await readHistory(this.#core, this.#id)
+      this.#deliver(history.stored)
+      this.#close({ history })
+      return
+    }
+    const anchors = [...this.#anchors]
+    let after = anchors.reduce((least, anchor) => Math.min(least, anchor?.at ?? 0), Infinity)
+    let entries = await this.#core.journal(this.#id, after)
+    const isThere = (anchor: Anchor | undefined): boolean => {
+      const found = entries[(anchor?.at ?? 0) - after]
+      return found?.value === anchor?.entry.value && found?.key === anchor?.entry.key
+    }
+    if (after > 0 && !anchors.every(isThere)) {
+      after = 0
+      entries = await this.#core.journal(this.#id)
+    }
+    const entry = entries.at(-1)
+    this.#anchors.splice(0, anchors.length, entry && { at: after + entries.length - 1, entry })
+    this.#deliver(entries)
+  }
+
+  #deliver(entries: readonly JournalEntry[]): void {
+    for (const reply of entries) {
+      for (const { resolve } of this.#waiters.get(reply.key ?? '') ?? []) resolve({ reply })
+      this.#waiters.delete(reply.key ?? '')
+    }
+  }
+
+  /** @param end for those that still wait. */
+  #close(end?: { readonly history: History } | { readonly error: unknown }): void {
+    if (this.#closed.signal.aborted) return
+    this.#closed.abort()
+    this.#onClose()
+    for (const waiter of [...this.#waiters.values()].flatMap((all) => [...all])) {
+      if (end !== undefined && 'history' in end) waiter.resolve(end)
+      else waiter.reject(end?.error)
+    }
+  }
+}

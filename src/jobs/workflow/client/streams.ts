@@ -1,0 +1,61 @@
+/**
+ * `stream`: reads the values that a run has emitted. All streams of a run share its output, and a cursor is a position in that.
+ */
+import { InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
+import { shownValue } from '../../../ports/arguments.ts'
+import { hasEnded } from '../../../ports/jobs/stored-job.ts'
+import type { JobCore } from '../../core/core-contract.ts'
+import type { StreamItem, StreamOptions } from '../contract.ts'
+import type { StreamRecord } from '../replay/entries.ts'
+
+/** The time at which the run was begun tells it from an earlier one with the same id. */
+const cursorForm = /^([0-9a-z]{1,12})\.(\d{1,15})$/
+
+export async function* readStream(
+  core: JobCore,
+  id: string,
+  name: string,
+  { after, signal }: StreamOptions,
+): AsyncIterable<StreamItem<unknown>> {
+  const subject = `run "${id}" of ${core.subject}`
+  const [, givenStamp, givenPosition = 0] =
+    (typeof after === 'string' && cursorForm.exec(after)) || []
+  const wrongCursor = (): Error =>
+    new InvalidArgumentError(
+      `after is ${shownValue(after)}; expected the cursor of a value of ${subject}`,
+    )
+  if (after !== undefined && givenStamp === undefined) throw wrongCursor()
+  let position = Number(givenPosition)
+  let stamp: string | undefined
+
+  async function requireSameRun(storedId: string): Promise<void> {
+    const job = await core.get(storedId)
+    const present = job && Math.floor(job.createdAtMs).toString(36)
+    stamp ??= present
+    if (present === undefined || present !== stamp)
+      throw new OutcomeUnknownError(`${subject} was removed before its stream could be read`)
+    if (stamp !== (givenStamp ?? stamp)) throw wrongCursor()
+  }
+
+  for await (const run of core.changes(id, signal && { signal })) {
+    if (stamp === undefined) await requireSameRun(run.id)
+    for (;;) {
+      const page = await core.output(run.id, position)
+      if (page.length === 0) break
+      for (const stored of page) {
+        if (signal?.aborted) return
+        position += 1
+        const {
+          name: own,
+          value,
+          ...origin
+        } = core.values.readEntry(run.id, {
+          value: stored,
+        }) as StreamRecord
+        if (own === name) yield { value, cursor: `${stamp}.${position}`, ...origin }
+      }
+    }
+    // An output that was deleted meanwhile looks like one that has been read to its end.
+    if (hasEnded(run.status)) await requireSameRun(run.id)
+  }
+}

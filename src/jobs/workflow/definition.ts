@@ -1,0 +1,100 @@
+/**
+ * One version of a workflow, and how its function is started against a history: by a worker, and by the checks that run no step.
+ */
+import { hasOnlyAddedSteps } from '../../compat/workflows/added-steps.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { parseWith, type Schema } from '../../ports/schema.ts'
+import { type CheckedInput, checkedOutput } from '../../transactions/steps/checked-input.ts'
+import type { JobCore } from '../core/core-contract.ts'
+import type { JobMeta } from '../core/values.ts'
+import type { Flow } from './flow-contract.ts'
+import type { Difference } from './replay/difference.ts'
+import { type EffectSink, Effects } from './replay/effects.ts'
+import { keyOf } from './replay/entries.ts'
+import { type FlowOptions, flowOf } from './replay/flow.ts'
+import type { History } from './replay/history.ts'
+import { Replay, type ReplayOptions } from './replay/replay.ts'
+
+export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
+  readonly version: number
+  readonly schema: Schema<unknown> | undefined
+  readonly timeoutMs: number | undefined
+  run(input: unknown, flow: Flow): unknown
+}
+
+/** The node's part `workflow`: all versions of a name share one core and one worker. */
+export interface Versions extends Part {
+  readonly core: JobCore
+  readonly definitions: Map<number, Definition>
+}
+
+/** A run as a replay needs it. */
+export interface ReplayedRun {
+  readonly node: HoldfastNode
+  readonly core: JobCore
+  readonly definition: Definition
+  readonly about: { readonly workflow: string; readonly id: string }
+  readonly meta: Pick<JobMeta, 'isStrict' | 'parent'>
+  /** Its last worker did not release it, so the function may have run to the end of the history. */
+  readonly isInDoubt: boolean
+  /** A new copy of what `begin` stored. */
+  readInput(): unknown
+}
+
+export type ReplayHost = EffectSink & Required<Pick<ReplayOptions, 'onStray'>>
+
+export const inputKey: string = keyOf('input', '', 1)
+
+export const passedToOf = ({ isInDoubt }: ReplayedRun, history: History): number =>
+  isInDoubt ? history.length - 1 : history.passedTo
+
+/** The input of the present pass, before the schema. */
+export function storedInput(run: ReplayedRun, history: History): unknown {
+  const first = history.continuations === 0 ? undefined : history.read(0)
+  return first?.type === 'continued' ? first.input : run.readInput()
+}
+
+/** Runs the function until its first await. @throws {SchemaMismatchError} the input does not match the schema. */
+export async function startReplay(
+  run: ReplayedRun,
+  history: History,
+  host?: ReplayHost,
+): Promise<Replay> {
+  const { node, core, definition, about, meta } = run
+  const { runtime } = node
+  const stored = storedInput(run, history)
+  const checked = history.values.get(inputKey)?.value as CheckedInput | null | undefined
+  // `null`: the schema's output cannot be stored. `undefined`: no worker has checked the input.
+  const input =
+    definition.schema !== undefined && !checked
+      ? await parseWith(definition.schema, stored, `input of ${core.subject}`)
+      : checkedOutput(checked ?? {}, stored)
+  const replay = new Replay(history, {
+    runtime,
+    about,
+    isStrict: history.isStrict ?? meta.isStrict === true,
+    passedTo: passedToOf(run, history),
+    ...(host && { onStray: host.onStray }),
+  })
+  const flow = flowOf(replay, {
+    node,
+    parentId: meta.parent?.id,
+    effects: new Effects(replay, core.values, runtime.clock, host),
+    requireDeclared: definition.requireDeclared,
+  })
+  await replay.start(() => definition.run(input, flow))
+  return replay
+}
+
+/** Whether the run must be parked for this difference. A stopping run goes on if it can still undo all that it has done. */
+export async function isMisfit(
+  run: ReplayedRun,
+  replay: Replay,
+  difference: Difference,
+): Promise<boolean> {
+  const { history } = replay
+  if (replay.stop !== undefined)
+    return replay.hasUnreachedUndo() || (run.isInDoubt && !history.hasCompensations)
+  if (replay.isStrict || replay.matcher.isCleanup || difference === replay.halted) return true
+  return !(await hasOnlyAddedSteps(replay, run.definition.run, () => startReplay(run, history)))
+}

@@ -1,0 +1,127 @@
+/**
+ * Stored runs as plain JSON, and their replay against other code. The replay starts no step and writes nothing.
+ */
+import { errorText } from '../../errors/describe-error.ts'
+import { InvalidArgumentError, SchemaMismatchError } from '../../errors.ts'
+import { shownValue } from '../../ports/arguments.ts'
+import type { StoredStatus } from '../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import type { ListOptions } from '../core/contract.ts'
+import type { JobCore } from '../core/core-contract.ts'
+import { decodeValue, encodeValue, metaOf, versionOf } from '../core/values.ts'
+import type { ExportedRun } from './contract.ts'
+import { isMisfit, type ReplayedRun, startReplay, type Versions } from './definition.ts'
+import type { Difference } from './replay/difference.ts'
+import { History } from './replay/history.ts'
+
+/** A stored run that the code would park. */
+export interface Misfit {
+  readonly workflow: string
+  readonly id: string
+  /** The stored call, such as `step "charge"`. */
+  readonly expected: string
+  /** What the function did instead. */
+  readonly got: string
+  /** What the parked run would say. */
+  readonly reason: string
+}
+
+const plain = (value: unknown): unknown =>
+  JSON.parse(encodeValue('a stored value', value, Infinity))
+const plainEntries = { readEntry: (_: string, { value }: { value: string }) => decodeValue(value) }
+
+export async function exportRuns(
+  core: JobCore,
+  options: ListOptions<StoredStatus> | undefined,
+): Promise<ExportedRun[]> {
+  const { values } = core
+  const runs = new Map<string, ExportedRun>()
+  for await (const { id } of core.list(options)) {
+    const [job, journal] = await Promise.all([core.get(id), core.journal(id)])
+    if (job === undefined) continue
+    const meta = metaOf(job.meta)
+    runs.set(id, {
+      format: 1,
+      workflow: core.options.name,
+      id,
+      version: versionOf(meta),
+      status: job.status,
+      isStrict: meta.isStrict === true,
+      isInDoubt: job.attempt > 0 && job.state !== 'ended',
+      ...(meta.parent && { parent: meta.parent }),
+      input: plain(values.readInput(job)),
+      entries: journal.map((stored) => ({
+        ...(stored.key !== undefined && { key: stored.key }),
+        value: plain(values.readEntry(id, stored)),
+      })),
+    })
+  }
+  return [...runs.values()]
+}
+
+/** @throws {InvalidArgumentError} it is not an exported run. */
+export async function checkExportedRun(
+  node: HoldfastNode,
+  exported: ExportedRun,
+): Promise<Misfit | undefined> {
+  const history = historyOf(exported)
+  const { workflow, id, version, isStrict, isInDoubt, parent, input } = exported
+  const misfit = ({ expected, got, reason }: Omit<Difference, 'keys'>): Misfit => ({
+    workflow,
+    id,
+    expected,
+    got,
+    reason,
+  })
+  const versions = node.findPart('workflow', workflow) as Versions | undefined
+  const definition = versions?.definitions.get(version)
+  if (versions === undefined || definition === undefined) {
+    const expected = `version ${version} of workflow "${workflow}"`
+    const reason = `the code does not define ${expected}; keep it until its runs have ended`
+    return misfit({ expected, got: 'no such definition', reason })
+  }
+  const run: ReplayedRun = {
+    node,
+    core: versions.core,
+    definition,
+    about: { workflow, id },
+    meta: { ...(isStrict && { isStrict }), ...(parent && { parent }) },
+    isInDoubt,
+    readInput: () => decodeValue(JSON.stringify(input)),
+  }
+  try {
+    const difference = await misfitOf(run, history)
+    return difference && misfit(difference)
+  } catch (error) {
+    if (!(error instanceof SchemaMismatchError)) throw error
+    const got = errorText(error)
+    return misfit({ expected: 'an input that matches the schema', got, reason: got })
+  }
+}
+
+async function misfitOf(run: ReplayedRun, history: History): Promise<Difference | undefined> {
+  const replay = await startReplay(run, history)
+  for (;;) {
+    await replay.catchUp()
+    const difference = replay.difference()
+    if (difference !== undefined && (await isMisfit(run, replay, difference))) return difference
+    if (replay.stop === undefined || !history.hasCleanup) return undefined
+    await replay.startCleanup()
+  }
+}
+
+function historyOf(run: ExportedRun): History {
+  const expected = 'expected one of the runs that export() of a workflow gives'
+  const { format, workflow, id, entries, input } = Object(run) as Partial<ExportedRun>
+  const isNamed = typeof workflow === 'string' && typeof id === 'string'
+  if (format !== 1 || !isNamed || !Array.isArray(entries) || input === undefined)
+    throw new InvalidArgumentError(`a history is ${shownValue(run)}; ${expected}`)
+  const history = new History(id, plainEntries)
+  try {
+    for (const { key, value } of entries) history.append({ key, value: JSON.stringify(value) })
+  } catch (cause) {
+    const message = `entry ${history.length} of the history "${id}" cannot be read; ${expected}`
+    throw new InvalidArgumentError(message, { cause })
+  }
+  return history
+}

@@ -1,0 +1,215 @@
+/**
+ * Checks the arguments of flow calls, and turns them into the plans that a worker follows.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+import {
+  requireBoolean,
+  requireFunction,
+  requireInteger,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  requireWork,
+  shownValue,
+} from '../../../ports/arguments.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../../ports/options/option-names.ts'
+import type { Database } from '../../../ports/transaction.ts'
+import type { Backoff } from '../../../runtime/backoff.ts'
+import { targetOf } from '../../core/targets.ts'
+import { decodeValue, encodeValue } from '../../core/values.ts'
+import type {
+  ChildOptions,
+  FlowCallOptions,
+  SignalWaitOptions,
+  WaitForAnyOptions,
+  WorkflowStepOptions,
+  WorkflowTransactionOptions,
+} from '../flow-contract.ts'
+import type { CallPlan } from './call.ts'
+
+export const nameLengthMax = 150
+export const defaultBackoff: Backoff = { baseMs: 100, capMs: 30_000 }
+const centuryMs = 3_153_600_000_000
+
+const ofStep = {
+  signal: true,
+  compensate: true,
+  pivot: true,
+  attemptsMax: true,
+  backoff: true,
+  timeoutMs: true,
+} as const
+const stepAliases = { retries: 'attemptsMax', attempts: 'attemptsMax', retry: 'backoff' } as const
+export const stepNames: OptionNames = optionNames<WorkflowStepOptions<unknown>>(ofStep, stepAliases)
+export const transactionNames: OptionNames = optionNames<WorkflowTransactionOptions<unknown>>(
+  { ...ofStep, isolation: true },
+  stepAliases,
+)
+const backoffNames = optionNames<Backoff>({ baseMs: true, capMs: true, jitter: true })
+export const sleepNames: OptionNames = optionNames<FlowCallOptions>({ signal: true })
+export const waitNames: OptionNames = optionNames<SignalWaitOptions>({
+  signal: true,
+  timeoutMs: true,
+})
+export const anyNames: OptionNames = optionNames<WaitForAnyOptions<string, string>>({
+  signal: true,
+  timeoutMs: true,
+  signals: true,
+  requests: true,
+})
+const childNames = optionNames<ChildOptions<unknown>>({
+  signal: true,
+  compensate: true,
+  detached: true,
+  priority: true,
+  group: true,
+  delayMs: true,
+  tags: true,
+})
+
+export function signalOf(
+  node: HoldfastNode,
+  subject: string,
+  options: FlowCallOptions | undefined,
+  names: OptionNames,
+): AbortSignal | undefined {
+  if (options === undefined) return undefined
+  requireOptions(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, names)
+  return checkedSignal(`signal of ${subject}`, options.signal)
+}
+
+export function checkedSignal(subject: string, signal?: AbortSignal): AbortSignal | undefined {
+  if (signal == null || typeof signal.addEventListener === 'function') return signal ?? undefined
+  throw new InvalidArgumentError(`${subject} is ${shownValue(signal)}; expected an AbortSignal`)
+}
+
+export function stepPlan(
+  node: HoldfastNode,
+  subject: string,
+  options: WorkflowStepOptions<unknown> | undefined,
+  names: OptionNames,
+): CallPlan {
+  if (options === undefined) return {}
+  const signal = signalOf(node, subject, options, names)
+  const { compensate, pivot = false, attemptsMax, timeoutMs } = options
+  if (compensate !== undefined) requireWork(`compensate of ${subject}`, compensate)
+  requireBoolean(`pivot of ${subject}`, pivot)
+  if (pivot && compensate !== undefined) {
+    throw new InvalidArgumentError(
+      `${subject} is a pivot, which is never undone; remove its compensate`,
+    )
+  }
+  if (attemptsMax !== undefined) requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 1_000)
+  if (timeoutMs !== undefined) requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, centuryMs)
+  const backoff = backoffOf(node, `backoff of ${subject}`, options.backoff)
+  return { signal, compensate, isPivot: pivot, attemptsMax, timeoutMs, backoff }
+}
+
+function backoffOf(node: HoldfastNode, subject: string, given?: Partial<Backoff>): Backoff {
+  if (given === undefined) return defaultBackoff
+  requireOptions(subject, given)
+  checkOptionNames(node, subject, given, backoffNames)
+  const { baseMs = Math.min(defaultBackoff.baseMs, given.capMs ?? Number.POSITIVE_INFINITY) } =
+    given
+  const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = given
+  requireInteger(`baseMs in ${subject}`, baseMs, 1, 3_600_000)
+  requireInteger(`capMs in ${subject}`, capMs, baseMs, 86_400_000)
+  requireOneOf(`jitter in ${subject}`, jitter, ['full', 'equal', 'decorrelated', 'none'])
+  return { baseMs, capMs, jitter }
+}
+
+export function childPlan(
+  node: HoldfastNode,
+  subject: string,
+  child: unknown,
+  input: string,
+  given: ChildOptions<unknown> | undefined,
+): CallPlan {
+  const target = targetOf(subject, child)
+  if (target.core.options.node !== node) {
+    throw new InvalidArgumentError(`${subject} is defined on another node than its parent`)
+  }
+  const signal = signalOf(node, subject, given, childNames)
+  const { compensate, detached = false, priority, group, delayMs, tags } = given ?? {}
+  requireBoolean(`detached of ${subject}`, detached)
+  if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)
+  if (detached && compensate !== undefined) {
+    throw new InvalidArgumentError(
+      `${subject} is detached, so it goes on when its parent fails; remove its compensate`,
+    )
+  }
+  const options = {
+    ...(priority === undefined ? {} : { priority }),
+    ...(group === undefined ? {} : { group }),
+    ...(delayMs === undefined ? {} : { delayMs }),
+    ...(tags === undefined ? {} : { tags }),
+  }
+  return { signal, compensate, child: { target, input, options, isDetached: detached } }
+}
+
+export function requireDatabase(subject: string, database: Database<unknown>): void {
+  if (typeof database?.session === 'function') return
+  throw new InvalidArgumentError(
+    `database of ${subject} is ${shownValue(database)}; expected postgres(pool), mariadb(pool), sqlite(connection) or ormDatabase(orm)`,
+  )
+}
+
+/** A deadline minus `flow.now()` can be negative. */
+export function checkedDuration(subject: string, value: number): number {
+  if (typeof value === 'number' && value <= centuryMs) return Math.max(0, value)
+  throw new InvalidArgumentError(
+    `${subject} is ${shownValue(value)}; expected a number of milliseconds up to ${centuryMs}`,
+  )
+}
+
+export function waitPlan(
+  node: HoldfastNode,
+  subject: string,
+  inboxes: readonly string[],
+  options: SignalWaitOptions | undefined,
+  names: OptionNames = waitNames,
+): CallPlan {
+  const signal = signalOf(node, subject, options, names)
+  const timeoutMs = options?.timeoutMs
+  if (timeoutMs === undefined) return { signal, inboxes }
+  return { signal, inboxes, durationMs: checkedDuration(`timeoutMs of ${subject}`, timeoutMs) }
+}
+
+/** For `signals` and `requests` of `waitForAny`. */
+export function checkedNames(subject: string, names: readonly string[] = []): readonly string[] {
+  if (!Array.isArray(names))
+    throw new InvalidArgumentError(`${subject} is ${shownValue(names)}; expected an array of names`)
+  for (const name of names) requireText(`a name in ${subject}`, name, nameLengthMax)
+  return names
+}
+
+/** A step that sends a signal under its own id, which makes a repeat harmless. The receiver checks the other arguments. */
+export function signalPlan(
+  subject: string,
+  workflow: unknown,
+  id: string,
+  signal: string,
+  payload: unknown,
+): CallPlan {
+  const target = targetOf(`receiver of ${subject}`, workflow)
+  const send = target.signal
+  if (send === undefined) {
+    throw new InvalidArgumentError(
+      `receiver of ${subject} is ${target.core.subject}; expected a workflow`,
+    )
+  }
+  let copy = payload
+  try {
+    copy = decodeValue(encodeValue('payload', payload))
+  } catch {
+    // `send` throws the same error, which is then stored as that of the step.
+  }
+  const work: CallPlan['work'] = (step) => send(id, signal, copy, { id: step.id })
+  return { work, isSignal: true, attemptsMax: 1_000 }
+}

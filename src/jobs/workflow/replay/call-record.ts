@@ -1,0 +1,100 @@
+/**
+ * What a run's journal says about one flow call.
+ */
+import type { JobError } from '../../core/contract.ts'
+import type { FailedAttempt } from '../contract.ts'
+import { type CallEnd, type CallKind, partsOf, type StartedEntry } from './entries.ts'
+
+const errorsMax = 20
+
+/** What a replay needs to match a call with its record. */
+export interface Matchable {
+  readonly key: string
+  /** The position of its first entry in the journal. */
+  readonly firstAt: number
+  /** How often an operator has told the run to go on without it. */
+  skips: number
+  /** It followed an error that an operator has taken back, so the function may call it later than it did, or never. */
+  isMovable: boolean
+}
+
+/** Of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
+export interface ValueRecord extends Matchable {
+  readonly value: unknown
+}
+
+/** Of a step, sleep, wait, child or compensation. */
+export class CallRecord implements Matchable {
+  readonly key: string
+  readonly kind: CallKind
+  readonly isUndo: boolean
+  readonly isCleanup: boolean
+  readonly firstAt: number
+  /** Positions in the journal: of its last entry, the one that ended it, and the message that it consumed. */
+  lastAt: number
+  endAt: number | undefined = undefined
+  signalAt: number | undefined = undefined
+  isEmptySignal = false
+  end: CallEnd | undefined = undefined
+  error: JobError | undefined = undefined
+  readonly startedAtMs: number
+  endedAtMs: number | undefined = undefined
+  dueAtMs: number | undefined = undefined
+  attempts = 0
+  /** These two count since the last `retry` by an operator. */
+  failures = 0
+  crashes = 0
+  /** How often an operator has retried it. */
+  retries = 0
+  errors: readonly FailedAttempt[] = []
+  /** An attempt without a result may have taken effect. */
+  isInDoubt = false
+  hasUndo = false
+  skips = 0
+  isMovable = false
+  child: StartedEntry['child'] = undefined
+
+  constructor(key: string, at: number, startedAtMs: number) {
+    const { kind, isUndo, isCleanup } = partsOf(key)
+    this.key = key
+    this.kind = kind
+    this.isUndo = isUndo
+    this.isCleanup = isCleanup
+    this.firstAt = at
+    this.lastAt = at
+    this.startedAtMs = startedAtMs
+  }
+
+  get mayHaveEffect(): boolean {
+    if (this.end === undefined) return true
+    return this.end === 'completed' || this.end === 'skipped' || this.isInDoubt
+  }
+
+  get isWork(): boolean {
+    return this.kind === 'step' || this.kind === 'child' || this.kind === 'begin'
+  }
+
+  /** A sleep, or a wait that has consumed nothing. Only time is lost if a run goes on without it. */
+  get isOnlyTime(): boolean {
+    return !this.isWork && this.signalAt === undefined
+  }
+
+  addError(failed: FailedAttempt): void {
+    this.errors = [...this.errors.slice(1 - errorsMax), failed]
+  }
+
+  /** For `retry` by an operator. */
+  reopen(): void {
+    const { error, attempts, endedAtMs = this.startedAtMs } = this
+    if (error !== undefined) this.addError({ attempt: attempts, error, endedAtMs })
+    this.end = undefined
+    this.endAt = undefined
+    this.endedAtMs = undefined
+    this.error = undefined
+    this.dueAtMs = undefined
+    this.child = undefined
+    this.failures = 0
+    this.crashes = 0
+    this.retries += 1
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Decides which stored completion the workflow function gets next. That is journal order, and a completion whose call the function
+ * has not made blocks those behind it, unless `Matcher.mayPassOver` allows otherwise.
+ */
+import type { Call } from './call.ts'
+import type { CallRecord } from './call-record.ts'
+import type { Completion, History } from './history.ts'
+import type { Matcher } from './matcher.ts'
+
+interface Replayed {
+  readonly history: History
+  readonly matcher: Matcher
+  readonly calls: ReadonlyMap<string, Call>
+  readonly isStrict: boolean
+  readonly stop: History['stop']
+}
+
+export class Completions {
+  readonly #replay: Replayed
+  #cursor = 0
+  /** Those that were passed over, and whose call has come since. Latest first. */
+  readonly #overdue: Completion[] = []
+
+  constructor(replay: Replayed) {
+    this.#replay = replay
+  }
+
+  /** At most so many can be delivered now. */
+  get left(): number {
+    return this.#replay.history.completions.length - this.#cursor + this.#overdue.length
+  }
+
+  onCalled(record: CallRecord): void {
+    const passed = this.#replay.history.completions[this.#cursor - 1]
+    const at = record.endAt
+    if (passed === undefined || at === undefined || at > passed.at) return
+    const before = this.#overdue.findLastIndex((one) => one.at > at)
+    this.#overdue.splice(before + 1, 0, { at, record })
+  }
+
+  next(): Completion | undefined {
+    const overdue = this.#overdue
+    while (overdue.length > 0 && !this.#isDeliverable(overdue.at(-1) as Completion)) overdue.pop()
+    const next = overdue.at(-1) ?? this.#nextInOrder()
+    const { stop, isStrict, matcher } = this.#replay
+    if (next === undefined || stop === undefined || next.at < stop.at) return next
+    // Release 0.3 ran added steps after a cancel, and the stored steps lie behind them.
+    return !isStrict && matcher.isReplaying() ? next : undefined
+  }
+
+  #nextInOrder(): Completion | undefined {
+    const { history, matcher, calls } = this.#replay
+    for (; this.#cursor < history.completions.length; this.#cursor++) {
+      const completion = history.completions[this.#cursor] as Completion
+      if (this.#isDeliverable(completion)) return completion
+      const { at, record } = completion
+      if (record.isCleanup !== matcher.isCleanup) {
+        if (record.isCleanup) return undefined
+      } else if (record.endAt === at && !calls.has(record.key) && !matcher.mayPassOver(record))
+        return undefined
+    }
+    return undefined
+  }
+
+  #isDeliverable({ at, record }: Completion): boolean {
+    return record.endAt === at && this.#replay.calls.get(record.key)?.state === 'pending'
+  }
+}

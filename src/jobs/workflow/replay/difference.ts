@@ -1,0 +1,79 @@
+/**
+ * The ways in which a workflow function can differ from a run's history, and what a parked run says about each.
+ */
+import { errorText } from '../../../errors/describe-error.ts'
+import type { JobError } from '../../core/contract.ts'
+import { jobErrorOf } from '../../core/values.ts'
+import { partsOf } from './entries.ts'
+
+export interface Difference {
+  /** The records that `skip` acts on. */
+  readonly keys: readonly string[]
+  readonly expected: string
+  readonly got: string
+  readonly reason: string
+  readonly error?: JobError
+}
+
+/** Of one parked entry. */
+export const keysMax = 1_000
+
+const remedy =
+  'roll the deploy back, guard the change with flow.patched(), or move it to a new version'
+const nouns: Readonly<Record<string, string>> = {
+  signal: 'wait for signal',
+  request: 'wait for request',
+  any: 'waitForAny',
+  begin: 'begin of child',
+}
+const methods = new Set(['now', 'random', 'uuid', 'onCancel'])
+
+/** `step "charge" #2` */
+export function describeCall(key: string): string {
+  const { kind, name, number } = partsOf(key)
+  const call = methods.has(kind)
+    ? `flow.${kind}(${name && `"${name}"`})`
+    : `${nouns[kind] ?? kind} "${name}"`
+  return number === 1 ? call : `${call} #${number}`
+}
+
+/** The function does not make these stored calls. */
+export function unreachedCalls(keys: readonly string[], got: string, error?: JobError): Difference {
+  const expected = describeCall(keys[0] as string)
+  const reason = `the workflow function differs from the history: expected ${expected}, but got ${got}; ${remedy}. skip() goes on without the stored calls that it does not reach`
+  return { keys: keys.slice(0, keysMax), expected, got, reason, ...(error && { error }) }
+}
+
+/** A call matches the record of another call. */
+export function otherCall(key: string, expected: string, got: string): Difference {
+  const reason = `the workflow function differs from the history: expected ${expected}, but got ${got}; ${remedy}`
+  return { keys: [key], expected, got, reason }
+}
+
+export function lateCall(key: string, after: string, wasSkipped: boolean): Difference {
+  const call = describeCall(key)
+  const difference = otherCall(key, `${call} before ${after}`, `${call} after it`)
+  if (!wasSkipped) return difference
+  return { ...difference, reason: `${difference.reason}. Another skip() executes it again` }
+}
+
+export function addedValue(key: string): Difference {
+  const got = describeCall(key)
+  const difference = otherCall(key, 'no further call of that name at this point', got)
+  return { ...difference, keys: [], reason: `${difference.reason}, or give the new call a name` }
+}
+
+/** A `TypeError` or `ReferenceError` of the function itself, or the misuse of a flow call. */
+export function programmingError(thrown: unknown): Difference {
+  const got = errorText(thrown)
+  const reason = `the workflow function has a bug, so nothing is undone: ${got}; fix it, or roll the deploy back`
+  return { keys: [], expected: 'no programming error', got, reason, error: jobErrorOf(thrown) }
+}
+
+export const foreignAwait: Difference = {
+  keys: [],
+  expected: 'a flow call',
+  got: 'an await of something else',
+  reason:
+    'the workflow function awaits something that is not a flow call, or its AbortSignal was aborted from outside; move that work into flow.step(), and use flow.sleep() for timers',
+}

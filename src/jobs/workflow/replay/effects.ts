@@ -1,0 +1,130 @@
+/**
+ * What a workflow function and its steps publish without waiting: progress, tags, values of streams, and replies. None of it is
+ * matched with the history. These calls never throw, because they are often made from callbacks, where that would end the process:
+ * a value that cannot be stored is dropped and reported.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
+import { requireGiven, requireText } from '../../../ports/arguments.ts'
+import type { Clock } from '../../../runtime/clock.ts'
+import { encodeValue, type JobValues, jobErrorOf } from '../../core/values.ts'
+import { nameLengthMax } from './call-plans.ts'
+import {
+  type EffectsEntry,
+  type PendingWrite,
+  type ReplyEntry,
+  replyKeyOf,
+  type StreamRecord,
+} from './entries.ts'
+import type { Replay } from './replay.ts'
+
+export type EffectKind = 'progress' | 'tags' | 'a value of a stream' | 'a reply'
+
+/** The worker that executes the run. */
+export interface EffectSink {
+  /** @throws the run is suspended or has ended. */
+  store(write: PendingWrite): void
+  setProgress(progress: string): void
+  onDropped(what: EffectKind, error: unknown): void
+}
+
+/** @throws {InvalidArgumentError} */
+export function encodeStreamRecord(values: JobValues, id: string, record: StreamRecord): string {
+  requireText('name of a stream', record.name, nameLengthMax)
+  return values.entry(id, `a value of stream "${record.name}"`, record).value
+}
+
+export class Effects {
+  readonly #replay: Replay
+  readonly #values: JobValues
+  readonly #id: string
+  readonly #clock: Clock
+  readonly #sink: EffectSink | undefined
+  readonly #replied = new Set<string>()
+  #last: EffectsEntry | undefined
+
+  /** @param sink absent if the replay only checks the function. */
+  constructor(replay: Replay, values: JobValues, clock: Clock, sink: EffectSink | undefined) {
+    this.#replay = replay
+    this.#values = values
+    this.#id = replay.turns.about.id
+    this.#clock = clock
+    this.#sink = sink
+  }
+
+  progress(value: unknown): void {
+    this.#guarded('progress', (sink) => sink.setProgress(this.#values.progress(this.#id, value)))
+  }
+
+  emit(name: string, value: unknown): void {
+    this.#once('a value of a stream', (effects) => ({
+      output: encodeStreamRecord(this.#values, this.#id, { name, value }),
+      effects,
+    }))
+  }
+
+  tag(tags: Readonly<Record<string, string | undefined>>): void {
+    this.#once('tags', (effects) => {
+      requireGiven('tags in flow.tag()', tags)
+      return { tags: { ...tags }, effects }
+    })
+  }
+
+  /** @param requestAt the position of the request in the journal. */
+  reply(requestAt: number, value: unknown): void {
+    const { history } = this.#replay
+    const key = replyKeyOf(history.stored[requestAt]?.key as string)
+    this.#guarded('a reply', () => {
+      if (this.#replied.has(key)) throw new InvalidArgumentError('the request has a reply already')
+      this.#replied.add(key)
+      if (history.replies.has(key)) return
+      const entry = this.#replyOf(value)
+      this.#store({ entry, stored: this.#values.entry(this.#id, 'a reply', entry, key) })
+    })
+  }
+
+  /** The caller of `ask` gets the error of a reply that cannot be stored. */
+  #replyOf(value: unknown): ReplyEntry {
+    const atMs = Math.floor(this.#clock.wallMs())
+    if (isRefusal(value)) return { type: 'reply', error: jobErrorOf(value), atMs }
+    try {
+      encodeValue('its reply', value)
+      return { type: 'reply', value, atMs }
+    } catch (cause) {
+      this.#sink?.onDropped('a reply', cause)
+      const error = new Error(`the run has handled the request, but ${errorMessage(cause)}`)
+      return { type: 'reply', error: jobErrorOf(error), atMs }
+    }
+  }
+
+  /** The calls of the function are counted in each turn, so that a replay leaves out those that have been stored. */
+  #once(what: EffectKind, writeOf: (effects: EffectsEntry | undefined) => PendingWrite): void {
+    const { turns, matcher, history } = this.#replay
+    let effects: EffectsEntry | undefined
+    if (turns.isActive || this.#replay.attemptsOpen === 0) {
+      const { turn } = matcher
+      const count = this.#last?.turn === turn ? this.#last.count + 1 : 1
+      effects = { type: 'effects', turn, count }
+      this.#last = effects
+      const stored = history.effects
+      if (stored && (turn < stored.turn || (turn === stored.turn && count <= stored.count))) return
+    }
+    this.#guarded(what, () => this.#store(writeOf(effects)))
+  }
+
+  /** What the function publishes waits until it is known to fit the history. What a step publishes is stored before its result. */
+  #store(write: PendingWrite): void {
+    const replay = this.#replay
+    if (replay.turns.isActive) replay.unstored.push(write)
+    else this.#sink?.store(write)
+  }
+
+  #guarded(what: EffectKind, act: (sink: EffectSink) => void): void {
+    if (this.#sink === undefined) return
+    try {
+      act(this.#sink)
+    } catch (error) {
+      this.#sink.onDropped(what, error)
+    }
+  }
+}

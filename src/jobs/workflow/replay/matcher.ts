@@ -1,0 +1,132 @@
+/**
+ * Matches the calls of one execution with the records of the history, and knows which records the function has not reached.
+ *
+ * A call is matched by its kind, its name, and how many such calls came before. Its record is always stored after the completion
+ * in whose turn the call was made, so a record that is older than the present turn belongs to another call.
+ */
+import { CallRecord, type Matchable, type ValueRecord } from './call-record.ts'
+import { cleanupPrefix, firstTurn, keyOf, partsOf } from './entries.ts'
+import type { History } from './history.ts'
+
+/** They have no number, and a deploy can add, move and remove them. */
+const isMarker = (kind: string): boolean => kind === 'patched' || kind === 'onCancel'
+
+export class Matcher {
+  /** The latest turn so far. */
+  turn: number = firstTurn
+  isCleanup = false
+  readonly #history: History
+  readonly #isStrict: boolean
+  /** The number of the last call, by kind and name. */
+  readonly #numbers = new Map<string, number>()
+  readonly #reached = new Set<string>()
+  readonly #unreached = new Map<string, CallRecord | ValueRecord>()
+  #recordsSeen = 0
+  /** The position of the youngest call that has been reached. */
+  #reachedTo = -1
+
+  /** @param isStrict `false` for a run that release 0.3 began, whose records can be in any order. */
+  constructor(history: History, isStrict: boolean) {
+    this.#history = history
+    this.#isStrict = isStrict
+  }
+
+  get count(): number {
+    return this.#reached.size
+  }
+
+  /** From now on, only the calls of `onCancel` handlers are matched. */
+  startCleanup(turn: number): void {
+    this.isCleanup = true
+    this.turn = turn
+    this.#numbers.clear()
+    this.#unreached.clear()
+    this.#recordsSeen = 0
+  }
+
+  keyOf(kind: string, name: string, number: number): string {
+    return this.isCleanup ? cleanupPrefix + keyOf(kind, name, number) : keyOf(kind, name, number)
+  }
+
+  lastKey(kind: string, name: string): string | undefined {
+    const number = this.#numbers.get(`${kind}:${name}`)
+    return number === undefined ? undefined : this.keyOf(kind, name, number)
+  }
+
+  /** The key of a new call. Older sleeps and values of that name belong to calls that were removed, and are passed over. */
+  match(kind: string, name: string): string {
+    const { records, values } = this.#history
+    const counted = `${kind}:${name}`
+    for (let number = (this.#numbers.get(counted) ?? 0) + 1; ; number++) {
+      const key = this.keyOf(kind, name, number)
+      const record = records.get(key) ?? values.get(key)
+      const isPassed = record !== undefined && !isMarker(kind) && this.isTooOld(record)
+      // The first `skip` lets the function get here. The second says that this is another call.
+      if (isPassed && (!hasResult(record) || record.skips > 1)) continue
+      this.#numbers.set(counted, number)
+      this.#reached.add(key)
+      this.#unreached.delete(key)
+      if (record instanceof CallRecord) this.#reachedTo = Math.max(this.#reachedTo, record.firstAt)
+      return key
+    }
+  }
+
+  /** Takes back the match of a call that has halted the function. */
+  forget(key: string): void {
+    const record = this.#history.records.get(key)
+    this.#reached.delete(key)
+    if (record !== undefined) this.#unreached.set(key, record)
+  }
+
+  isTooOld(record: Matchable): boolean {
+    return this.#isStrict && record.firstAt < this.turn && !record.isMovable
+  }
+
+  /** Whether later completions can be delivered although the function has not made this call. */
+  mayPassOver(record: CallRecord): boolean {
+    return !this.#isStrict || record.isMovable || record.skips > 0 || record.isOnlyTime
+  }
+
+  /** Whether the function has yet to make a call that it made before. */
+  isReplaying(): boolean {
+    for (const record of this.unreached()) {
+      if (record instanceof CallRecord && this.#isRequired(record)) return true
+    }
+    return false
+  }
+
+  /** The records without which the run must not go on. Call it when the function has caught up. */
+  missing(): readonly (CallRecord | ValueRecord)[] {
+    const missing: (CallRecord | ValueRecord)[] = []
+    for (const record of this.unreached()) if (this.#isRequired(record)) missing.push(record)
+    // So that the cost of a step does not grow with the number of removed calls.
+    if (missing.length === 0) this.#unreached.clear()
+    return missing
+  }
+
+  unreached(): Iterable<CallRecord | ValueRecord> {
+    const { order } = this.#history
+    for (; this.#recordsSeen < order.length; this.#recordsSeen++) {
+      const record = order[this.#recordsSeen] as CallRecord | ValueRecord
+      const { key } = record
+      if (!this.#reached.has(key) && key.startsWith(cleanupPrefix) === this.isCleanup)
+        this.#unreached.set(key, record)
+    }
+    return this.#unreached.values()
+  }
+
+  #isRequired(record: CallRecord | ValueRecord): boolean {
+    if (record.skips > 0 || record.isMovable) return false
+    if (!(record instanceof CallRecord)) {
+      // If there are fewer calls of its name than before, one of them may have got the value of another.
+      const { kind, name, number } = partsOf(record.key)
+      return this.#isStrict && number > (this.#numbers.get(`${kind}:${name}`) ?? number)
+    }
+    if (!this.#isStrict) return record.isWork
+    // A removed sleep looks like a postponed one, until the function makes a call that came after it.
+    return !record.isOnlyTime || record.endAt === undefined || record.endAt > this.#reachedTo
+  }
+}
+
+const hasResult = (record: CallRecord | ValueRecord): boolean =>
+  record instanceof CallRecord && !record.isOnlyTime

@@ -1,0 +1,78 @@
+/**
+ * Runs a workflow function in turns. A turn is one deferred callback and the microtasks that follow it. The callbacks of a batch run
+ * back to back, so a turn contains nothing but the function, and whatever is left unhandled in a turn is the function's.
+ */
+import type { Timer } from '../../../runtime/clock.ts'
+import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
+
+/** How long the function may await something else while no flow call is pending. */
+const foreignWaitMs = 10_000
+
+export class Turns implements TurnListener {
+  readonly about: TurnListener['about']
+  readonly onUncaughtException: (error: unknown) => void
+  /** The reasons of the promises that were rejected and have not been awaited. */
+  readonly unhandled: Map<unknown, unknown> = new Map()
+  isActive = false
+  readonly #runtime: Runtime
+  #endGuard: (() => void) | undefined
+  #resume: (() => void) | undefined
+
+  constructor(runtime: Runtime, about: TurnListener['about'], onError: (error: unknown) => void) {
+    this.#runtime = runtime
+    this.about = about
+    this.onUncaughtException = onError
+  }
+
+  onUnhandledRejection(promise: unknown, reason: unknown): void {
+    this.unhandled.set(promise, reason)
+  }
+
+  onRejectionHandled(promise: unknown): void {
+    this.unhandled.delete(promise)
+  }
+
+  /** Calls `act` in each of `count` turns, which share one iteration of the event loop. */
+  run(count: number, act: () => unknown): Promise<void> {
+    return new Promise((resolve) => {
+      let left = count
+      const tick = (): void => {
+        this.#setActive(left-- > 0)
+        if (this.isActive) act()
+        else resolve()
+      }
+      for (let index = 0; index <= count; index++) this.#runtime.timers.defer(tick)
+    })
+  }
+
+  /** Waits for a function that awaits something other than a flow call. @returns whether it has gone on in time. */
+  awaitFunction(background: boolean): Promise<boolean> {
+    return new Promise((resolve) => {
+      const expire = (): void => {
+        this.#resume = undefined
+        resolve(false)
+      }
+      const timer: Timer = this.#runtime.timers.schedule(foreignWaitMs, expire, { background })
+      this.#resume = () => {
+        timer.cancel()
+        this.#resume = undefined
+        // Other callbacks can run before this turn ends, so it is not guarded.
+        this.isActive = true
+        resolve(this.run(0, () => {}).then(() => true))
+      }
+    })
+  }
+
+  /** Starts a turn, if `awaitFunction` is waiting. @returns whether it was. */
+  resume(): boolean {
+    const resume = this.#resume
+    resume?.()
+    return resume !== undefined
+  }
+
+  #setActive(isActive: boolean): void {
+    this.isActive = isActive
+    this.#endGuard?.()
+    this.#endGuard = isActive ? this.#runtime.guardTurn?.(this) : undefined
+  }
+}
