@@ -30,6 +30,7 @@ export {
   zookeeperEngine,
 } from '../compat/simulation/engines.ts'
 export type { NodeOptions, NodeRuntime } from '../compat/simulation/world.ts'
+export type { Misfit } from '../jobs/workflow/export.ts'
 export { type ConformanceCase, conformance, type DriverUnderTest } from './driver-conformance.ts'
 export {
   type EmbeddedEngine,
@@ -73,6 +74,7 @@ export type {
   SimulationReport,
   Timeline,
 } from './simulator/world.ts'
+export { checkReplay, type ReplayReport } from './test-node/check-replay.ts'
 export type {
   CrashOptions,
   CrashReport,
@@ -80,7 +82,8 @@ export type {
   TestNode,
   TestNodeOptions,
 } from './test-node/contract.ts'
-export { CrashTestError, crashAtEveryStep } from './test-node/crash-at-every-step.ts'
+export { crashAtEveryStep } from './test-node/crash-at-every-step.ts'
+export { CrashTestError } from './test-node/crash-test/trial.ts'
 export { testNode } from './test-node/test-node.ts'
 export {
   inVirtualTime,

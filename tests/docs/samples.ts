@@ -1,7 +1,7 @@
 /**
  * The code blocks of the documentation and the `@example` blocks of the public API.
  *
- * Every JavaScript and TypeScript block is compiled against the built package. A block that calls `node.stop(` is a whole
+ * Every JavaScript and TypeScript block is compiled against the built package. A block that calls `node.stop(` or `crashAtEveryStep(` is a whole
  * program and also runs; a comment behind a `console.log(…)` must be a line of its output. An HTML comment on the lines
  * before a block changes that:
  *
@@ -59,7 +59,8 @@ export function samples(): readonly Sample[] {
       language,
       code,
       given: [...notes.matchAll(/<!-- given:([\s\S]*?)-->/g)].map(([, one]) => one).join('\n'),
-      isProgram: /\bnode\.stop\(/.test(code) && !notes.includes('compile only'),
+      isProgram:
+        /\bnode\.stop\(|await crashAtEveryStep\(/.test(code) && !notes.includes('compile only'),
       testedBy: /tested by (\S+)/.exec(notes)?.[1],
     }))
   })

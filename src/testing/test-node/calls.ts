@@ -8,6 +8,8 @@ export interface CallSite {
   readonly scopes: Scopes
   readonly pacer: Pacer
   isAlive(): boolean
+  /** Whether the test still gets answers from this process. */
+  isConnected(): boolean
   /** Runs user code that a call was given, such as the work under a lock. */
   handle(name: string, work: () => unknown): unknown
   /** A handler's call has stored something, and the handler is about to continue. */
@@ -17,10 +19,14 @@ export interface CallSite {
 type Method = (...values: unknown[]) => unknown
 
 /** Methods that wait for something other than the store. */
-const waiting = /^(run|wait|result|acquire|with|take|next|call|enter|arrive|flush|stop|close)/
+const waiting = /^(run|ask|wait|result|acquire|with|take|next|call|enter|arrive|flush|stop|close)/
+/** Methods of jobs and workflows that return an async iterable which waits. */
+const streaming = /^(watch|watchAll|stream)$/
 const storing = /^(send|sendAll|begin|beginAll|signal|signalOrBegin)$/
 /** Their writes are part of the caller's transaction. */
 const joining = /^(outbox|inbox)/
+/** `start` imports modules, which can take long under a test runner on a loaded machine. */
+const startGraceMs = 30_000
 const never = new Promise<never>(() => {})
 
 export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
@@ -43,9 +49,9 @@ class WatchedPromise<Value> extends Promise<Value> {
   }
 }
 
-/** Settles as `work` does. Virtual time moves from when it is awaited. */
+/** Settles as `work` does, unless the process is disconnected by then. Virtual time moves from when it is awaited. */
 export function paced<Value>(
-  pacer: Pacer,
+  { pacer, isConnected }: CallSite,
   wait: Omit<Wait, 'fail'>,
   work: PromiseLike<Value>,
 ): Promise<Value> {
@@ -58,14 +64,14 @@ export function paced<Value>(
         watched.awaited = undefined
         endWait()
         pacer.noteActivity()
-        settle(given)
+        if (isConnected()) settle(given)
       }
     fail = ending(reject)
     Promise.resolve(work).then(ending(resolve), fail)
   })
   watched.awaited = () => {
     watched.awaited = undefined
-    endWait = pacer.await({ ...wait, fail })
+    if (isConnected()) endWait = pacer.await({ ...wait, fail })
   }
   return watched
 }
@@ -77,10 +83,16 @@ export function followCalls(site: CallSite, subject: string, part: object): void
     Object.getOwnPropertyDescriptors(part),
   )) {
     if (typeof value !== 'function' || !writable || name === 'start') continue
-    const isWatch = name === 'watch' && 'begin' in part
+    const isWatch = streaming.test(name) && 'begin' in part
     methods[name] = function (this: unknown, ...values) {
       const result = followed(site, subject, name, values, (given) => value.apply(this, given))
-      return isWatch ? followedWatch(site, subject, result as AsyncIterable<unknown>) : result
+      return isWatch
+        ? followedWatch(
+            site,
+            `a ${name === 'stream' ? name : 'watch'} of ${subject}`,
+            result as AsyncIterable<unknown>,
+          )
+        : result
     }
   }
 }
@@ -95,7 +107,7 @@ function followedWatch(
       const iterator = updates[Symbol.asyncIterator]()
       return {
         next: () =>
-          followed(site, `a watch of ${subject}`, 'next', [], () => iterator.next()) as Promise<
+          followed(site, subject, 'next', [], () => iterator.next()) as Promise<
             IteratorResult<unknown>
           >,
         return: async (value) => (await iterator.return?.(value)) ?? { done: true, value },
@@ -124,7 +136,8 @@ export function followed(
   const result = scopes.run({ kind: 'call', caller }, () => call(given))
   if (!isThenable(result)) return result
   pacer.noteActivity()
-  if (caller.kind !== 'handler') return paced(pacer, { what, isShort }, result)
+  const grace = method === 'start' ? { graceMs: startGraceMs } : {}
+  if (caller.kind !== 'handler') return paced(site, { what, isShort, ...grace }, result)
   const endWait = scopes.waiting(caller)
   return Promise.resolve(result)
     .then((value) => {

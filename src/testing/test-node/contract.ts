@@ -42,6 +42,11 @@ export interface TestNode extends HoldfastNode {
 export interface CrashScenario<App, Result = unknown> {
   /** Defines features and consumers, as the start of your program does. It is called again after the crash. */
   define(node: TestNode): App | Promise<App>
+  /**
+   * The next release. The restarted process calls it in place of `define`, and `run` and `check` get its result. The test then
+   * also deploys gracefully wherever a workflow run waits.
+   */
+  redefine?(node: TestNode): App | Promise<App>
   /** Begins the work. If the crash interrupts it, it is called again, as a client retries a request. So pass an `id`. */
   run(app: App, node: TestNode): Result | PromiseLike<Result>
   /** Called when all work has ended. It fails by throwing, or by returning `false`. */
@@ -49,11 +54,11 @@ export interface CrashScenario<App, Result = unknown> {
 }
 
 export interface CrashOptions extends TestNodeOptions {
-  /** Runs only this crash point, as a failure names it. */
+  /** Runs only this point, as a failure names it. */
   readonly only?: string
 }
 
 export interface CrashReport {
-  /** The crash points that were tried, in order. */
+  /** The points of crashes and deploys that were tried, in order. */
   readonly points: readonly string[]
 }

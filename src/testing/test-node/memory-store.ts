@@ -18,6 +18,8 @@ export interface Backlog {
   /** The next due time of a job, workflow, message or saga. */
   readonly dueMs: number
   readonly scheduleDueMs: number
+  /** When a workflow run that is parked because of its code is tried again. `dueMs` leaves it out. */
+  readonly parkedDueMs: number
   /** Something is leased to a worker, which must be able to send its heartbeats. */
   readonly isRunning: boolean
   /** Jobs wait for a worker, a permit or a rate limit. */
@@ -38,7 +40,8 @@ const backlogSql = `SELECT
   EXISTS (SELECT 1 FROM holdfast_queue_in_flight) AS running,
   EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'holdfast_job') AS has_jobs`
 const jobsSql = `SELECT
-  (SELECT min(due) FROM holdfast_job WHERE state IN ('delayed', 'reporting') AND ${future('due')}) AS due,
+  (SELECT min(due) FROM holdfast_job WHERE state IN ('delayed', 'reporting') AND status != 'parked' AND ${future('due')}) AS due,
+  (SELECT min(due) FROM holdfast_job WHERE state = 'delayed' AND status = 'parked' AND ${future('due')}) AS parked,
   EXISTS (SELECT 1 FROM holdfast_job WHERE state = 'running' AND due >= ?1) AS running,
   EXISTS (SELECT 1 FROM holdfast_job WHERE state IN ('waiting', 'running')) AS waiting`
 
@@ -53,6 +56,10 @@ function memoryFile(path: string): DatabaseFile {
 }
 
 export class MemoryStore {
+  /** The number of batches that may have written. */
+  writes = 0
+  /** Called for each batch of a living process. */
+  onRequest: () => void = () => {}
   readonly #files = new Map<string, DatabaseFile>()
 
   /** The engine of one process. After its death nothing is written or answered. */
@@ -61,10 +68,12 @@ export class MemoryStore {
     const handleOf = (file: DatabaseFile, path: string): SqlFile => {
       let isClosed = false
       return {
-        async run(batch) {
+        run: async (batch) => {
           if (isClosed) throw new ClosedError(`${path} was closed`)
           if (!isAlive()) return never
           requireBatch(batch)
+          this.onRequest()
+          if (batch.mode !== 'read') this.writes += 1
           const [verdict] = batch.mode === 'read' ? [file.read(batch)] : file.write([batch], true)
           await new Promise<void>((resolve) => defer(resolve))
           if (verdict === undefined || verdict.kind === 'failed') throw verdict?.error
@@ -96,6 +105,7 @@ export class MemoryStore {
     return {
       dueMs: Math.min(timeOf(all.message), timeOf(all.record), timeOf(jobs.due)),
       scheduleDueMs: timeOf(all.schedule),
+      parkedDueMs: timeOf(jobs.parked),
       isRunning: all.running === 1 || jobs.running === 1,
       isWaiting: jobs.waiting === 1,
     }

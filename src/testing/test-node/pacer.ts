@@ -16,6 +16,8 @@ export interface Wait {
   readonly what: string
   /** It is no wait by nature, like `send`, so it gets no more virtual time than a poll takes. */
   readonly isShort: boolean
+  /** Real time for which it may seem stuck, if that must be longer than usual. */
+  readonly graceMs?: number
   /** Called at each instant, when all its work is done. */
   look?(): void
   fail(error: Error): void
@@ -40,6 +42,8 @@ const graceMs = { wait: 1_000, short: 3_000 } as const
 const shortHoldMs = 20
 /** A waiting job may be held by a rate limit, whose due time is not stored. */
 const waitingJobMsMax = 32 * 86_400_000
+/** A run that is parked because of its code is tried again for ever, at least daily. That counts as pending work for so long. */
+const parkedMsMax = 2 * 86_400_000
 const never = Number.POSITIVE_INFINITY
 
 export class Pacer {
@@ -51,6 +55,8 @@ export class Pacer {
   readonly scheduled: Map<string, number> = new Map()
   /** Says what else may explain a wait that does not end. */
   explain: () => readonly string[] = () => []
+  /** Called when all work of an instant is done. If it calls `stir`, time does not move yet. */
+  onIdle: () => void = () => {}
   readonly #timeline: Timeline
   readonly #scopes: Scopes
   readonly #store: MemoryStore
@@ -106,22 +112,32 @@ export class Pacer {
     return this.#reach(() => atMs)
   }
 
-  /** Advances until no work is left but that of schedules. Work that never ends is left as it is after `stepsMax`. */
-  finish(): Promise<void> {
+  /** Advances until no work is left but that of schedules. @returns `false` if work is still left after `stepsMax`. */
+  async finish(): Promise<boolean> {
     const timeline = this.#timeline
-    let busyAtMs = timeline.nowMs
+    const sinceMs = timeline.nowMs
+    let busyAtMs = sinceMs
     let steps = 0
-    return this.#reach(({ dueMs, isRunning }) => {
+    await this.#reach((backlog) => {
       if (++steps > stepsMax) return timeline.nowMs
-      if (isRunning || dueMs < never || this.openSpans > 0) busyAtMs = timeline.nowMs
+      const dueMs = Math.min(backlog.dueMs, this.#pendingRecheckMs(backlog, sinceMs))
+      if (backlog.isRunning || dueMs < never || this.openSpans > 0) busyAtMs = timeline.nowMs
       const dueInMs = dueMs < never ? dueMs - timeline.clock.wallMs() : 0
       return Math.max(busyAtMs + dueInMs, this.handledAtMs) + pollMsMax
     })
+    return steps <= stepsMax
+  }
+
+  /** Forgets what the test is waiting for. Those promises never settle. */
+  dropWaits(): void {
+    this.#waits.clear()
+    this.#goals.clear()
   }
 
   /** Forgets what a dead process was waiting for. */
   reset(): void {
-    this.#waits.clear()
+    this.dropWaits()
+    this.onIdle = () => {}
     this.scheduled.clear()
     this.openSpans = 0
   }
@@ -196,6 +212,7 @@ export class Pacer {
     }
     if (this.#scopes.isHandlerBusy()) return 'held'
     for (const wait of this.#waits.keys()) wait.look?.()
+    this.onIdle()
     if (this.#isStirred) return undefined
     if (this.#goals.size === 0) {
       this.#heldSinceMs ??= realMs()
@@ -226,12 +243,13 @@ export class Pacer {
     const isShort = waits.every(([wait]) => wait.isShort)
     if (isShort && waits.every(([, { sinceRealMs }]) => realMs() - sinceRealMs < shortHoldMs))
       return 'held'
-    const limitMs = isShort
-      ? Math.max(...waits.map(([, { sinceMs }]) => sinceMs)) + pollMsMax
-      : this.#horizonMs(backlog)
+    const sinceMs = Math.max(...waits.map(([, waiting]) => waiting.sinceMs))
+    const limitMs = isShort ? sinceMs + pollMsMax : this.#horizonMs(backlog, sinceMs)
     if (limitMs <= nowMs) {
       this.#stuckSinceMs ??= realMs()
-      if (realMs() - this.#stuckSinceMs < graceMs[isShort ? 'short' : 'wait']) return 'held'
+      const usualMs = graceMs[isShort ? 'short' : 'wait']
+      const longestMs = Math.max(...waits.map(([wait]) => wait.graceMs ?? usualMs))
+      if (realMs() - this.#stuckSinceMs < longestMs) return 'held'
       for (const [wait] of waits) this.#fail(wait, 'can never end: nothing is left to happen')
       return undefined
     }
@@ -245,17 +263,25 @@ export class Pacer {
   }
 
   /** The virtual time after which nothing can happen any more. */
-  #horizonMs(backlog: Backlog): number {
+  #horizonMs(backlog: Backlog, sinceMs: number): number {
     const { timers, activeAtMs } = this.#timeline
+    const parkedDueMs = this.#pendingRecheckMs(backlog, sinceMs)
     const isPending =
       backlog.isRunning ||
       this.openSpans > 0 ||
-      this.#nextDueMs(backlog) < never ||
+      this.#nextDueMs({ ...backlog, parkedDueMs }) < never ||
       timers.some(
         ({ isPoll, isBackground, atMs }) =>
           !isPoll && !isBackground && atMs > activeAtMs + pollMsMax,
       )
     return isPending ? never : activeAtMs + (backlog.isWaiting ? waitingJobMsMax : pollMsMax)
+  }
+
+  /** The next try of a parked run, unless it comes long after both `sinceMs` and the last handler. */
+  #pendingRecheckMs({ parkedDueMs }: Backlog, sinceMs: number): number {
+    const { nowMs, clock } = this.#timeline
+    const atMs = nowMs + parkedDueMs - clock.wallMs()
+    return atMs <= Math.max(sinceMs, this.handledAtMs) + parkedMsMax ? parkedDueMs : never
   }
 
   #fail(wait: Wait, why: string): void {
@@ -268,10 +294,10 @@ export class Pacer {
     this.noteActivity()
   }
 
-  #nextDueMs({ dueMs, scheduleDueMs }: Backlog): number {
+  #nextDueMs({ dueMs, scheduleDueMs, parkedDueMs }: Backlog): number {
     const wallMs = this.#timeline.clock.wallMs()
     const scheduled = [...this.scheduled.values()].filter((atMs) => atMs > wallMs)
-    return this.#timeline.nowMs + Math.min(dueMs, scheduleDueMs, ...scheduled) - wallMs
+    return this.#timeline.nowMs + Math.min(dueMs, scheduleDueMs, parkedDueMs, ...scheduled) - wallMs
   }
 
   /**

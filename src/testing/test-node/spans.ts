@@ -28,6 +28,18 @@ export function handlerOf(span: string, options: SpanOptions): HandlerSpan | und
   return isSchedule ? named(`the run of \`${subject}\``, true) : undefined
 }
 
+export interface RunRef {
+  readonly workflow: string
+  readonly id: string
+}
+
+/** The workflow run that a worker holds during this span. */
+export function runOf({ kind, attributes = {} }: SpanOptions): RunRef | undefined {
+  const { workflow, id } = attributes
+  const isRun = kind === 'consumer' && typeof workflow === 'string' && typeof id === 'string'
+  return isRun ? { workflow, id } : undefined
+}
+
 /** The handler whose result a probe note reports as stored. */
 export function storedHandlerOf(kind: string, data: unknown): string | undefined {
   const { phase, job, step, compensation } = (data ?? {}) as Readonly<Record<string, unknown>>

@@ -1,6 +1,7 @@
 /**
  * What outlives a process under test: its clock and its store. It runs one process at a time.
  */
+import { randomBytes } from 'node:crypto'
 import { MemoryStore } from './memory-store.ts'
 import { Pacer } from './pacer.ts'
 import { Scopes } from './scopes.ts'
@@ -9,7 +10,12 @@ import { Timeline } from './timeline.ts'
 /** Long enough for the leases of a dead process to expire, and short of the time for which topics remember ids. */
 const downtimeMs = 120_000
 
+/** 12 letters and digits that no seed and no clock can repeat. */
+export const newSalt = (): string =>
+  (randomBytes(8).readBigUInt64BE() % 36n ** 12n).toString(36).padStart(12, '0')
+
 export class TestMachine {
+  readonly idSuffix: string = `~${newSalt()}`
   readonly scopes: Scopes = new Scopes()
   readonly store: MemoryStore = new MemoryStore()
   readonly timeline: Timeline

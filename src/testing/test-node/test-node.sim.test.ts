@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest'
 import { schedule } from '../../compute/index.ts'
 import { election, lock } from '../../coordination/index.ts'
-import { cache } from '../../data/index.ts'
+import { aggregate, cache } from '../../data/index.ts'
 import { refuse } from '../../index.ts'
 import { job, schedules, workflow } from '../../jobs/index.ts'
 import { queue, topic } from '../../messaging/index.ts'
@@ -211,4 +211,28 @@ it('refuses bad input', async () => {
   await expect(node.until(async () => true)).rejects.toThrow(/is async/)
   await node.stop()
   await expect(node.advance(1)).rejects.toThrow(/stopped/)
+})
+
+it('keeps a synchronous callback synchronous', async () => {
+  const { node } = setUp()
+  const visits = aggregate(node, 'visits', { initial: 0, apply: (count) => count + 1 })
+  await node.start()
+  expect(await visits.run('ann', () => [{}])).toMatchObject({ status: 'committed' })
+})
+
+it('moves time for a request and a stream of a workflow', async () => {
+  const { node } = setUp()
+  const order = workflow(node, 'order', {}, async (_, flow) => {
+    const request = await flow.waitForRequest('total')
+    await flow.sleep('count', day)
+    request.reply(42)
+    await flow.sleep('pack', day)
+    flow.emit('status', 'shipped')
+  })
+  await node.start()
+  await order.begin(null, { id: 'o1' })
+  expect(await order.ask('o1', 'total')).toBe(42)
+  const values = []
+  for await (const { value } of order.stream('o1', 'status')) values.push(value)
+  expect(values).toEqual(['shipped'])
 })

@@ -3,16 +3,18 @@
  */
 import { holdfast } from '../../compat/node/holdfast.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
+import type { Workflow } from '../../jobs/workflow/contract.ts'
+import type { Fields, Observer } from '../../observability/observer.ts'
 import { noSpan } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { type CallSite, followCalls, followed, isThenable, paced } from './calls.ts'
 import type { TestNode, TestNodeOptions } from './contract.ts'
 import { memoryDrivers } from './memory-store.ts'
 import { nodeScope } from './scopes.ts'
-import { handlerOf, storedHandlerOf } from './spans.ts'
+import { handlerOf, type RunRef, runOf, storedHandlerOf } from './spans.ts'
 import type { TestMachine } from './test-machine.ts'
 import { testRuntimes } from './test-runtime.ts'
 
@@ -21,14 +23,26 @@ export interface TestProcessOptions extends Omit<TestNodeOptions, 'now'> {
   /** The process is at a point at which it could die. */
   reached?(point: string): void
   stopped?(): void
+  wrapRuntime?(runtime: Runtime): Runtime
+  /** Wraps the time in which a worker holds a workflow run. */
+  aroundRun?<Result>(run: RunRef, work: () => Promise<Result>): Promise<Result>
 }
 
 export interface TestProcess {
   readonly node: TestNode
   /** The latest errors that the node has reported, such as those of handlers. */
   readonly errors: readonly string[]
+  /** One version of each workflow that is defined, by name. */
+  readonly workflows: ReadonlyMap<string, Workflow<unknown, unknown>>
+  isConnected(): boolean
+  /** It is connected, and nobody has stopped it. */
+  isRunning(): boolean
+  /** The test's calls of the node never settle from now on, as for a client that has lost its connection. */
+  disconnect(): void
   /** From now on it stores nothing, and none of its timers or handlers starts. */
   crash(): void
+  /** Stops the node gracefully, and then ends the process. */
+  shutDown(): Promise<void>
 }
 
 const advanceMsMax = 100 * 366 * 86_400_000
@@ -36,17 +50,20 @@ const errorsMax = 3
 const never = new Promise<never>(() => {})
 
 export function testProcess(machine: TestMachine, options: TestProcessOptions): TestProcess {
-  const { seed, reached, stopped, observe = [], ...given } = options
+  const { seed, reached, stopped, wrapRuntime, aroundRun, observe = [], ...given } = options
   const { scopes, pacer, timeline } = machine
   const errors: string[] = []
   let alive = true
+  let connected = true
   const isAlive = (): boolean => alive
+  const isConnected = (): boolean => connected
   const at = (point: string): void => void (alive && reached?.(point))
   const site: CallSite = {
     scopes,
     pacer,
     isAlive,
-    handle: (name, work) => handle(machine, isAlive, name, work),
+    isConnected,
+    handle: (name, work) => handleCallback(machine, isAlive, name, work),
     stored: (handler, call) => at(`in ${handler}, after ${call}`),
   }
 
@@ -61,12 +78,13 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
   }
 
   const watcher: Partial<Observer> = {
-    event(name, { error } = {}) {
-      if (typeof error !== 'string') return
-      const line = `${name}: ${error.split('\n', 1)[0]}`
+    event(name, fields = {}) {
+      const problem = problemOf(name, fields)
+      if (problem === undefined) return
+      const line = `${name}: ${problem}`
       if (!errors.includes(line) && errors.push(line) > errorsMax) errors.shift()
     },
-    span: spansOf(machine, site, at),
+    span: spansOf(machine, site, at, aroundRun),
   }
   const real = nodeRuntime({
     process: given.process ?? 'test',
@@ -78,21 +96,38 @@ export function testProcess(machine: TestMachine, options: TestProcessOptions): 
     ...given,
     namespace: given.namespace ?? 'test',
     observe: [watcher, ...observe],
-    runtime,
+    runtime: wrapRuntime?.(runtime) ?? runtime,
   })
-  const isStarted = followNode(site, node, async () => {
+  const { isStarted, isStopping, workflows } = followNode(site, node, async () => {
     await real.close()
     stopped?.()
   })
   pacer.explain = () => [...(isStarted() ? [] : ['node.start() was not called']), ...errors]
-  return {
-    node: Object.assign(node, controlsOf(machine)) as TestNode,
-    errors,
-    crash() {
-      alive = false
-      void real.close()
-    },
+
+  function disconnect(): void {
+    connected = false
+    pacer.dropWaits()
   }
+
+  function crash(): void {
+    disconnect()
+    alive = false
+    void real.close()
+  }
+
+  return {
+    node: Object.assign(node, controlsOf(machine, site)) as TestNode,
+    ...{ errors, workflows, isConnected, disconnect, crash },
+    isRunning: () => connected && !isStopping(),
+    shutDown: () => node.stop().finally(crash),
+  }
+}
+
+/** What an event says about work that cannot go on. */
+function problemOf(event: string, { error, workflow, id, version }: Fields): string | undefined {
+  if (event === 'workflowVersionMissing')
+    return `run "${id}" of workflow "${workflow}" needs version ${version}, which is not defined`
+  return typeof error === 'string' ? error.split('\n', 1)[0] : undefined
 }
 
 /** Runs user code in a scope of its own. If the process dies meanwhile, the node never gets the answer. */
@@ -116,10 +151,34 @@ function handle(
     })
 }
 
+/** As `handle`, but a synchronous callback stays synchronous, as `decide` of an aggregate must. */
+function handleCallback(
+  machine: TestMachine,
+  isAlive: () => boolean,
+  name: string,
+  work: () => unknown,
+): unknown {
+  let answer: (() => unknown) | undefined
+  const handled = handle(machine, isAlive, name, () => {
+    try {
+      const result = work()
+      if (isThenable(result)) return result
+      answer = () => result
+    } catch (error) {
+      answer = () => {
+        throw error
+      }
+    }
+    return undefined
+  })
+  return answer === undefined ? handled : answer()
+}
+
 function spansOf(
   machine: TestMachine,
   { isAlive }: CallSite,
   at: (point: string) => void,
+  aroundRun: TestProcessOptions['aroundRun'],
 ): Observer['span'] {
   const { scopes, pacer, timeline } = machine
   return async (span, options, work) => {
@@ -129,7 +188,9 @@ function spansOf(
       if (!isAlive()) return never
       pacer.openSpans += 1
       pacer.noteActivity()
-      return (options.kind === 'consumer' ? scopes.run(nodeScope, run) : run()).finally(() => {
+      const held = aroundRun && runOf(options)
+      const watched = aroundRun && held ? () => aroundRun(held, run) : run
+      return (options.kind === 'consumer' ? scopes.run(nodeScope, watched) : run()).finally(() => {
         if (!isAlive()) return never
         pacer.openSpans -= 1
         return pacer.noteActivity()
@@ -144,10 +205,16 @@ function spansOf(
   }
 }
 
-/** Replaces methods of the node in place, because features keep state by its identity. @returns whether it was started. */
-function followNode(site: CallSite, node: HoldfastNode, close: () => Promise<void>): () => boolean {
+interface FollowedNode extends Pick<TestProcess, 'workflows'> {
+  isStarted(): boolean
+  isStopping(): boolean
+}
+
+/** Replaces methods of the node in place, because features keep state by its identity. */
+function followNode(site: CallSite, node: HoldfastNode, close: () => Promise<void>): FollowedNode {
   const { scopes, pacer } = site
   const { start, stop, part } = node
+  const workflows = new Map<string, Workflow<unknown, unknown>>()
   let isStarted = false
   let stopping: Promise<void> | undefined
 
@@ -178,18 +245,23 @@ function followNode(site: CallSite, node: HoldfastNode, close: () => Promise<voi
           const made = make()
           if (kind === 'sagas') followSagas(site, made)
           else follow(`${kind} "${name}"`, made)
-          if (kind === 'workflow version') followWorkflow(site, made)
+          if (kind === 'workflow version') followWorkflow(site, made, workflows)
           return made
         }),
       ),
   }
   Object.assign(node, methods)
-  return () => isStarted
+  return { workflows, isStarted: () => isStarted, isStopping: () => stopping !== undefined }
 }
 
 /** The part of a version holds what `workflow()` returns. */
-function followWorkflow(site: CallSite, part: object): void {
-  const { made } = part as { readonly made: { readonly name: string } }
+function followWorkflow(
+  site: CallSite,
+  part: object,
+  workflows: Map<string, Workflow<unknown, unknown>>,
+): void {
+  const { made } = part as { readonly made: Workflow<unknown, unknown> }
+  workflows.set(made.name, made)
   followCalls(site, `workflow "${made.name}"`, made)
 }
 
@@ -211,10 +283,13 @@ function followSagas(site: CallSite, part: object): void {
   sagas.engine = following
 }
 
-function controlsOf({ pacer, timeline }: TestMachine): Pick<TestNode, 'advance' | 'until' | 'now'> {
+function controlsOf(
+  { pacer, timeline }: TestMachine,
+  site: CallSite,
+): Pick<TestNode, 'advance' | 'until' | 'now'> {
   const wait = { what: 'until() of the node', isShort: false }
   function until(condition: unknown): Promise<unknown> {
-    if (isThenable(condition)) return paced(pacer, wait, condition)
+    if (isThenable(condition)) return paced(site, wait, condition)
     if (typeof condition !== 'function') {
       const message = 'the condition of until() is neither a promise nor a function'
       return Promise.reject(new InvalidArgumentError(message))
@@ -233,12 +308,12 @@ function controlsOf({ pacer, timeline }: TestMachine): Pick<TestNode, 'advance' 
         pacer.stir()
       }
     })
-    return paced(pacer, { ...wait, look }, met)
+    return paced(site, { ...wait, look }, met)
   }
   return {
     async advance(durationMs) {
       requireInteger('durationMs of advance()', durationMs, 0, advanceMsMax)
-      await pacer.advance(durationMs)
+      await (site.isConnected() ? pacer.advance(durationMs) : never)
     },
     until: until as TestNode['until'],
     now: () => new Date(timeline.clock.wallMs()),

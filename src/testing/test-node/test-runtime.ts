@@ -6,7 +6,7 @@ import type { RandomSource } from '../../runtime/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type Draws, drawId, drawsOf, hashText, mix } from '../simulator/seeded-random.ts'
 import { nodeScope, type Scope } from './scopes.ts'
-import type { TestMachine } from './test-machine.ts'
+import { newSalt, type TestMachine } from './test-machine.ts'
 
 export interface TestRuntimeOptions {
   readonly real: Runtime
@@ -37,6 +37,8 @@ export function testRuntimes(
         if (isAlive()) scopes.run(nodeScope, () => real.tasks.spawn(name, work))
       },
     },
+    runSalt: newSalt,
+    idSuffix: machine.idSuffix,
     probe: { note, chance: () => false },
   }
   return { runtime, ofDrivers: { ...runtime, timers: timersOf(machine, isAlive, () => nodeScope) } }

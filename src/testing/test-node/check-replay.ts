@@ -1,0 +1,54 @@
+/**
+ * `checkReplay()`: replays stored runs against new code, before it is deployed.
+ */
+import { InvalidArgumentError } from '../../errors.ts'
+import type { ExportedRun } from '../../jobs/workflow/contract.ts'
+import { checkExportedRun, type Misfit } from '../../jobs/workflow/export.ts'
+import { requireFunction, shownValue } from '../../ports/arguments.ts'
+import type { TestNode } from './contract.ts'
+import { testNode } from './test-node.ts'
+
+export interface ReplayReport {
+  /** The number of runs that were replayed, including the misfits. */
+  readonly checked: number
+  /** The runs that the code could not continue, in the order of `histories`. */
+  readonly misfits: readonly Misfit[]
+}
+
+/**
+ * Replays exported workflow runs against your code, and reports those that it could not continue after a deploy. No step or
+ * handler runs, and nothing is written.
+ *
+ * @param define Defines your application on a test node that is never started.
+ * @param histories From `export()` of one or more workflows.
+ * @throws {InvalidArgumentError} an element of `histories` is not an exported run.
+ * @example
+ * const histories = await checkout.export({ status: 'running' })
+ * const { misfits } = await checkReplay((node) => workflow(node, 'checkout', {}, newCode), histories)
+ */
+export async function checkReplay(
+  define: (node: TestNode) => unknown,
+  histories: readonly ExportedRun[],
+): Promise<ReplayReport> {
+  requireFunction('define of checkReplay()', define)
+  if (!Array.isArray(histories)) {
+    throw new InvalidArgumentError(
+      `histories of checkReplay() is ${shownValue(histories)}; expected the array that export() of a workflow resolves to`,
+    )
+  }
+  const node = testNode({ observe: [] })
+  // An application may start its node itself, and its workers must not run.
+  node.start = async () => {}
+  try {
+    await define(node)
+    const misfits: Misfit[] = []
+    for (const run of histories) {
+      // Virtual time must move for a function that awaits something other than a flow call.
+      const misfit: Misfit | undefined = await node.until(checkExportedRun(node, run))
+      if (misfit !== undefined) misfits.push(misfit)
+    }
+    return { checked: histories.length, misfits }
+  } finally {
+    await node.stop()
+  }
+}
