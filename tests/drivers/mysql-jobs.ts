@@ -36,6 +36,20 @@ export const renew = (id: string, inMs = 60_000): JobWrite => ({
 })
 export const outcomes = (results) => results.map(({ outcome }) => outcome)
 export const ids = (jobs) => jobs.map(({ id }) => id)
+export const texts = (length: number): string[] => Array.from({ length }, (_, at) => `${at}`)
+export const emit = (id: string, length: number) => ({ id, lease: 'L', output: texts(length) })
+
+/** The ids on all pages of the name `a`. */
+export async function listed(store, page): Promise<string[]> {
+  const found = []
+  for (let after: object | undefined; ; ) {
+    const bounds = { fromMs: 0, toMs: 9e15, isNewestFirst: false, limit: 100 }
+    const { jobs, next } = await store.list('a', { status: 'waiting', ...bounds, ...page, after })
+    found.push(...ids(jobs))
+    if (next === undefined) return found
+    after = next
+  }
+}
 
 type Engine = 'mariadb' | 'mysql'
 

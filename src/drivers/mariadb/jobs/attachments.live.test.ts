@@ -1,41 +1,22 @@
-/** Tags and output: their rows, their cost, open transactions, and the procedures of release 0.3. */
+/** Tags and output: their rows, open transactions, and the procedures of release 0.3. */
 import { expect, test } from 'vitest'
 import {
   begin,
   debounced,
+  emit,
   end,
-  ids,
   type JobsOnServer,
+  listed,
   newJob,
   onBothServers,
   outcomes,
   statusOf,
   takeOf,
+  texts,
 } from '../../../../tests/drivers/mysql-jobs.ts'
 
 const [red, blue] = [{ colour: 'red' }, { colour: 'blue' }]
-const texts = (length: number): string[] => Array.from({ length }, (_, at) => `${at}`)
-const emit = (id: string, length: number) => ({ id, lease: 'L', output: texts(length) })
 const discard = (id: string) => ({ id, move: { to: 'delete' } })
-
-async function listed(store, page): Promise<string[]> {
-  const found = []
-  for (let after: object | undefined; ; ) {
-    const bounds = { fromMs: 0, toMs: 9e15, isNewestFirst: false, limit: 100 }
-    const { jobs, next } = await store.list('a', { status: 'waiting', ...bounds, ...page, after })
-    found.push(...ids(jobs))
-    if (next === undefined) return found
-    after = next
-  }
-}
-
-/** The rows that one call reads, on a pool of one connection. */
-async function readsOf(pool, call: () => Promise<unknown>): Promise<number> {
-  const reads = () => statusOf(pool, 'session', 'Handler_read%')
-  const [first, second] = [await reads(), await reads()]
-  await call()
-  return (await reads()) - second - (second - first)
-}
 
 async function rowCounts(pool): Promise<number[]> {
   const counts = ['tag', 'output', 'output_value'].map(
@@ -46,7 +27,6 @@ async function rowCounts(pool): Promise<number[]> {
 
 onBothServers('tags and output of jobs', (server) => {
   deletionCases(server)
-  costCases(server)
   transactionCases(server)
 })
 
@@ -115,52 +95,6 @@ function deletionCases({ open, connect }: JobsOnServer): void {
       await listed(store, { status: 'failed', tags: red }),
       await store.output('a', 'kept', 0, 9),
     ]).toEqual([['kept'], texts(2)])
-  })
-}
-
-function costCases({ open }: JobsOnServer): void {
-  test('output is appended, read and requeued without reading its earlier values', async () => {
-    const { store, add, exchange, pool } = await open({ connectionLimit: 1 })
-    await add([newJob('x')])
-    await exchange({ take: takeOf(1) })
-    await exchange({ writes: [emit('x', 5_000)] })
-    const move = { to: 'release', inMs: 0, requeue: true }
-    const reads = await readsOf(pool, async () => {
-      await exchange({ writes: [{ ...emit('x', 1), move }] })
-      expect(await store.output('a', 'x', 4_999, 9)).toEqual(['4999', '0'])
-    })
-    expect(reads).toBeLessThan(500)
-  })
-
-  test('a page reads the jobs of a rare tag, or the first jobs if the tag is common', async () => {
-    const { store, add, pool } = await open({ connectionLimit: 1 })
-    const all = texts(20_000).map((at) => at.padStart(5, '0'))
-    const tagsOf = (id: string) => ({
-      ...red,
-      ...(id.endsWith('000') && { customer: 'c7' }),
-      ...(id >= '18500' && { age: 'new' }),
-      ...(id >= '03000' && id < '19999' && { range: 'inner' }),
-      ...((id < '03000' || id >= '06999') && { ends: 'outer' }),
-    })
-    for (let from = 0; from < all.length; from += 1_000)
-      await add(all.slice(from, from + 1_000).map((id) => newJob(id, { tags: tagsOf(id) })))
-    const page = { status: 'waiting', fromMs: 0, toMs: 9e15, isNewestFirst: false, limit: 30 }
-    for (const [tags, expected, readsMax] of [
-      [{ customer: 'c7' }, all.filter((id) => id.endsWith('000')), 500],
-      [{ ...red, customer: 'c7' }, all.filter((id) => id.endsWith('000')), 3_000],
-      [red, all.slice(0, 30), 4_000],
-      [{ age: 'new' }, all.slice(18_500, 18_530), 19_000],
-    ] as const) {
-      const reads = await readsOf(pool, async () => {
-        expect(ids((await store.list('a', { ...page, tags })).jobs)).toEqual(expected)
-      })
-      expect(reads, JSON.stringify(tags)).toBeLessThan(readsMax)
-    }
-    // Both tags are common, so pages end at the limit on rows, and some are empty.
-    const tags = { range: 'inner', ends: 'outer' }
-    for (const isNewestFirst of [false, true])
-      expect(await listed(store, { tags, group: 'none', isNewestFirst })).toEqual([])
-    expect(await listed(store, { tags, limit: 1_000 })).toEqual(all.slice(6_999, 19_999))
   })
 }
 

@@ -307,6 +307,7 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
         await open({ database })
         for (const table of ['debounce', 'lease', 'canary', 'tag'])
           await tx.query(`drop table holdfast_job_${table}`)
+        await tx.query('alter table holdfast_job drop column tags, drop column output_id')
         await tx.query("delete from holdfast_migration where schema_name = 'jobs'")
       }
       await begin(tx)
@@ -317,9 +318,9 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
         results.push(await addIn(tx, { ...job, tags }))
       expect(outcomes(results)).toEqual(['added', 'exists', 'exists', 'added'])
       expect(results[2].input).toBe('theirs')
-      // A table that cannot be read cannot be updated either.
+      // A table that cannot be read cannot be updated either. On MySQL, a new column makes a table new.
       const repeat = await addIn(tx, { ...debounced('2', 'k'), tags })
-      expect(repeat.outcome).toBe(which === 'later' ? 'debounced' : 'added')
+      expect(repeat.outcome).toBe(which === 'later' && engine === 'mariadb' ? 'debounced' : 'added')
       await tx.query('commit')
       expect(await add([debounced('3', 'k')])).toEqual([{ outcome: 'debounced', id: '1' }])
       expect((await store.counts('a')).statuses.waiting).toBe(2)
