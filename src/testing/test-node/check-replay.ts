@@ -23,8 +23,9 @@ export interface ReplayReport {
  * @param histories From `export()` of one or more workflows.
  * @throws {InvalidArgumentError} an element of `histories` is not an exported run.
  * @example
- * const histories = await checkout.export({ status: 'running' })
- * const { misfits } = await checkReplay((node) => workflow(node, 'checkout', {}, newCode), histories)
+ * const define = (node: HoldfastNode) => workflow(node, 'reminder', {}, (_input, flow) => flow.sleep('day', 86_400_000))
+ * const histories = await define(node).export({ status: 'running' })
+ * const { misfits } = await checkReplay(define, histories)
  */
 export async function checkReplay(
   define: (node: TestNode) => unknown,
