@@ -1,0 +1,116 @@
+/** A rollback: a worker of the real 0.3 meets runs that today's build began and half executed. */
+import { join } from 'node:path'
+import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { builtRelease, newStore, project, releases } from '../stores.mjs'
+import { nodeOf } from './builds.mjs'
+
+let release: string
+beforeAll(() => {
+  release = builtRelease(releases['0.3'])
+}, 900_000)
+
+/** @returns a function that starts a worker on a new store. The workflow waits for the signal `go` after `before`. */
+async function deploys(before: (flow) => unknown, options = {}) {
+  const store = await newStore('sqlite')
+  onTestFinished(store.stop)
+  return async (build: string, ownOptions = build === project ? options : {}) => {
+    const node = nodeOf(build, join(store.address.folder, 'runs.db'))
+    onTestFinished(node.stop)
+    const work: string[] = []
+    const executed = new Set<string>()
+    const child = node.job('child')
+    child.consume(() => work.push('child') && 'child')
+    const runs = node.workflow('order', ownOptions, async (_, flow) => {
+      executed.add(flow.id)
+      const step = (name: string) =>
+        flow.step(name, ({ id }) => work.push(`${name} ${id}`) && name, {
+          compensate: (_, { id }) => work.push(`undo ${name} ${id}`),
+        })
+      const results = [await step('charge'), await flow.run('pack', child, null)]
+      results.push(await step('charge'), flow.uuid())
+      await flow.sleep('pause', 10)
+      await before(flow)
+      return [...results, await flow.waitForSignal('go'), await step('ship')]
+    })
+    await node.start()
+    return { runs, work, executed, stop: node.stop, events: node.events }
+  }
+}
+
+async function untilAtGo(runs, id: string): Promise<void> {
+  await expect.poll(async () => (await runs.find(id)).steps.at(-1)?.name).toBe('go')
+}
+
+it('finishes a plain run, and repeats nothing', async () => {
+  const deploy = await deploys(() => {})
+  const present = await deploy(project)
+  await present.runs.begin(null, { id: 'run' })
+  await untilAtGo(present.runs, 'run')
+  await present.stop()
+
+  const old = await deploy(release)
+  await old.runs.signal('run', 'go', 'now')
+  const result = ['charge', 'child', 'charge', expect.any(String), 'now', 'ship']
+  expect(await old.runs.wait('run')).toEqual({ status: 'completed', result })
+  expect(old.work).toEqual([expect.stringMatching(/^ship /)])
+})
+
+it('compensates a plain run with the step ids that its steps had', async () => {
+  const deploy = await deploys(() => {})
+  const present = await deploy(project)
+  await present.runs.begin(null, { id: 'run' })
+  await untilAtGo(present.runs, 'run')
+  await present.stop()
+
+  const old = await deploy(release)
+  await old.runs.cancel('run')
+  expect(await old.runs.wait('run')).toEqual({ status: 'cancelled' })
+  const [first, , second] = present.work
+  expect(first).not.toBe(second)
+  expect(old.work).toEqual([`undo ${second}`, `undo ${first}`])
+})
+
+interface Feature {
+  before?(flow): unknown
+  readonly options?: object
+  /** @returns the id of the run that 0.3 must leave alone, if that is another. */
+  after?(runs): Promise<string | undefined>
+}
+
+const features: Record<string, Feature> = {
+  'a request': { before: (flow) => flow.waitForRequest('change', { timeoutMs: 10 }) },
+  waitForAny: { before: (flow) => flow.waitForAny('any', { signals: ['x'], timeoutMs: 10 }) },
+  onCancel: { before: (flow) => flow.onCancel('notify', () => {}) },
+  'a stream': { before: (flow) => flow.emit('text', 'hello') },
+  timeoutMs: { options: { timeoutMs: 3_600_000 } },
+  'a fork': {
+    async after(runs) {
+      const { id } = await runs.fork('run', { before: 'pause' })
+      await untilAtGo(runs, id)
+      return id
+    },
+  },
+}
+
+for (const [name, { before = () => {}, options, after }] of Object.entries(features)) {
+  it(`leaves a run with ${name} to today's build`, async () => {
+    const deploy = await deploys(before, options)
+    const present = await deploy(project)
+    await present.runs.begin(null, { id: 'run' })
+    await untilAtGo(present.runs, 'run')
+    const id = (await after?.(present.runs)) ?? 'run'
+    await present.stop()
+
+    const old = await deploy(release)
+    await old.runs.signal(id, 'go', 'now')
+    await expect
+      .poll(() => old.events.filter((event) => event.id === id).map((event) => event.name))
+      .toContainEqual(expect.stringMatching(/^workflow(VersionMissing|Unreadable)$/))
+    await old.stop()
+    expect([old.work, [...old.executed]]).toEqual([[], []])
+
+    const again = await deploy(project)
+    expect(await again.runs.wait(id)).toMatchObject({ status: 'completed' })
+    expect(again.work).toEqual([expect.stringMatching(/^ship /)])
+  })
+}
