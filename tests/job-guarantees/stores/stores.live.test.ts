@@ -4,7 +4,8 @@ import { beginCases } from './begin-cases.ts'
 import { runOn } from './fixture.ts'
 import { jobCases } from './job-cases.ts'
 import { limitCases } from './limit-cases.ts'
+import { messageCases } from './message-cases.ts'
 import { workflowCases } from './workflow-cases.ts'
 
 for (const engine of Object.keys(engines))
-  runOn(engine, { ...jobCases, ...limitCases, ...workflowCases, ...beginCases })
+  runOn(engine, { ...jobCases, ...limitCases, ...workflowCases, ...messageCases, ...beginCases })

@@ -186,10 +186,21 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     run: (name, target, input, given) => child('run', name, target, input, given as never),
     begin(name, target, input, given) {
       const result = child('begin', name, target, input, given as never)
+      let asked = 0
+      // A loop that catches the child's error would get it again without ever leaving the turn.
+      const again = (): Promise<never> => {
+        if (++asked <= callsMax) return result
+        replay.halt(
+          programmingError(
+            new LimitExceededError(`result() of child "${name}" is called in an endless loop`),
+          ),
+        )
+        return never()
+      }
       return call('begin', 'begin', name, () => ({
         signal: given?.signal,
         childKey: matcher.lastKey('child', name) as string,
-        resultOf: (record) => ({ id: history.resultOf(record), result: () => result }),
+        resultOf: (record) => ({ id: history.resultOf(record), result: again }),
       }))
     },
     signal: (name, workflow, id, signal, ...[payload]) =>

@@ -16,8 +16,9 @@ export interface Continuation {
 
 /** The ids of so many signals that were read are kept, and as many requests with their replies. */
 const keptMax = 100
+const repliesLengthMax = 1_000_000
 /** Younger replies are all kept, because their callers may not have read them. */
-const replyKeptMs = 60_000
+const replyKeptMs = 15_000
 
 const unanswered: JobError = {
   name: 'HoldfastError',
@@ -53,16 +54,20 @@ export function journalAfter(
   const readKeys = (prefix: string): string[] =>
     history.stored.flatMap(({ key }, at) => (key?.startsWith(prefix) && !unread.has(at) ? key : []))
 
-  const replies = readKeys('request:').flatMap((key, index, all) => {
-    const at = history.replies.get(replyKeyOf(key))
-    const isOld = index < all.length - keptMax
-    if (at !== undefined && isOld && (history.read(at) as ReplyEntry).atMs < nowMs - replyKeptMs)
-      return []
-    const reply =
-      history.stored[at ?? -1] ??
-      entryOf({ type: 'reply', error: unanswered, atMs: nowMs }, replyKeyOf(key))
-    return [entryOf({ type: 'read' }, key), reply]
-  })
+  let repliesLength = 0
+  const replies = readKeys('request:')
+    .toReversed()
+    .flatMap((key, index) => {
+      const at = history.replies.get(replyKeyOf(key))
+      const reply =
+        history.stored[at ?? -1] ??
+        entryOf({ type: 'reply', error: unanswered, atMs: nowMs }, replyKeyOf(key))
+      repliesLength += reply.value.length
+      const isSpare = at !== undefined && (index >= keptMax || repliesLength > repliesLengthMax)
+      const isOld = isSpare && (history.read(at) as ReplyEntry).atMs < nowMs - replyKeptMs
+      return isOld ? [] : [reply, entryOf({ type: 'read' }, key)]
+    })
+    .toReversed()
   const messages = [...unread].map((at) => {
     const stored = history.stored[at] as JournalEntry
     if (at !== signalAt) return stored

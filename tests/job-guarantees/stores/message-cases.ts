@@ -1,0 +1,74 @@
+/** What the store decides about the requests, streams, tags and forks of a workflow run. All values are encrypted. */
+import { refuse } from 'holdfast'
+import { workflow } from 'holdfast/jobs'
+import { all, idsOf, range, rich } from '../helpers.ts'
+import type { Cases, Store } from './fixture.ts'
+
+const secrets = ['a secret that is long enough to be accepted here']
+
+/** Starts a worker. @returns the same workflow in a process that does not execute it. */
+async function deployed({ another }: Store, run, options = {}) {
+  const [worker, web] = [await another({ secrets }), await another({ secrets })]
+  workflow(worker, 'order', options, run)
+  await worker.start()
+  return workflow(web, 'order', { ...options, concurrency: 0 }, run)
+}
+
+export const messageCases: Cases = {
+  async 'each request gets its own reply while the run continues as new'(store) {
+    const web = await deployed(store, async (total, flow) => {
+      for (const _ of range(7)) {
+        const { payload, reply } = await flow.waitForRequest('add')
+        total += 1
+        reply([payload, total])
+      }
+      return flow.continueAsNew(total)
+    })
+    await web.begin(0, { id: 'r' })
+    const ask = (n) => web.ask('r', 'add', n, { id: `request-${n}` })
+    const senders = range(4).map(async (sender) => {
+      const replies = []
+      for (const n of range(10)) replies.push(await ask(10 * sender + n))
+      return replies
+    })
+    const replies = (await Promise.all(senders)).flat()
+    store.expect(replies.map(([payload]) => payload)).toEqual(range(40))
+    store.expect(new Set(replies.map(([, total]) => total)).size).toBe(40)
+    store.expect(await ask(3)).toEqual(replies[3])
+  },
+
+  async 'a stream is read in order from another process, and goes with its run'(store) {
+    const web = await deployed(store, async (count, flow) => {
+      if (count === 0) return
+      flow.emit('n', rich)
+      await flow.step('many', ({ emit }) => {
+        for (const n of range(count)) emit('n', n)
+      })
+      await flow.waitForSignal('read')
+      return flow.continueAsNew(0)
+    })
+    await web.begin(1_500, { id: 'r' })
+    const values = []
+    for await (const { value } of web.stream('r', 'n')) {
+      if (values.push(value) === 1_501) await web.signal('r', 'read')
+    }
+    store.expect(values).toStrictEqual([rich, ...range(1_500)])
+    await web.discard('r')
+    await web.run(0, { id: 'r' })
+    store.expect(await all(web.stream('r', 'n'))).toEqual([])
+  },
+
+  async 'a run is found by the tags that it has set, and its fork has them too'(store) {
+    const web = await deployed(store, async (_, flow) => {
+      const ids = await Promise.all(range(600).map((n) => flow.step(`n${n}`, ({ id }) => id)))
+      flow.tag({ stage: 'packed', draft: undefined })
+      await flow.step('ship', () => (flow.id === 'r' ? refuse('no carrier') : undefined))
+      return ids[599]
+    })
+    await web.run(0, { id: 'r', tags: { draft: 'yes' } })
+    await web.fork('r', { before: 'ship', id: 'again' })
+    store.expect((await web.wait('again')).result).toMatch(/^order\/r\/n599@/)
+    store.expect(await idsOf(web.list({ tags: { stage: 'packed' } }))).toEqual(['again', 'r'])
+    store.expect(await idsOf(web.list({ tags: { draft: 'yes' } }))).toEqual([])
+  },
+}

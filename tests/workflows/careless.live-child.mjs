@@ -1,0 +1,45 @@
+// Runs workflow functions that leave errors unhandled, in a process that exits at any error that reaches it.
+import { holdfast, refuse } from 'holdfast'
+import { sqlite } from 'holdfast/drivers/sqlite'
+import { workflow } from 'holdfast/jobs'
+
+const print = (line) => process.stdout.write(`${line}\n`)
+for (const name of ['unhandledRejection', 'uncaughtException']) {
+  process.on(name, (error) => {
+    print(`${name}: ${error.message}`)
+    process.exit(0)
+  })
+}
+const ignored = []
+const event = (name, fields) => name === 'workflowRejectionIgnored' && ignored.push(fields.id)
+const node = holdfast({ namespace: 'n', otherwise: sqlite(process.argv[2]), observe: [{ event }] })
+const failing = async (flow) => (await flow.step('fails', () => refuse('no'))).code
+const bodies = {
+  async late(flow) {
+    const helper = failing(flow)
+    await flow.sleep('nap', 300)
+    return helper.catch(({ code }) => code)
+  },
+  async never(flow) {
+    flow.step('works', () => null).then((result) => result.code)
+    await flow.sleep('nap', 50)
+    await flow.step('last', () => {})
+  },
+  async listener(flow) {
+    const controller = new AbortController()
+    controller.signal.addEventListener('abort', () => {
+      throw new Error('from a listener')
+    })
+    controller.abort()
+    await flow.sleep('nap', 50)
+  },
+}
+const runs = workflow(node, 'w', {}, (name, flow) => bodies[name](flow))
+await node.start()
+for (const id of Object.keys(bodies)) {
+  const { status, result, error } = await runs.run(id, { id })
+  print(`${id}: ${status} ${result ?? error?.message ?? ''}`.trim())
+}
+print(`ignored: ${ignored}`)
+await node.stop()
+Promise.reject(new Error("the application's own"))
