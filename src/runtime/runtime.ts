@@ -55,6 +55,8 @@ export interface Runtime {
 export interface TurnListener {
   /** The run that the turn belongs to. */
   readonly about: { readonly workflow: string; readonly id: string }
+  /** The function went on from an await of its own, so other callbacks can run before the turn ends. Only rejections are caught. */
+  readonly isShared?: boolean
   onUnhandledRejection(promise: unknown, reason: unknown): void
   /** The function has awaited such a promise after all. */
   onRejectionHandled(promise: unknown): void

@@ -155,6 +155,17 @@ describe('messages', () => {
     expect(got).toEqual(['b1', 'b2', 'a1', 'a2'])
   })
 
+  test('of signalOrBegin begin a run afresh that waitForAny has left', async ({ node, pass }) => {
+    const runs = workflow(node, 'w', {}, async (_, flow) => {
+      const { name } = await flow.waitForAny('next', { signals: ['item', 'close'] })
+      return flow.step('save', () => pass(1_000).then(() => name))
+    })
+    await runs.signalOrBegin('r', 'close', 1, null)
+    await pass(500)
+    await runs.signalOrBegin('r', 'item', 1, null)
+    expect((await runs.wait('r')).result).toBe('item')
+  })
+
   test('without a payload differ from a timeout', async ({ node }) => {
     const runs = workflow(node, 'w', {}, async (_, flow) => [
       await flow.waitForSignal('go', { timeoutMs: 1_000 }),

@@ -1,4 +1,4 @@
-/** Handles of children, signals between runs, cleanup, timeouts and forks. */
+/** Handles of children, signals between runs, cleanup and timeouts. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError, refuse } from 'holdfast'
 import { job, workflow } from 'holdfast/jobs'
@@ -32,6 +32,48 @@ describe('a child that is begun', () => {
       undefined,
     ])
     expect((await parent.find('r')).steps.filter(({ kind }) => kind === 'child')).toHaveLength(1)
+  })
+
+  test('can have the name of an earlier one that has not ended', async ({ node }) => {
+    const child = job(node, 'child')
+    const parent = workflow(node, 'parent', {}, async (_, flow) => {
+      for (const n of [1, 2, 3]) await flow.begin('child', child, n, { detached: true })
+    })
+    expect([(await parent.run(null)).status, (await child.stats()).waiting]).toEqual([
+      'completed',
+      3,
+    ])
+  })
+
+  test('is begun again by an operator after its input was refused', async ({ node, pass }) => {
+    let isValid = false
+    const child = job(node, 'child', { schema: z.unknown().refine(() => isValid) })
+    child.consume((_, { id }) => id)
+    const parent = workflow(node, 'parent', {}, async (_, flow) => {
+      await flow.step('charge', () => {}, { pivot: true })
+      const begun = await flow.begin('child', child, 1)
+      return begun.id === (await begun.result())
+    })
+    await parent.begin(null, { id: 'r' })
+    await pass(1_000)
+    isValid = true
+    await parent.retry('r')
+    await pass(1_000)
+    expect((await parent.find('r')).result).toBe(true)
+  })
+
+  test('parks its parent for a misspelled signal or a bad option', async ({ node, pass }) => {
+    const child = workflow(node, 'child', { signals: { go: z.number() } }, () => {})
+    const bodies = {
+      'no signal "og"': (flow) => flow.signal('send', child, 'id', 'og', 1),
+      'id of workflow': (flow) => flow.signal('send', child, undefined, 'go', 1),
+      priority: (flow) => flow.begin('child', child, null, { priority: -1 }),
+    }
+    const parent = workflow(node, 'parent', {}, (name, flow) => bodies[name](flow))
+    for (const id of Object.keys(bodies)) await parent.begin(id, { id })
+    await pass(1_000)
+    for (const id of Object.keys(bodies))
+      expect((await parent.find(id)).parked.reason).toContain(id)
   })
 
   test('throws at once if its input is refused', async ({ node }) => {
@@ -75,6 +117,44 @@ describe('onCancel', () => {
     const { app } = await deploy(define(calls))
     expect(await app.wait('r')).toEqual({ status: 'cancelled' })
     expect(calls).toEqual(['welcome', 'undo', 'goodbye', 'last'])
+  })
+
+  test('gets the end of a child, and counts an attempt that a kill interrupts', async ({
+    deploy,
+    pass,
+  }) => {
+    const seen = []
+    function app(node) {
+      const child = job(node, 'child')
+      return workflow(node, 'w', { ttlMs: 500 }, async (_, flow) => {
+        const begun = await flow.begin('child', child, null)
+        flow.onCancel('bye', async (cleanup) => {
+          const code = await begun.result().catch((error) => error.code)
+          await cleanup.step('mail', ({ attempt }) => seen.push([code, attempt]) === 1 && hang())
+        })
+        await begun.result()
+      })
+    }
+    const first = await deploy(app)
+    await first.app.begin(null, { id: 'r' })
+    await pass(500)
+    await first.app.cancel('r')
+    await pass(500)
+    first.kill()
+    await (await deploy(app)).app.wait('r')
+    expect(seen).toEqual([
+      ['cancelled', 1],
+      ['cancelled', 2],
+    ])
+  })
+
+  test('does not keep an unread request waiting', async ({ node, pass }) => {
+    const runs = define([])(node)
+    await runs.begin(false, { id: 'r' })
+    const asked = runs.ask('r', 'unread').catch(({ outcome }) => outcome)
+    await pass(500)
+    await runs.cancel('r')
+    expect([await asked, (await runs.find('r')).status]).toEqual(['not-applied', 'compensating'])
   })
 
   test('does not run after a failure', async ({ node }) => {
@@ -135,6 +215,15 @@ describe('timeoutMs of a run', () => {
     expect(undone.sort()).toEqual(['loop', 'sleep', 'step'])
   })
 
+  test('ends with a pivot, also for later passes', async ({ node }) => {
+    const runs = workflow(node, 'w', { timeoutMs: 1_000 }, async (isLater, flow) => {
+      await flow.step('charge', () => {}, { pivot: !isLater })
+      await flow.sleep('nap', 2_000)
+      if (!isLater) return flow.continueAsNew(true)
+    })
+    expect((await runs.run(false)).status).toBe('completed')
+  })
+
   test('needs no process at that time', async ({ deploy, pass }) => {
     const undone = []
     const first = await deploy(define(undone))
@@ -148,67 +237,6 @@ describe('timeoutMs of a run', () => {
       ['sleep'],
       1,
     ])
-  })
-})
-
-describe('fork', () => {
-  function define(node) {
-    const ids = { charge: [], ship: [], undo: [] }
-    const runs = workflow(node, 'w', {}, async (_, flow) => {
-      const token = flow.uuid()
-      await flow.step('charge', ({ id }) => void ids.charge.push(id), {
-        compensate: (_, { id }) => ids.undo.push(id),
-      })
-      const by = await flow.waitForSignal('approved')
-      await flow.step('ship', ({ id }) => (ids.ship.push(id) === 2 ? undefined : refuse('no')))
-      return [token, by]
-    })
-    return { runs, ids }
-  }
-
-  test('repeats a run from one call, with new ids, and leaves the original', async ({ node }) => {
-    const { runs, ids } = define(node)
-    await runs.signalOrBegin('r', 'approved', 'ada', null)
-    await runs.wait('r')
-    const fork = () => runs.fork('r', { before: 'ship', id: 'again' })
-    expect([...(await Promise.all([fork(), fork()])), await fork()]).toEqual(
-      Array(3).fill({ id: 'again' }),
-    )
-    expect((await runs.wait('again')).result).toEqual([expect.any(String), 'ada'])
-    expect([ids.charge.length, new Set(ids.ship).size, ids.undo.length]).toEqual([1, 2, 1])
-    await runs.wait((await runs.fork('again', { before: 'ship' })).id)
-    expect([ids.undo, (await runs.find('r')).status]).toEqual([
-      [ids.charge[0], ids.charge[0]],
-      'failed',
-    ])
-  })
-
-  test('refuses an unknown run, call or taken id', async ({ node }) => {
-    const { runs } = define(node)
-    await runs.signalOrBegin('r', 'approved', 'ada', null)
-    await runs.wait('r')
-    await expect(runs.fork('none', { before: 'ship' })).rejects.toThrow('has no id "none"')
-    await expect(runs.fork('r', { before: 'pack' })).rejects.toThrow('"charge", "approved", "ship"')
-    await expect(runs.fork('r', { before: 'ship', id: 'r' })).rejects.toMatchObject({
-      code: 'id-reused',
-    })
-    await expect(runs.fork('r')).rejects.toMatchObject({ code: 'invalid-argument' })
-  })
-
-  test('keeps the result of a child whose handle it has', async ({ node, pass }) => {
-    const child = job(node, 'child')
-    child.consume((isHanging, { id }) => (isHanging ? hang() : pass(1_000).then(() => id)), {
-      concurrency: 4,
-    })
-    const runs = workflow(node, 'w', {}, async (isHanging, flow) => {
-      const begun = await flow.begin('child', child, isHanging)
-      await flow.step('between', () => {})
-      return begun.result()
-    })
-    await runs.begin(true, { id: 'open' })
-    const end = await runs.run(false, { id: 'r' })
-    expect(await runs.wait((await runs.fork('r', { before: 'between' })).id)).toEqual(end)
-    await expect(runs.fork('open', { before: 'between' })).rejects.toThrow('fork before "child"')
   })
 })
 
@@ -243,6 +271,23 @@ describe('a step', () => {
     )
     const fromMs = nowMs()
     expect(Math.round(((await runs.run(null)).result - fromMs) / 1_000)).toBe(60)
+  })
+
+  test('that makes a flow call runs once in each process, until the code is fixed', async ({
+    deploy,
+    pass,
+  }) => {
+    let calls = 0
+    const define = (hasBug) => (node) =>
+      workflow(node, 'w', {}, (_, flow) =>
+        flow.step('a', () => ++calls && hasBug && flow.sleep('nap', 1)),
+      )
+    const first = await deploy(define(true))
+    await first.app.begin(null, { id: 'r' })
+    await pass(45_000)
+    expect([calls, (await first.app.find('r')).status]).toEqual([1, 'parked'])
+    await first.node.stop()
+    expect((await (await deploy(define(false))).app.wait('r')).status).toBe('completed')
   })
 
   test('whose TypeError is not caught fails the run', async ({ node }) => {

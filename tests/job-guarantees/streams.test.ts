@@ -66,6 +66,24 @@ describe('a stream', () => {
     ])
   })
 
+  test('repeats no value after a deploy has added one before it', async ({ deploy, pass }) => {
+    const define = (first) => (node) =>
+      workflow(node, 'w', {}, async (_, flow) => {
+        for (const value of first) flow.emit('n', value)
+        await flow.waitForSignal('go')
+        flow.emit('n', 'b')
+        await pass(5)
+        flow.emit('n', 'c')
+      })
+    const old = await deploy(define(['a']))
+    await old.app.begin(null, { id: 'r' })
+    await pass(500)
+    await old.node.stop()
+    const { app } = await deploy(define(['new', 'a']))
+    await app.signal('r', 'go')
+    expect(await valuesOf(app.stream('r', 'n', { after: null }))).toEqual(['a', 'b', 'c'])
+  })
+
   test('is not part of the history', async ({ node }) => {
     const runs = workflow(node, 'w', {}, (_, flow) =>
       flow.step('many', ({ emit }) => range(3_000).forEach((at) => void emit('n', at))),

@@ -25,6 +25,12 @@ const bodies = {
     await flow.sleep('nap', 50)
     await flow.step('last', () => {})
   },
+  async stray(flow) {
+    await new Promise((resolve) => setTimeout(resolve, 20))
+    const helper = Promise.reject(new Error('early'))
+    await flow.step('works', () => {})
+    return helper.catch(({ message }) => message)
+  },
   async listener(flow) {
     const controller = new AbortController()
     controller.signal.addEventListener('abort', () => {

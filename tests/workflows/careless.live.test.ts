@@ -21,6 +21,7 @@ it.each([
     expect(stdout.trim().split('\n')).toEqual([
       'late: completed refused',
       'never: completed',
+      'stray: completed early',
       'listener: failed from a listener',
       'ignored: never',
       `${own}: the application's own`,

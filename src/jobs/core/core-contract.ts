@@ -183,8 +183,13 @@ export interface Target {
   prepare(input: unknown, options: BeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */
   cancel(id: string): Promise<boolean>
-  /** Of a workflow: as the public `signal`. */
-  signal?(id: string, name: string, payload: unknown, options: { id: string }): Promise<void>
+  /** Of a workflow. */
+  readonly receiver?: {
+    /** @throws {InvalidArgumentError} no run can have this id, or get a signal of this name. */
+    requireAddress(id: string, name: string): void
+    /** As the public `signal`. */
+    signal(id: string, name: string, payload: unknown, options: { id: string }): Promise<void>
+  }
   /** Of a job: gives a stored input of that version in the present one. @throws {SchemaMismatchError} it has no such upgrade. */
   upgrade?(input: unknown, version: number): unknown
 }

@@ -86,15 +86,16 @@ export interface StreamOptions extends Waiting {
    * The `cursor` of the last value that you have seen.
    * @defaultValue from the first value
    */
-  readonly after?: string | undefined
+  readonly after?: string | null | undefined
 }
 
 export interface StreamItem<Value> {
   readonly value: Value
   /** Pass it as `after` to go on from here. */
   readonly cursor: string
-  /** If a step emitted it: the step's name and attempt. A later attempt emits its values from the beginning. */
+  /** If a step emitted it: the step's name, its number among the steps of that name, and its attempt. A later attempt emits its values from the beginning. */
   readonly step?: string
+  readonly number?: number
   readonly attempt?: number
 }
 
@@ -198,6 +199,8 @@ export interface WorkflowView<Input, Result> extends WorkflowSummary<Input, Resu
   readonly version: number
   /** How often it has continued as new. `steps` and `signals` are those since then. */
   readonly continuations: number
+  /** The id of the run from which it was forked. */
+  readonly forkOf?: string
   /** In the order in which they were first stored. A step appears when it ends, or after it has run for a second. */
   readonly steps: readonly WorkflowCall[]
   /** Signals that no wait has consumed. */
@@ -283,8 +286,8 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   ): AsyncIterable<StreamItem<Value>>
   /**
    * Begins a run with the input and history that this run had before one of its calls. That call and the later ones run again,
-   * with new step ids. The original run is left as it is.
-   * @throws {InvalidArgumentError} there is no such run or stored call.
+   * with new step ids. The original run is left as it is, and the new one never compensates the steps that it has copied.
+   * @throws {InvalidArgumentError} there is no such run or stored call, or a step before that call was compensated.
    */
   fork(id: string, options: ForkOptions): Promise<{ readonly id: string }>
   /** The runs that `list` gives, with their histories, for `checkReplay` of `holdfast/testing`. All are held in memory. */

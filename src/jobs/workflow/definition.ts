@@ -78,7 +78,7 @@ export async function startReplay(
   })
   const flow = flowOf(replay, {
     node,
-    parentId: meta.parent?.id,
+    parentId: meta.parent?.id ?? history.fork?.parentId,
     effects: new Effects(replay, core.values, runtime.clock, host),
     requireDeclared: definition.requireDeclared,
   })

@@ -25,7 +25,9 @@ export function guardTurn(listener: TurnListener): () => void {
     else if (event === 'rejectionHandled') listener.onRejectionHandled(args[0])
     else if (event !== 'uncaughtException') return emit.call(this, event, ...args)
     // With --unhandled-rejections=strict, a rejection comes first as an exception.
-    else if (args[1] !== 'unhandledRejection') listener.onUncaughtException(args[0])
+    else if (args[1] === 'unhandledRejection') return true
+    else if (listener.isShared) return emit.call(this, event, ...args)
+    else listener.onUncaughtException(args[0])
     return true
   }
 

@@ -9,16 +9,9 @@ import type { JobCore } from '../../core/core-contract.ts'
 import { durationMaxMs } from '../../core/options.ts'
 import { metaOf, versionOf } from '../../core/values.ts'
 import type { ForkOptions } from '../contract.ts'
-import type { CallRecord } from '../replay/call-record.ts'
-import { describeCall } from '../replay/difference.ts'
-import { type Entry, partsOf } from '../replay/entries.ts'
-import { History } from '../replay/history.ts'
+import type { Entry } from '../replay/entries.ts'
+import { type Copied, callToFork, entriesBefore, tagsAt } from './fork-history.ts'
 import { readHistory } from './view.ts'
-
-interface Copied {
-  readonly entry: Entry
-  readonly key?: string | undefined
-}
 
 /** Of one write. */
 const countMax = 500
@@ -33,20 +26,21 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
     )
   }
   const history = await readHistory(core, id)
-  const cut = recordOf(core, id, history, options).firstAt
+  const call = callToFork(`run "${id}" of ${core.subject}`, history, options)
+  const cut = call.firstAt
   const meta = metaOf(origin.meta)
   const { timeoutMs } = meta
   const forked: Entry = {
     type: 'forked',
     id,
-    createdAtMs: origin.createdAtMs,
-    salt: meta.salt,
+    parentId: history.fork?.parentId ?? meta.parent?.id,
     isStrict: history.isStrict ?? meta.isStrict === true,
     deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
   }
-  const copy = [...entriesBefore(core, id, history, cut), { entry: forked }]
+  const copy = [...entriesBefore(core, id, history, call), { entry: forked }]
   const forkOf = `${id}@${origin.createdAtMs}:${cut}`
-  const { group, priority, tags } = origin
+  const { group, priority } = origin
+  const tags = tagsAt(history, cut) ?? origin.tags
   const job = core.prepare(
     core.values.readInput(origin),
     {
@@ -72,64 +66,6 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
   })
   node.observer.event('workflowOperated', { workflow, id, command: 'fork' })
   return job.id
-}
-
-function recordOf(
-  { subject }: JobCore,
-  id: string,
-  history: History,
-  { before, number = 1 }: ForkOptions,
-): CallRecord {
-  const calls = [...history.records.values()].filter(
-    ({ isUndo, isCleanup }) => !isUndo && !isCleanup,
-  )
-  const found = calls.find(({ key }) => {
-    const parts = partsOf(key)
-    return parts.name === before && parts.number === number
-  })
-  if (found !== undefined) return found
-  const names = [...new Set(calls.map(({ key }) => `"${partsOf(key).name}"`))]
-  throw new InvalidArgumentError(
-    `run "${id}" of ${subject} has not stored a call "${before}"${number === 1 ? '' : ` #${number}`}; its calls are ${names.slice(0, 20).join(', ') || 'none'}${names.length > 20 ? ', …' : ''}`,
-  )
-}
-
-/**
- * Calls that were still open at the cut are left out, and so are made again. Entries refer to each other by position, so one that
- * is left out keeps its place.
- */
-function entriesBefore(core: JobCore, id: string, history: History, cut: number): Copied[] {
-  const before = new History(id, core.values)
-  for (const stored of history.stored.slice(0, cut)) before.append(stored)
-  const childEnds = new Map<string, Copied>()
-  for (const begun of before.records.values()) {
-    if (begun.kind !== 'begin' || begun.end !== 'completed') continue
-    const childId = before.resultOf(begun)
-    const open = [...before.records.values()].find(
-      ({ child, end }) => child?.id === childId && !end,
-    )
-    if (open === undefined) continue
-    // The function has the child's id, so the fork cannot begin another.
-    const { end, endAt = 0 } = history.records.get(open.key) as CallRecord
-    if (end === undefined || end === 'cancelled') {
-      throw new InvalidArgumentError(
-        `${describeCall(open.key)} of run "${id}" was begun before that call and has no result; fork before "${partsOf(open.key).name}"`,
-      )
-    }
-    childEnds.set(open.key, { entry: history.read(endAt), key: history.stored[endAt]?.key })
-  }
-  const isKept = (entry: Entry, at: number): boolean => {
-    if (entry.type === 'request') return before.messages.get(at)?.isRead === true
-    if (entry.type !== 'started' && entry.type !== 'failed' && entry.type !== 'ended')
-      return entry.type !== 'cancel' && entry.type !== 'failing' && entry.type !== 'rollBack'
-    const { end, isUndo } = before.records.get(entry.key) ?? {}
-    return !isUndo && (end !== undefined || childEnds.has(entry.key))
-  }
-  const kept = before.stored.map(({ key }, at): Copied => {
-    const entry = before.read(at)
-    return isKept(entry, at) ? { entry, key } : { entry: { type: 'extended' } }
-  })
-  return [...kept, ...childEnds.values()]
 }
 
 /** @param found the run, if an earlier call has added it. */

@@ -84,11 +84,15 @@ export function methodsOf(
     return reason
   }
 
-  function entryOf(id: string, message: Message): JournalEntry | Promise<JournalEntry> {
-    const { kind, name: own } = message
+  function requireAddress(id: string, own: string, kind: Message['kind'] = 'signal'): void {
     idOf(id)
     requireText(`name of a ${kind} of ${subject}`, own, nameLengthMax)
     requireDeclared(kind, own)
+  }
+
+  function entryOf(id: string, message: Message): JournalEntry | Promise<JournalEntry> {
+    const { kind, name: own } = message
+    requireAddress(id, own, kind)
     if (message.id !== undefined) requireKey(`id of ${kind} "${own}"`, message.id)
     const schema = (kind === 'signal' ? signals : requests)?.[own]
     const parsed = parseSoon(schema, message.payload, `payload of ${kind} "${own}" of ${subject}`)
@@ -139,7 +143,10 @@ export function methodsOf(
       requireInteger(`number in fork() of ${subject}`, number, 1, callsMax)
       return { id: await forkRun(core, idOf(id), options) }
     },
-    export: (options) => exportRuns(core, options),
+    async export(options) {
+      requireOptions(`options of export() of ${subject}`, options)
+      return exportRuns(core, options)
+    },
     cancel: async (id) => cancelRun(core, idOf(id)),
     retry: async (id) => retryRun(core, idOf(id)),
     async skip(id, step) {
@@ -153,7 +160,12 @@ export function methodsOf(
     resume: () => core.pause(false),
   }
   const following = withAliases(core, made)
-  targets.set(following, { core, prepare, cancel: made.cancel, signal: following.signal })
+  targets.set(following, {
+    core,
+    prepare,
+    cancel: made.cancel,
+    receiver: { requireAddress, signal: following.signal },
+  })
   return following
 }
 

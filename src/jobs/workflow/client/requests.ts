@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { HoldfastError, isHoldfastError, outcomeOf } from '../../../errors.ts'
-import { hasEnded, type JournalEntry } from '../../../ports/jobs/stored-job.ts'
+import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
@@ -23,7 +23,7 @@ interface Anchor {
   readonly entry: JournalEntry
 }
 
-/** The reply, or the history of a run that has ended without one. */
+/** The reply, or the history of a run that has stopped without one. */
 type Answer = { readonly reply: JournalEntry } | { readonly history: History }
 
 interface Waiter {
@@ -88,7 +88,7 @@ function unanswered(
   details: { readonly id: string },
 ): HoldfastError {
   const message = history.messages.get(history.stored.findIndex((one) => one.key === key))
-  const ended = `run "${details.id}" of ${subject} has ended`
+  const ended = `run "${details.id}" of ${subject} has stopped`
   return message?.isRead === false
     ? new HoldfastError('not-running', 'not-applied', `${ended} without reading the request`, {
         details,
@@ -105,7 +105,9 @@ class ReplyReader {
   readonly #onClose: () => void
   /** The next read begins at the earliest. `undefined` stands for the beginning of the journal. */
   #anchors: (Anchor | undefined)[] = []
-  #hasEnded = false
+  #status: StoredStatus | undefined
+  /** The run may have been cancelled or have failed since its history was read. */
+  #mayHaveStopped = false
 
   constructor(core: JobCore, id: string, onClose: () => void) {
     const { tasks, timers } = core.options.node.runtime
@@ -126,6 +128,7 @@ class ReplyReader {
       const all = this.#waiters.get(key) ?? new Set()
       this.#waiters.set(key, all.add(waiter))
       this.#anchors.push(from)
+      this.#mayHaveStopped = true
       this.#changed.notify()
       abort = () => {
         reject(cancelled(signal as AbortSignal))
@@ -139,7 +142,8 @@ class ReplyReader {
 
   async #watch(): Promise<void> {
     for await (const { status } of this.#core.changes(this.#id, { signal: this.#closed.signal })) {
-      this.#hasEnded = hasEnded(status)
+      this.#mayHaveStopped ||= status !== this.#status
+      this.#status = status
       this.#changed.notify()
     }
   }
@@ -165,12 +169,14 @@ class ReplyReader {
   }
 
   async #read(): Promise<void> {
-    if (this.#hasEnded) {
+    if (this.#status !== undefined && hasEnded(this.#status)) {
       const history = await readHistory(this.#core, this.#id)
       this.#deliver(history.stored)
       this.#close({ history })
       return
     }
+    if (this.#mayHaveStopped && (this.#status === 'compensating' || this.#status === 'parked'))
+      await this.#refuseUnread()
     const anchors = [...this.#anchors]
     let after = anchors.reduce((least, anchor) => Math.min(least, anchor?.at ?? 0), Infinity)
     let entries = await this.#core.journal(this.#id, after)
@@ -187,11 +193,22 @@ class ReplyReader {
     this.#deliver(entries)
   }
 
-  #deliver(entries: readonly JournalEntry[]): void {
-    for (const reply of entries) {
-      for (const { resolve } of this.#waiters.get(reply.key ?? '') ?? []) resolve({ reply })
-      this.#waiters.delete(reply.key ?? '')
+  /** A run that has stopped reads no more requests, but may take long to end. */
+  async #refuseUnread(): Promise<void> {
+    this.#mayHaveStopped = false
+    const history = await readHistory(this.#core, this.#id)
+    for (const { at, isRead } of history.stop === undefined ? [] : history.messages.values()) {
+      if (!isRead) this.#answer(replyKeyOf(history.stored[at]?.key ?? ''), { history })
     }
+  }
+
+  #answer(key: string, answer: Answer): void {
+    for (const { resolve } of this.#waiters.get(key) ?? []) resolve(answer)
+    this.#waiters.delete(key)
+  }
+
+  #deliver(entries: readonly JournalEntry[]): void {
+    for (const reply of entries) this.#answer(reply.key ?? '', { reply })
   }
 
   /** @param end for those that still wait. */

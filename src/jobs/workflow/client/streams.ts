@@ -24,7 +24,7 @@ export async function* readStream(
     new InvalidArgumentError(
       `after is ${shownValue(after)}; expected the cursor of a value of ${subject}`,
     )
-  if (after !== undefined && givenStamp === undefined) throw wrongCursor()
+  if (after !== undefined && after !== null && givenStamp === undefined) throw wrongCursor()
   let position = Number(givenPosition)
   let stamp: string | undefined
 

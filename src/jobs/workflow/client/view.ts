@@ -31,10 +31,12 @@ export async function findRun(
   const history = job.entries === 0 ? new History(id, core.values) : await readHistory(core, id)
   const { records, messages, parked, stop, continuations } = history
   const isOver = hasEnded(job.status)
+  const { forkOf } = metaOf(job.meta)
   return {
     ...core.summaryOf(job),
     version: versionOf(metaOf(job.meta)),
     continuations,
+    ...(forkOf !== undefined && { forkOf: forkOf.slice(0, forkOf.lastIndexOf('@')) }),
     steps: [...records.values()].flatMap((record) =>
       record.isUndo || record.kind === 'begin' ? [] : [callOf(history, record, isOver)],
     ),

@@ -189,7 +189,7 @@ export function checkedNames(subject: string, names: readonly string[] = []): re
   return names
 }
 
-/** A step that sends a signal under its own id, which makes a repeat harmless. The receiver checks the other arguments. */
+/** A step that sends a signal under its own id, which makes a repeat harmless. The receiver's schema checks the payload then. */
 export function signalPlan(
   subject: string,
   workflow: unknown,
@@ -198,18 +198,14 @@ export function signalPlan(
   payload: unknown,
 ): CallPlan {
   const target = targetOf(`receiver of ${subject}`, workflow)
-  const send = target.signal
-  if (send === undefined) {
+  const { receiver } = target
+  if (receiver === undefined) {
     throw new InvalidArgumentError(
       `receiver of ${subject} is ${target.core.subject}; expected a workflow`,
     )
   }
-  let copy = payload
-  try {
-    copy = decodeValue(encodeValue('payload', payload))
-  } catch {
-    // `send` throws the same error, which is then stored as that of the step.
-  }
-  const work: CallPlan['work'] = (step) => send(id, signal, copy, { id: step.id })
+  receiver.requireAddress(id, signal)
+  const copy = decodeValue(encodeValue(`payload of ${subject}`, payload))
+  const work: CallPlan['work'] = (step) => receiver.signal(id, signal, copy, { id: step.id })
   return { work, isSignal: true, attemptsMax: 1_000 }
 }

@@ -37,6 +37,8 @@ export interface CallPlan {
     readonly options: BeginOptions
     readonly isDetached: boolean
   }
+  /** Of a child: `flow.begin` has made it, so the function need not await it. */
+  readonly hasHandle?: boolean
   /** Of a `begin` call: the key of its `child` call. */
   readonly childKey?: string
   /** What the function gets, if that is not just the stored result. */

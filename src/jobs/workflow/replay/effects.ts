@@ -41,7 +41,7 @@ export class Effects {
   readonly #clock: Clock
   readonly #sink: EffectSink | undefined
   readonly #replied = new Set<string>()
-  #last: EffectsEntry | undefined
+  #last: Required<EffectsEntry> | undefined
 
   /** @param sink absent if the replay only checks the function. */
   constructor(replay: Replay, values: JobValues, clock: Clock, sink: EffectSink | undefined) {
@@ -104,10 +104,14 @@ export class Effects {
     if (turns.isActive || this.#replay.attemptsOpen === 0) {
       const { turn } = matcher
       const count = this.#last?.turn === turn ? this.#last.count + 1 : 1
-      effects = { type: 'effects', turn, count }
-      this.#last = effects
+      this.#last = { type: 'effects', turn, count }
+      effects = this.#last
       const stored = history.effects
-      if (stored && (turn < stored.turn || (turn === stored.turn && count <= stored.count))) return
+      if (
+        stored &&
+        (turn < stored.turn || (turn === stored.turn && count <= (stored.count ?? count)))
+      )
+        return
     }
     this.#guarded(what, () => this.#store(writeOf(effects)))
   }
@@ -115,7 +119,7 @@ export class Effects {
   /** What the function publishes waits until it is known to fit the history. What a step publishes is stored before its result. */
   #store(write: PendingWrite): void {
     const replay = this.#replay
-    if (replay.turns.isActive) replay.unstored.push(write)
+    if (replay.turns.isActive || replay.turns.isAwaiting) replay.unstored.push(write)
     else this.#sink?.store(write)
   }
 

@@ -118,19 +118,18 @@ export interface ReplyEntry {
   readonly atMs: number
 }
 
-/** How far the calls of `flow.emit` and `flow.tag` have taken effect: all of earlier turns, and `count` of this one. */
+/** How far the calls of `flow.emit` and `flow.tag` have taken effect: all of earlier turns, and `count` of this one, or all without it. */
 export interface EffectsEntry {
   readonly type: 'effects'
   readonly turn: number
-  readonly count: number
+  readonly count?: number
 }
 
-/** Follows the entries that `fork` has copied from another run, whose step ids these calls keep. */
+/** Follows the entries that `fork` has copied from another run. Those calls stay that run's to compensate. */
 export interface ForkedEntry {
   readonly type: 'forked'
   readonly id: string
-  readonly createdAtMs: number
-  readonly salt?: string | undefined
+  readonly parentId?: string | undefined
   readonly isStrict: boolean
   readonly deadlineAtMs?: number | undefined
 }
@@ -186,6 +185,8 @@ export type Entry =
     }
   /** With a key: keeps the id of a signal that was read before `continueAsNew`. Without: the function has got every earlier completion. */
   | { readonly type: 'read' }
+  /** The tags have changed. A fork from before this point gets the previous ones. */
+  | { readonly type: 'tagged'; readonly previous: JobTags }
   /** The run uses something that release 0.3 lacks. That release does not know this type, so it leaves the run alone. */
   | { readonly type: 'extended'; readonly hasOutput?: true }
 
@@ -204,5 +205,6 @@ export interface StreamRecord {
   readonly name: string
   readonly value?: unknown
   readonly step?: string
+  readonly number?: number
   readonly attempt?: number
 }

@@ -6,6 +6,7 @@ import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
 import { requireGiven, requireOneOf, requireText, requireWork } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { isolations } from '../../../ports/transaction.ts'
+import { checkBeginOptions } from '../../core/options.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
 import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '../flow-contract.ts'
 import type { CallPlan } from './call.ts'
@@ -25,6 +26,7 @@ import {
   waitPlan,
 } from './call-plans.ts'
 import type { CallRecord } from './call-record.ts'
+import { childHandle } from './child-handle.ts'
 import { describeCall, otherCall, programmingError } from './difference.ts'
 import type { Effects } from './effects.ts'
 import type { CallKind } from './entries.ts'
@@ -104,10 +106,11 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
       // A copy from the time of the call. A child that has ended needs none.
       const encoded = record?.end === undefined ? encodeValue(`input of ${subject}`, input) : 'null'
       const plan = childPlan(node, subject, target, encoded, given as never)
+      if (record === undefined) checkBeginOptions(node, subject, plan.child?.options ?? {})
       const [stored, called] = [record?.child?.name, plan.child?.target.core.options.name]
       if (stored !== undefined && stored !== called && replay.isStrict && record?.skips === 0)
         replay.halt(otherCall(key, `${subject} of "${stored}"`, `${subject} of "${called}"`))
-      return plan
+      return method === 'begin' ? { ...plan, hasHandle: true } : plan
     })
   }
 
@@ -186,25 +189,18 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     run: (name, target, input, given) => child('run', name, target, input, given as never),
     begin(name, target, input, given) {
       const result = child('begin', name, target, input, given as never)
-      let asked = 0
-      // A loop that catches the child's error would get it again without ever leaving the turn.
-      const again = (): Promise<never> => {
-        if (++asked <= callsMax) return result
-        replay.halt(
-          programmingError(
-            new LimitExceededError(`result() of child "${name}" is called in an endless loop`),
-          ),
-        )
-        return never()
-      }
-      return call('begin', 'begin', name, () => ({
-        signal: given?.signal,
-        childKey: matcher.lastKey('child', name) as string,
-        resultOf: (record) => ({ id: history.resultOf(record), result: again }),
-      }))
+      return call('begin', 'begin', name, () => {
+        const childKey = matcher.lastKey('child', name) as string
+        const resultOf = (begun: CallRecord): unknown =>
+          childHandle(replay, begun, childKey, result)
+        return { signal: given?.signal, childKey, resultOf }
+      })
     },
     signal: (name, workflow, id, signal, ...[payload]) =>
-      call('signal', 'step', name, (subject) => signalPlan(subject, workflow, id, signal, payload)),
+      call('signal', 'step', name, (subject, key) =>
+        // The arguments of a signal that has been sent no longer matter.
+        history.records.get(key)?.end ? {} : signalPlan(subject, workflow, id, signal, payload),
+      ),
     onCancel(name, handler) {
       const register = (): void => {
         requireText('name in flow.onCancel()', name, nameLengthMax)

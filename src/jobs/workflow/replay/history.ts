@@ -3,7 +3,7 @@
  * agree on questions of order, such as whether a cancel came before the pivot.
  */
 import { FormatTooNewError } from '../../../errors.ts'
-import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
+import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/contract.ts'
 import type { ChildEntry, JobValues } from '../../core/values.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
@@ -55,14 +55,15 @@ export class History {
   readonly messages: Map<number, StoredMessage> = new Map()
   /** The positions of replies, by their keys. */
   readonly replies: Map<string, number> = new Map()
-  /** The runs from which the entries before `at` were copied, oldest first. */
-  readonly origins: (ForkedEntry & { readonly at: number })[] = []
+  readonly tagChanges: { readonly at: number; readonly previous: JobTags }[] = []
   readonly pivots: Set<CallRecord> = new Set()
   /** Set by the cancel or failure that takes effect. Later completions are not delivered. */
   stop: { readonly at: number; readonly error?: JobError } | undefined
   parked: ParkedEntry | undefined
   /** When the run was first parked for the reason for which it was parked last. */
   parkedSince: Pick<ParkedEntry, 'reason' | 'atMs'> | undefined
+  /** The entries before `at` were copied from another run. */
+  fork: (ForkedEntry & { readonly at: number }) | undefined
   continuations = 0
   /** The last turn that the function is known to have run. */
   passedTo: number = beforeFirstTurn
@@ -95,6 +96,11 @@ export class History {
   get isPastPivot(): boolean {
     for (const pivot of this.pivots) if (pivot.mayHaveEffect) return true
     return false
+  }
+
+  /** Whether the call is this run's to undo. */
+  isOwn(record: CallRecord): boolean {
+    return record.firstAt > (this.fork?.at ?? -1)
   }
 
   /** A new copy of the entry at this position. */
@@ -158,6 +164,9 @@ export class History {
       case 'extended':
         this.isExtended = true
         this.hasOutput ||= entry.hasOutput === true
+        break
+      case 'tagged':
+        this.tagChanges.push({ at, previous: entry.previous })
         break
       case 'forked':
         this.#forked(entry, at)
@@ -280,7 +289,8 @@ export class History {
   }
 
   #setRead(at: number, isRead: boolean): void {
-    const message = this.messages.get(at) as StoredMessage
+    const message = this.messages.get(at)
+    if (message === undefined) return // a fork has left it out
     message.isRead = isRead
     const queue = this.#unread.get(inboxOf(message.kind, message.name))
     if (!isRead && queue !== undefined)
@@ -297,7 +307,7 @@ export class History {
 
   /** The turn that made the call before which the run was forked counts as new. */
   #forked(entry: ForkedEntry, at: number): void {
-    this.origins.push({ ...entry, at })
+    this.fork = { ...entry, at }
     this.isStrict = entry.isStrict
     this.deadlineAtMs = entry.deadlineAtMs
     this.parked = undefined

@@ -29,7 +29,7 @@ import {
 import { beforeFirstTurn, type CallKind, type PendingWrite } from './entries.ts'
 import type { History } from './history.ts'
 import { Matcher } from './matcher.ts'
-import { thrownOf } from './stored-error.ts'
+import { cancelledError, thrownOf } from './stored-error.ts'
 import { Turns } from './turns.ts'
 
 /** Of calls and recorded values, between two `continueAsNew`. */
@@ -167,7 +167,7 @@ export class Replay {
       if (!(record instanceof CallRecord)) {
         if (isCancelled && record.key.startsWith('onCancel:')) return true
       } else if (record.kind === 'child' && record.end === undefined) return true
-      else if (record.hasUndo && record.mayHaveEffect) return true
+      else if (record.hasUndo && record.mayHaveEffect && this.history.isOwn(record)) return true
     }
     return false
   }
@@ -184,13 +184,15 @@ export class Replay {
     const error = new InvalidArgumentError(message)
     this.halt(programmingError(error))
     if (isAsync) this.blockedStep = error
+    this.turns.resume()
     this.#onStray?.(false)
     return false
   }
 
   /** @throws the arguments are wrong, or the call is one too many. */
   call(kind: CallKind, name: string, planOf: (key: string) => CallPlan): Promise<unknown> {
-    if (this.calls.get(this.matcher.lastKey(kind, name) ?? '')?.state === 'pending') {
+    const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
+    if (last?.state === 'pending' && !last.plan.hasHandle) {
       const advice =
         kind === 'signal' || kind === 'request'
           ? 'await the earlier wait, or abort it with its option "signal"'
@@ -307,7 +309,7 @@ export class Replay {
       call.resolve(resultOf === undefined ? this.history.resultOf(record) : resultOf(record))
       return
     }
-    const error = record.error === undefined ? cancelledError(call) : thrownOf(record.error)
+    const error = record.error === undefined ? cancelledError(call.key) : thrownOf(record.error)
     this.lastFailed = call
     this.failed.set(error, call)
     call.reject(error)
@@ -348,11 +350,4 @@ function isProgrammingError(error: unknown): boolean {
   } catch {
     return false // it is `undefined`, or a proxy that throws
   }
-}
-
-function cancelledError({ kind, name }: Call): Error {
-  const message = `${kind} "${name}" was cancelled`
-  return kind === 'child'
-    ? new HoldfastError('cancelled', 'unknown', message)
-    : new CancelledError(message)
 }

@@ -3,8 +3,9 @@
  * it cannot behave differently in a replay.
  */
 import type { ErrorDescription } from '../../../errors/describe-error.ts'
-import { HoldfastError, Refusal } from '../../../errors.ts'
+import { CancelledError, HoldfastError, Refusal } from '../../../errors.ts'
 import type { JobError } from '../../core/contract.ts'
+import { partsOf } from './entries.ts'
 
 const builtIn = new Map<string | undefined, ErrorConstructor>(
   [TypeError, RangeError, SyntaxError, ReferenceError, URIError].map((type) => [type.name, type]),
@@ -20,6 +21,15 @@ export function thrownOf(stored: JobError): Error {
       ? new Refusal(message, options)
       : new HoldfastError(code, outcome, message, options)
   return completed(error, stored)
+}
+
+/** For a call that has ended as `cancelled`, which stores no error. */
+export function cancelledError(key: string): Error {
+  const { kind, name } = partsOf(key)
+  const message = `${kind} "${name}" was cancelled`
+  return kind === 'child'
+    ? new HoldfastError('cancelled', 'unknown', message)
+    : new CancelledError(message)
 }
 
 function errorOf(stored: ErrorDescription): Error {

@@ -14,6 +14,7 @@ export class Turns implements TurnListener {
   /** The reasons of the promises that were rejected and have not been awaited. */
   readonly unhandled: Map<unknown, unknown> = new Map()
   isActive = false
+  isShared = false
   readonly #runtime: Runtime
   #endGuard: (() => void) | undefined
   #resume: (() => void) | undefined
@@ -22,6 +23,11 @@ export class Turns implements TurnListener {
     this.#runtime = runtime
     this.about = about
     this.onUncaughtException = onError
+  }
+
+  /** The function awaits something other than a flow call, and no call is pending. */
+  get isAwaiting(): boolean {
+    return this.#resume !== undefined
   }
 
   onUnhandledRejection(promise: unknown, reason: unknown): void {
@@ -37,6 +43,7 @@ export class Turns implements TurnListener {
     return new Promise((resolve) => {
       let left = count
       const tick = (): void => {
+        this.isShared = false
         this.#setActive(left-- > 0)
         if (this.isActive) act()
         else resolve()
@@ -56,8 +63,8 @@ export class Turns implements TurnListener {
       this.#resume = () => {
         timer.cancel()
         this.#resume = undefined
-        // Other callbacks can run before this turn ends, so it is not guarded.
-        this.isActive = true
+        this.isShared = true
+        this.#setActive(true)
         resolve(this.run(0, () => {}).then(() => true))
       }
     })

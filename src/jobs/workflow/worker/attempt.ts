@@ -20,7 +20,7 @@ import type { Call } from '../replay/call.ts'
 import { defaultBackoff } from '../replay/call-plans.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { encodeStreamRecord } from '../replay/effects.ts'
-import { type EndedEntry, undoKeyOf } from '../replay/entries.ts'
+import { type EndedEntry, partsOf, undoKeyOf } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
 import type { Execution, Host } from './execution.ts'
 import type { Journal } from './journal.ts'
@@ -123,7 +123,8 @@ export class Attempt {
     const { core, about } = this.#context
     try {
       if (this.#isOver) throw new InvalidArgumentError(`this attempt at ${this.#subject()} is over`)
-      const record = { name, value, step: this.call.name, attempt: this.#stepContext.attempt }
+      const { name: step, number } = partsOf(this.key)
+      const record = { name, value, step, number, attempt: this.#stepContext.attempt }
       this.#host.store({ output: encodeStreamRecord(core.values, about.id, record) })
     } catch (error) {
       this.#host.onDropped('a value of a stream', error)

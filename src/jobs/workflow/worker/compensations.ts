@@ -4,6 +4,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import type { Call } from '../replay/call.ts'
+import type { CallRecord } from '../replay/call-record.ts'
 import { undoKeyOf } from '../replay/entries.ts'
 import { thrownOf } from '../replay/stored-error.ts'
 import type { Activities } from './activities.ts'
@@ -28,6 +29,8 @@ export class Compensations {
   constructor(context: RunContext, execution: Execution, journal: Journal, activities: Activities) {
     const { replay } = execution
     const { records } = replay.history
+    const needsUndo = (record?: CallRecord): boolean =>
+      record?.mayHaveEffect === true && replay.history.isOwn(record)
     const lastAt = (call: Call): number => records.get(call.key)?.lastAt ?? 0
     this.#context = context
     this.#execution = execution
@@ -35,7 +38,7 @@ export class Compensations {
     this.#activities = activities
     this.#isInDoubt = context.claim.job.attempt > 1 && context.claim.job.status === 'compensating'
     this.#calls = [...replay.calls.values()]
-      .filter(({ key, plan }) => plan.compensate !== undefined && records.get(key)?.mayHaveEffect)
+      .filter(({ key, plan }) => plan.compensate !== undefined && needsUndo(records.get(key)))
       .sort((one, other) => lastAt(one) - lastAt(other))
   }
 

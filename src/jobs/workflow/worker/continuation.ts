@@ -76,8 +76,8 @@ export function journalAfter(
     return entryOf(signal, stored.key)
   })
   const { timeoutMs } = definition
-  const deadlineAtMs =
-    signalAt === undefined ? deadlineOf(context, history) : timeoutMs && nowMs + timeoutMs
+  const carried = history.isPastPivot ? undefined : deadlineOf(context, history)
+  const deadlineAtMs = signalAt === undefined ? carried : timeoutMs && nowMs + timeoutMs
   const { continuations, isExtended, hasOutput } = history
   return [
     entryOf({

@@ -107,8 +107,10 @@ export function exitAtReturn({ meta }: RunContext, replay: Replay, end: StoredEn
   if (history.messages.size === 0 || meta.parent !== undefined) return { kind: 'end', end }
   const lastWaitGot = new Map<string, boolean>()
   for (const { plan, key, state } of replay.calls.values()) {
-    const got = state === 'settled' && history.records.get(key)?.signalAt !== undefined
-    for (const inbox of plan.inboxes ?? []) lastWaitGot.set(inbox, got)
+    const at = state === 'settled' ? history.records.get(key)?.signalAt : undefined
+    const message = history.messages.get(at ?? -1)
+    const got = message && inboxOf(message.kind, message.name)
+    for (const inbox of plan.inboxes ?? []) lastWaitGot.set(inbox, inbox === got)
   }
   for (const at of unreadMessages(replay)) {
     const { name, orBegin } = history.read(at) as SignalEntry

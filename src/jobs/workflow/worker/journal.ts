@@ -89,6 +89,7 @@ export class Journal {
     const all = Object.entries({ ...this.#tags, ...write.tags })
     const tags = Object.fromEntries(all.filter(([, value]) => value !== undefined))
     requireTags('tags in flow.tag()', tags)
+    this.add({ type: 'tagged', previous: this.#tags })
     this.#tags = tags
     this.#queue.push({ tags, effects: write.effects })
   }
@@ -151,7 +152,12 @@ export class Journal {
       else output.push(item.output)
       effects = item.effects ?? effects
     }
-    if (effects !== undefined) added.push({ entry: effects, stored: this.#encode(effects) })
+    if (effects !== undefined) {
+      const { type, turn } = effects
+      const isPartial = this.#queue.find((item) => item.effects)?.effects?.turn === turn
+      const entry = isPartial ? effects : { type, turn }
+      added.push({ entry, stored: this.#encode(entry) })
+    }
     const isProgress = this.#isCountingCrashes && added.some(({ entry }) => entry?.type === 'ended')
     const { status, progress } = this
     const entries = added.map(({ stored }) => stored as JournalEntry)

@@ -67,8 +67,8 @@ export class Planner {
 
   /** After a crash, any step that the function has called and that has no end may have been running. */
   recordInterruptions(nowMs: number): void {
-    const { calls, history } = this.#execution.replay
-    if (history.hasCompensations) return
+    const { calls, history, matcher } = this.#execution.replay
+    if (history.hasCompensations && !matcher.isCleanup) return
     for (const call of calls.values()) {
       const { key, plan } = call
       const record = this.#recordOf(call)
@@ -185,7 +185,7 @@ export class Planner {
       const { key } = call
       const child = replay.calls.get(call.plan.childKey as string) as Call
       const { endAt, error, child: stored } = this.#recordOf(child) ?? {}
-      const isOpen = call.state === 'pending' && this.#recordOf(call) === undefined
+      const isOpen = call.state === 'pending' && this.#recordOf(call)?.end === undefined
       const isAdded = children.has(child) && !this.#activities.busy.has(child)
       if (isOpen && endAt === undefined && !isAdded) continue
       this.#begins.delete(call)

@@ -37,10 +37,9 @@ const escaped = (text: string): string => text.replace(/[%/#@]/g, encodeURICompo
  */
 export function callIdOf(context: RunContext, history: History, key: string, retries = 0): string {
   const { name, number, kind, isCleanup } = partsOf(key)
-  const { continuations, origins, records } = history
-  const origin = origins.find(({ at }) => (records.get(key)?.firstAt ?? at) < at)
-  const { id, createdAtMs } = origin ?? context.claim.job
-  const { salt } = origin ?? context.meta
+  const { continuations } = history
+  const { id, createdAtMs } = context.claim.job
+  const { salt } = context.meta
   // The id of a child is that of a job, which cannot have a NUL.
   const own = kind === 'child' ? escaped(name).replaceAll('\0', '%00') : escaped(name)
   const call = number === 1 ? own : `${own}#${number}`

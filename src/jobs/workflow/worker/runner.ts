@@ -32,6 +32,7 @@ const crashesBeforeIsolation = 4
 /** How long a run that this process cannot execute is left to others. */
 const passOnMs = 5_000
 const reportEveryMs = 60_000
+const blockedMax = 100_000
 
 /** @param definitions by version. More may be added later. */
 export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definition>): Runner {
@@ -44,6 +45,8 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
     transactions: transactionSteps(core),
   }
   const kept = keptExecutions(core)
+  /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
+  const blocked = new Set<string>()
   const reportedAtMs = new Map<string, number>()
 
   /** Many runs can have the same trouble, and each comes back, so it is reported once a minute. */
@@ -68,7 +71,8 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
     const history = resumed?.replay.history ?? new History(claim.job.id, core.values)
     const journal = new Journal(context, history)
     if (claim.entries > history.length) await journal.read()
-    if (await staysParked(context, history, journal)) return
+    const blockedKey = (): string => `${claim.job.id}@${claim.job.createdAtMs}:${history.revision}`
+    if (await staysParked(context, history, journal, () => blocked.has(blockedKey()))) return
     let execution: Execution
     try {
       const isCurrent = resumed?.replay.revision === history.revision
@@ -81,6 +85,9 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
     }
     const suspended = await new Segment(context, journal, execution).run()
     if (suspended !== undefined) kept.keep(claim.job, suspended)
+    if (execution.replay.blockedStep === undefined) return
+    if (blocked.size >= blockedMax) blocked.delete(blocked.values().next().value as string)
+    blocked.add(blockedKey())
   }
 
   return {
@@ -142,11 +149,18 @@ async function leaveUnexecuted(
 }
 
 /** Releases a run that a signal has woken although it is parked, and parks one that keeps crashing its workers. */
-function staysParked(context: RunContext, history: History, journal: Journal): Promise<boolean> {
+function staysParked(
+  context: RunContext,
+  history: History,
+  journal: Journal,
+  isBlocked: () => boolean,
+): Promise<boolean> {
   const crashes = context.claim.job.attempt - 1
   const isParked = (): boolean => history.parked !== undefined && history.parked.cause !== 'code'
-  return leaveUnexecuted(context, history, journal, isParked() ? crashes : 1, () => {
+  return leaveUnexecuted(context, history, journal, isParked() || isBlocked() ? crashes : 1, () => {
     if (isParked()) return { kind: 'suspend', untilMs: Number.POSITIVE_INFINITY }
+    if (history.parked !== undefined && isBlocked())
+      return { kind: 'park', parking: history.parked }
     if (crashes < crashesWithoutProgressMax) return undefined
     const reason = `its process was lost ${crashes} times without any progress`
     return { kind: 'park', parking: { cause: 'crashes', keys: [], reason } }

@@ -313,7 +313,9 @@ export class Segment {
       return { kind: 'end', end, error: errorText(thrownOf(error)) }
     }
     if (replay.cancelHandlers.length === 0) return this.#cancelled()
-    this.#resetFunction(this.#context.claim.job.attempt > 1)
+    // The last worker may have been lost during the cleanup.
+    this.#context.isInDoubt = this.#context.claim.job.attempt > 1
+    this.#resetFunction(this.#context.isInDoubt)
     return replay.startCleanup().then(() => undefined)
   }
 
@@ -331,7 +333,7 @@ export class Segment {
     )
     const keys = [...(call === undefined ? [] : [call]), ...unseen]
       .slice(0, keysMax)
-      .map(({ key }) => key)
+      .flatMap(({ key, plan }) => (plan.childKey === undefined ? key : [key, plan.childKey]))
     const [cause, what] = replay.matcher.isCleanup
       ? (['compensation', 'an onCancel handler failed'] as const)
       : (['failed', 'it failed after its pivot, so nothing is undone'] as const)

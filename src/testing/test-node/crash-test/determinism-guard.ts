@@ -122,7 +122,10 @@ export function determinismGuard(
       ...runtime,
       ...(runtime.runSalt && { runSalt: exempted(runtime.runSalt) }),
       random: { ...runtime.random, bytes: exempted(runtime.random.bytes) },
-      guardTurn: (listener) => guardTurn(runtime, listener),
+      guardTurn: (listener) =>
+        listener.isShared
+          ? (runtime.guardTurn?.(listener) ?? (() => {}))
+          : guardTurn(runtime, listener),
     }),
     exempt(observer) {
       observer.event = exempted(observer.event.bind(observer))

@@ -1,0 +1,44 @@
+/**
+ * What `flow.begin` gives.
+ */
+import { LimitExceededError } from '../../../errors.ts'
+import type { ChildHandle } from '../flow-contract.ts'
+import type { CallRecord } from './call-record.ts'
+import { describeCall, programmingError } from './difference.ts'
+import { callsMax, type Replay } from './replay.ts'
+import { cancelledError, thrownOf } from './stored-error.ts'
+
+/** @param result of the child's call. */
+export function childHandle(
+  replay: Replay,
+  begun: CallRecord,
+  key: string,
+  result: Promise<unknown>,
+): ChildHandle<unknown> {
+  const { history, matcher } = replay
+  const record = history.records.get(key) as CallRecord
+  const isDetached = replay.calls.get(key)?.plan.child?.isDetached
+  let count = 0
+
+  /** The function's own calls are never settled after a cancel. By then every child has ended, except a detached one. */
+  async function resultInCleanup(): Promise<unknown> {
+    const isKnown = !isDetached || (record.endAt ?? Infinity) < (history.stop?.at ?? 0)
+    if (isKnown && record.end === 'completed') return history.resultOf(record)
+    throw isKnown && record.error ? thrownOf(record.error) : cancelledError(key)
+  }
+
+  return {
+    /** An operator's `retry` begins the child again, under another id. */
+    get id() {
+      return record.child?.id ?? (history.resultOf(begun) as string)
+    },
+    result() {
+      if (++count <= callsMax)
+        return matcher.isCleanup && !record.isCleanup ? resultInCleanup() : result
+      // A loop that catches the child's error would get it again without ever leaving the turn.
+      const message = `result() of ${describeCall(key)} is called in an endless loop`
+      replay.halt(programmingError(new LimitExceededError(message)))
+      return new Promise(() => {})
+    },
+  }
+}
