@@ -157,6 +157,23 @@ describe('onCancel', () => {
     expect([await asked, (await runs.find('r')).status]).toEqual(['not-applied', 'compensating'])
   })
 
+  test('parks the run if a deploy removes it while it is half done', async ({ deploy, pass }) => {
+    const first = await deploy(define([]))
+    await first.app.begin(false, { id: 'r' })
+    await pass(500)
+    await first.app.cancel('r')
+    await pass(500)
+    await first.node.stop()
+    const { app } = await deploy((node) =>
+      workflow(node, 'w', {}, async (_, flow) => {
+        await flow.step('mail', () => {}, { compensate() {} })
+        await flow.waitForSignal('never')
+      }),
+    )
+    await pass(6_000)
+    expect((await app.find('r')).parked).toMatchObject({ expected: 'sleep "grace"' })
+  })
+
   test('does not run after a failure', async ({ node }) => {
     const calls = []
     expect((await define(calls)(node).run(true)).status).toBe('failed')

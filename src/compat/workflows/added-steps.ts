@@ -59,7 +59,7 @@ async function reachesStoredSteps(
     if (probe.matcher.missing().length === 0) return true
     const open = probe.end === undefined ? openWork(probe) : []
     const [call] = open
-    if (call === undefined || isResultUsed(source, call.name)) return false
+    if (call === undefined || mayUseResult(source, call.name)) return false
     keys.add(call.key)
     call.state = 'settled'
     probe.pending.delete(call)
@@ -68,10 +68,20 @@ async function reachesStoredSteps(
   return false
 }
 
-/** Finds `= await flow.step('name'` and the like. No probe can notice a comparison such as `=== 'paid'`. */
-function isResultUsed(source: string, name: string): boolean {
-  const awaited = /[=(?:[]\s*await\s+[\w$.]+\(\s*(['"`])(.*?)(\1|\$\{)/g
-  return [...source.matchAll(awaited)].some(([, , text = '', end]) =>
-    end === '${' ? name.startsWith(text) : name === text,
-  )
+/**
+ * No probe can notice a comparison such as `=== 'paid'`, so the source must rule one out. It does if the step is awaited there as a
+ * statement of its own. Otherwise every result that the source uses must be that of a call with another name.
+ */
+function mayUseResult(source: string, name: string): boolean {
+  const awaits = source.matchAll(/(\S)\s*await\b\s*(?:[\w$.]+\(\s*(['"`])(.*?)(\2|\$\{))?/g)
+  let hasUnknownUse = /\.then\(\s*(?!\(\s*\))/.test(source)
+  let isStatement = false
+  for (const [, before = '', , text, end] of awaits) {
+    const isUsed = '=(?:['.includes(before)
+    const isOwn = text !== undefined && (end === '${' ? name.startsWith(text) : name === text)
+    if (isOwn && isUsed) return true
+    isStatement ||= isOwn
+    hasUnknownUse ||= isUsed && text === undefined
+  }
+  return hasUnknownUse && !isStatement
 }

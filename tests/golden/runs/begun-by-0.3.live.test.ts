@@ -5,7 +5,7 @@ import { gunzipSync } from 'node:zlib'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { newStore, project } from '../stores.mjs'
 import { deployCases } from './builds.mjs'
-import { cancelled, done, goingOn, parking, unnoticed } from './cases.mjs'
+import { cancelled, done, goingOn, parking } from './cases.mjs'
 
 let file: string
 let worker: Awaited<ReturnType<typeof deployCases>>
@@ -33,9 +33,8 @@ describe('a run that 0.3 began', () => {
     })
   }
 
-  for (const id of Object.keys({ ...parking, ...unnoticed })) {
-    const test = id in unnoticed ? it.fails : it
-    test(`is parked by ${id}, with no work done`, async () => {
+  for (const id of Object.keys(parking)) {
+    it(`is parked by ${id}, with no work done`, async () => {
       await worker.runs[id].signal(id, 'go')
       const { parked } = await whenSettled(id)
       expect([parked?.cause, done(id)]).toEqual(['code', []])

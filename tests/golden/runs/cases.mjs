@@ -144,10 +144,6 @@ export const parking = {
     },
     after: checkout,
   },
-}
-
-/** These should park too, but the added step runs first: neither the source nor a probe shows that its result is compared. */
-export const unnoticed = {
   'the compared result of a helper function': {
     async after(_, flow) {
       const status = await audit(flow)
@@ -177,6 +173,6 @@ export const unnoticed = {
 
 export const cancelled = { 'an added step and a cancel': { after: withAddedStep } }
 
-export const cases = Object.entries({ ...goingOn, ...parking, ...unnoticed, ...cancelled }).map(
+export const cases = Object.entries({ ...goingOn, ...parking, ...cancelled }).map(
   ([id, given]) => ({ id, before: checkout, ...given }),
 )

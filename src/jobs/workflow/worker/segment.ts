@@ -312,7 +312,7 @@ export class Segment {
       const end = core.values.end(about.id, { status: 'failed', error })
       return { kind: 'end', end, error: errorText(thrownOf(error)) }
     }
-    if (replay.cancelHandlers.length === 0) return this.#cancelled()
+    if (replay.cancelHandlers.length === 0 && !this.#history.hasCleanup) return this.#cancelled()
     // The last worker may have been lost during the cleanup.
     this.#context.isInDoubt = this.#context.claim.job.attempt > 1
     this.#resetFunction(this.#context.isInDoubt)
