@@ -1,0 +1,43 @@
+/** Random programs with a random edit, deployed at every point of a run. `edits.long.test.ts` has more seeds. */
+import { expect, it } from 'vitest'
+import { range } from '../job-guarantees/helpers.ts'
+import { test } from '../job-guarantees/virtual-time.ts'
+import type { Call, Statement } from './edits/programs.ts'
+import { check, rareOutcomes, testSeeds } from './edits/property.ts'
+
+const counts = testSeeds(
+  range(54).map((index) => index + 1),
+  false,
+)
+
+it('has met every outcome, and few undecidable cases', () => {
+  expect(rareOutcomes(counts, 3), JSON.stringify(counts)).toEqual([])
+  expect(counts.undecidable ?? 0).toBeLessThan((counts.cases ?? 0) / 20)
+})
+
+const step = (site: number, compensates: boolean): Call => ({
+  kind: 'step',
+  site,
+  name: 'a',
+  ms: 20,
+  compensates,
+})
+const wait: Call = { kind: 'signal', site: 3, name: 'go', ms: 300 }
+
+/** A cancelled run is compensated with shifted results, although it differs from its history. When that is fixed, expect no report. */
+const knownFaults: Record<'add' | 'remove', Statement[]> = {
+  add: [{ kind: 'edit', before: [], after: [step(1, true)] }, step(2, true), wait],
+  remove: [{ kind: 'edit', before: [step(1, true)], after: [] }, step(2, false), wait],
+}
+
+for (const edit of ['add', 'remove'] as const) {
+  test(`known fault: ${edit} the first of two steps of one name, and cancel`, async (fixture) => {
+    const reports = await check(
+      fixture,
+      { edit, isGuarded: false, body: knownFaults[edit] },
+      {},
+      true,
+    )
+    expect(reports).toContainEqual(expect.stringContaining('not compensated'))
+  })
+}
