@@ -202,7 +202,7 @@ describe('a replay', () => {
     ])
   })
 
-  test('goes on without a removed sleep or wait, and matches a named value by its name', async (fixture) => {
+  test('goes on without a removed sleep, without an open wait once it is skipped, and matches a named value by its name', async (fixture) => {
     const { node, deploy, pass } = fixture
     let invoice = ''
     await client(node).begin(0, { id: 'r' })
@@ -224,6 +224,9 @@ describe('a replay', () => {
       ]),
     )
     await client(node).signal('r', 'unrelated')
+    await pass(500)
+    expect((await client(node).find('r')).parked.expected).toBe('wait for signal "never"')
+    await client(node).skip('r')
     const [other, ...rest] = (await client(node).wait('r')).result
     expect([other === invoice, ...rest]).toEqual([false, invoice, 'old'])
   })

@@ -94,7 +94,7 @@ export async function isMisfit(
 ): Promise<boolean> {
   const { history } = replay
   if (replay.stop !== undefined)
-    return replay.hasUnreachedUndo() || (run.isInDoubt && !history.hasCompensations)
+    return replay.isUndoUnsafe() || (run.isInDoubt && !history.hasCompensations)
   if (replay.isStrict || replay.matcher.isCleanup || difference === replay.halted) return true
   return !(await hasOnlyAddedSteps(replay, run.definition.run, () => startReplay(run, history)))
 }

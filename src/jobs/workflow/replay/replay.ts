@@ -159,17 +159,28 @@ export class Replay {
     return unreachedCalls(keys, isOver ? 'the end of the function' : describeCall(call.key))
   }
 
-  /** Whether a stopping run whose function differs has stored something to cancel or undo that the function has not reached. */
-  hasUnreachedUndo(): boolean {
-    const isCancelled = this.history.stop?.error === undefined
+  /**
+   * Whether a stopping run whose function differs cannot undo its work. It may not have reached what it must cancel or compensate.
+   * Or a call that it misses may be one of several with one name, so that the others have got the wrong results.
+   */
+  isUndoUnsafe(): boolean {
+    const { history } = this
+    const needsUndo = (record: CallRecord): boolean =>
+      record.skips === 0 &&
+      !record.isMovable &&
+      history.isOwn(record) &&
+      record.hasUndo &&
+      record.mayHaveEffect
+    const isCancelled = history.stop?.error === undefined
     for (const record of this.matcher.unreached()) {
       if (record.skips > 0 || record.isMovable) continue
       if (!(record instanceof CallRecord)) {
         if (isCancelled && record.key.startsWith('onCancel:')) return true
       } else if (record.kind === 'child' && record.end === undefined) return true
-      else if (record.hasUndo && record.mayHaveEffect && this.history.isOwn(record)) return true
+      else if (needsUndo(record)) return true
     }
-    return false
+    const mayBeShifted = this.isStrict && this.matcher.isReplaying()
+    return mayBeShifted && [...history.records.values()].some(needsUndo)
   }
 
   halt(difference: Difference): void {
