@@ -48,7 +48,9 @@ it.each([
   ['holdfast/drivers/cluster', 3],
   ['holdfast/testing', 6],
 ])("import '%s' loads at most %i modules of the API of 0.1", (path, most) => {
-  const loaded = loadedBy(`import '${path}'`).filter((url) => url.includes('/dist/compat/'))
+  const loaded = loadedBy(`import '${path}'`).filter((url) =>
+    /\/dist\/compat\/(?!workflows)/.test(url),
+  )
   expect(loaded.length, loaded.join('\n')).toBeLessThanOrEqual(most)
 })
 

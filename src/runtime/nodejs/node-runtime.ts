@@ -11,9 +11,8 @@ import { nodeCryptography } from './crypto/cryptography.ts'
 import { nodeDisk } from './disk.ts'
 import { nodeRandom } from './random.ts'
 import type { SqliteLibraryName } from './sqlite/sqlite-library.ts'
-import { nodeTasks, type TaskFailed } from './tasks.ts'
+import { guardTurn, nodeTasks, type TaskFailed } from './tasks.ts'
 import { nodeTimers } from './timers.ts'
-import { guardTurn } from './turn-guard.ts'
 
 export interface NodeRuntimeOptions {
   /** This process's name, stable over restarts. Default: machine and pid, which is not. */

@@ -1,6 +1,8 @@
 /**
  * Background work whose failures reach somebody.
  */
+import process from 'node:process'
+import type { TurnListener } from '../runtime.ts'
 import type { Tasks } from '../tasks.ts'
 
 export type TaskFailed = (name: string, error: unknown) => void
@@ -13,5 +15,45 @@ export function nodeTasks(onTaskFailed: TaskFailed): Tasks {
         .then(work)
         .catch((error: unknown) => onTaskFailed(name, error))
     },
+  }
+}
+
+type Emit = (this: unknown, event: string | symbol, ...args: unknown[]) => boolean
+
+const emitter = process as unknown as { emit: Emit }
+const needsListener = 'Bun' in globalThis || 'Deno' in globalThis
+
+/**
+ * Keeps what a workflow function leaves unhandled from ending the process. Node reports unhandled rejections when the microtasks
+ * of a callback have run, and before the next callback, so those that it reports during a turn belong to that turn.
+ *
+ * A listener on `process` would not do: the application's own listeners would be called too, and they usually exit. So `emit` is
+ * wrapped for the length of the turn. Bun and Deno do not report through `emit`, and get a listener.
+ */
+export function guardTurn(listener: TurnListener): () => void {
+  const { emit } = emitter
+  let isActive = true
+  const onRejection = (reason: unknown, promise: unknown): void =>
+    listener.onUnhandledRejection(promise, reason)
+
+  function guarded(this: unknown, event: string | symbol, ...args: unknown[]): boolean {
+    if (!isActive) return emit.call(this, event, ...args)
+    if (event === 'unhandledRejection') onRejection(args[0], args[1])
+    else if (event === 'rejectionHandled') listener.onRejectionHandled(args[0])
+    else if (event !== 'uncaughtException') return emit.call(this, event, ...args)
+    // With --unhandled-rejections=strict, a rejection comes first as an exception.
+    else if (args[1] === 'unhandledRejection') return true
+    else if (listener.isShared) return emit.call(this, event, ...args)
+    else listener.onUncaughtException(args[0])
+    return true
+  }
+
+  emitter.emit = guarded
+  if (needsListener) process.on('unhandledRejection', onRejection)
+  return () => {
+    if (!isActive) return
+    isActive = false
+    if (emitter.emit === guarded) emitter.emit = emit
+    if (needsListener) process.off('unhandledRejection', onRejection)
   }
 }

@@ -58,7 +58,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
   ),
   'workflow-step': rewritten(
     'results of transactional workflow steps',
-    'jobs/workflow/worker/transaction-steps.ts',
+    'jobs/workflow/transactions/transaction-steps.ts',
   ),
   audit: {
     about: 'entries of audit logs',
