@@ -97,7 +97,10 @@ export function requestsAndHandles(node: HoldfastNode): unknown {
 }
 
 /** Helpers that take a flow or a workflow with fewer or no types. */
-export function widened(flow: Flow<{ a: number; b: string }>, runs: Workflow<1, 2, { a: 3 }>) {
+export function widened(
+  flow: Flow<{ a: number; b: string }>,
+  runs: Workflow<1, 2, { a: 3 }>,
+): unknown {
   const any: Flow = flow
   const fewer: Flow<{ a: number }> = flow
   const some: Workflow<1, unknown> = runs

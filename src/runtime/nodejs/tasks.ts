@@ -1,5 +1,5 @@
 /**
- * Background work whose failures reach somebody.
+ * Work that no caller awaits, and where its failures go: background tasks, and the turns of workflow functions.
  */
 import process from 'node:process'
 import type { TurnListener } from '../runtime.ts'
