@@ -24,20 +24,15 @@ const step = (site: number, compensates: boolean): Call => ({
 })
 const wait: Call = { kind: 'signal', site: 3, name: 'go', ms: 300 }
 
-/** A cancelled run is compensated with shifted results, although it differs from its history. When that is fixed, expect no report. */
-const knownFaults: Record<'add' | 'remove', Statement[]> = {
+/** These edits shift the results of a repeated name, so a cancelled run must park before it compensates. */
+const shifts: Record<'add' | 'remove', Statement[]> = {
   add: [{ kind: 'edit', before: [], after: [step(1, true)] }, step(2, true), wait],
   remove: [{ kind: 'edit', before: [step(1, true)], after: [] }, step(2, false), wait],
 }
 
 for (const edit of ['add', 'remove'] as const) {
-  test(`known fault: ${edit} the first of two steps of one name, and cancel`, async (fixture) => {
-    const reports = await check(
-      fixture,
-      { edit, isGuarded: false, body: knownFaults[edit] },
-      {},
-      true,
-    )
-    expect(reports).toContainEqual(expect.stringContaining('not compensated'))
+  test(`${edit} the first of two steps of one name, and cancel`, async (fixture) => {
+    const reports = await check(fixture, { edit, isGuarded: false, body: shifts[edit] }, {}, true)
+    expect(reports).toEqual([])
   })
 }
