@@ -87,7 +87,7 @@ export class LeasedJob implements Claim {
 
   release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult> {
     const move = { to: 'release', inMs: Math.max(0, Math.ceil(inMs)), requeue } as const
-    return this.write({ ...write, move })
+    return this.write({ move, ...write })
   }
 
   async putBack(inMs: number, requeue?: boolean): Promise<void> {
@@ -100,7 +100,7 @@ export class LeasedJob implements Claim {
     const { status, result } = end
     const inMs = Math.max(retainMinMs, retainMsOf(options, status))
     const move = { to: 'end', inMs, status, result } as const
-    const written = await this.write(write === undefined ? { move } : { ...write, move })
+    const written = await this.write(write === undefined ? { move } : { move, ...write })
     if (written.outcome === 'applied' && this.meta.parent !== undefined) {
       await internals.report({ ...this.job, ...end })
     }

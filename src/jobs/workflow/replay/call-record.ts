@@ -21,6 +21,8 @@ export interface Matchable {
 /** Of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
 export interface ValueRecord extends Matchable {
   readonly value: unknown
+  /** The turn in which it was made. Release 0.3 did not store that. */
+  readonly turn: number | undefined
 }
 
 /** Of a step, sleep, wait, child or compensation. */

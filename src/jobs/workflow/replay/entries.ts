@@ -168,7 +168,12 @@ export type Entry =
   | ParkedEntry
   | CommandEntry
   /** Of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
-  | { readonly type: 'value'; readonly key: string; readonly value: unknown }
+  | {
+      readonly type: 'value'
+      readonly key: string
+      readonly value: unknown
+      readonly turn?: number
+    }
   | { readonly type: 'cancel'; readonly atMs: number }
   /** The workflow function has failed, and compensation begins. */
   | { readonly type: 'failing'; readonly error: JobError; readonly atMs: number }

@@ -156,7 +156,7 @@ export class History {
         this.replies.set(key as string, at)
         break
       case 'value':
-        this.#recorded(entry.key, entry.value, at)
+        this.#recorded(entry, at)
         break
       case 'effects':
         this.effects = entry
@@ -272,8 +272,8 @@ export class History {
     if (!record.isUndo) this.completions.push({ at, record })
   }
 
-  #recorded(key: string, value: unknown, at: number): void {
-    const record = { key, value, firstAt: at, skips: 0, isMovable: false }
+  #recorded({ key, value, turn }: Extract<Entry, { type: 'value' }>, at: number): void {
+    const record = { key, value, turn, firstAt: at, skips: 0, isMovable: false }
     this.values.set(key, record)
     if (key.startsWith('input:')) return
     this.order.push(record)

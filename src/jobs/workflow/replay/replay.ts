@@ -15,7 +15,7 @@ import { continuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
 import { jobErrorOf } from '../../core/values.ts'
 import type { Call, CallPlan, FunctionEnd } from './call.ts'
-import { CallRecord } from './call-record.ts'
+import { CallRecord, type ValueRecord } from './call-record.ts'
 import { Completions } from './completions.ts'
 import {
   addedValue,
@@ -75,6 +75,8 @@ export class Replay {
   readonly failed: Map<unknown, Call> = new Map()
   readonly #onStray: ReplayOptions['onStray']
   readonly #completions: Completions
+  /** Values that the function has got in an earlier turn than the one that made them. */
+  readonly #takenEarly = new Set<ValueRecord>()
   #previousTurn = beforeFirstTurn
   #lastDelivered = ''
 
@@ -251,12 +253,19 @@ export class Replay {
     const previous = values.get(this.matcher.lastKey(kind, name) ?? '')
     const key = this.#match(kind, name)
     const record = values.get(key)
-    if (record !== undefined) return record.value as Value
+    const { turn } = this.matcher
+    if (record !== undefined) {
+      if (turn < (record.turn ?? turn)) this.#takenEarly.add(record)
+      return record.value as Value
+    }
     // An earlier call of this name was added, and has taken the value of this one.
-    const isShifted = this.isStrict && (previous?.firstAt ?? -Infinity) > this.matcher.turn
-    if (isShifted && this.matcher.isReplaying()) this.halt(addedValue(key))
+    const isShifted =
+      previous !== undefined &&
+      ((previous.turn === turn && this.#takenEarly.has(previous)) ||
+        (previous.firstAt > turn && this.matcher.isReplaying()))
+    if (isShifted && this.isStrict) this.halt(addedValue(key))
     const value = make()
-    this.unstored.push({ entry: { type: 'value', key, value } })
+    this.unstored.push({ entry: { type: 'value', key, value, turn } })
     return value
   }
 

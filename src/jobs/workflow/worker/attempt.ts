@@ -26,6 +26,8 @@ import type { Execution, Host } from './execution.ts'
 import type { Journal } from './journal.ts'
 import { callIdOf, type RunContext } from './run-context.ts'
 
+type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] }
+
 /** These are the limits of sagas. */
 export const crashesMax = 10
 const attemptsBeforePivot = 5
@@ -133,17 +135,19 @@ export class Attempt {
 
   note(phase: 'started' | 'ran' | 'stored'): void {
     const { node, about } = this.#context
-    const data = { ...about, step: this.call.name, phase }
+    // No spread here and below: it gives each object a shape of its own, which is slow.
+    const data = { workflow: about.workflow, id: about.id, step: this.call.name, phase }
     node.runtime.probe.note('workflowStep', this.isUndo ? { ...data, compensation: true } : data)
   }
 
   /** Resolves when its entry has been added to the journal. */
   run(): Promise<void> {
     const { node, about } = this.#context
+    const { workflow, id } = about
     const { call } = this
-    const attributes = { ...about, step: call.name, attempt: this.#stepContext.attempt }
+    const attributes = { workflow, id, step: call.name, attempt: this.#stepContext.attempt }
     // The names of steps can come from data, so they are not part of the span's name.
-    const spanName = `${this.isUndo ? 'compensate' : 'step'} ${about.workflow}`
+    const spanName = `${this.isUndo ? 'compensate' : 'step'} ${workflow}`
     const run = () => node.observer.span(spanName, { attributes }, (span) => this.#run(span))
     const { inContext } = call
     if (inContext === undefined) return run()
@@ -238,7 +242,7 @@ export class Attempt {
     return `${this.isUndo ? 'the compensation of ' : ''}${this.call.kind} "${this.call.name}"`
   }
 
-  #fields(): Pick<EndedEntry, 'key' | 'atMs' | 'startedAtMs' | 'undo'> {
+  #fields(): Pick<EndedEntry, 'key' | 'atMs' | 'undo'> & { readonly startedAtMs: number } {
     const atMs = Math.floor(this.#context.node.runtime.clock.wallMs())
     const fields = { key: this.key, atMs, startedAtMs: this.startedAtMs }
     return this.isUndo || this.call.plan.compensate === undefined
@@ -248,9 +252,18 @@ export class Attempt {
 
   /** @returns the failure, if the result cannot be stored. Another attempt would end the same way. */
   #completed(result: unknown): { readonly thrown: unknown } | undefined {
-    const entry: EndedEntry = { type: 'ended', status: 'completed', ...this.#fields() }
+    const { key, atMs, startedAtMs, undo } = this.#fields()
+    const entry: Mutable<EndedEntry> = {
+      type: 'ended',
+      status: 'completed',
+      key,
+      atMs,
+      startedAtMs,
+    }
+    if (undo) entry.undo = undo
+    if (result !== undefined) entry.result = result
     try {
-      this.#journal.add(result === undefined ? entry : { ...entry, result }, 'its result')
+      this.#journal.add(entry, 'its result')
     } catch (cause) {
       const message = `${this.#subject()} has run, but ${errorMessage(cause)}`
       return { thrown: new InvalidArgumentError(message, { cause }) }

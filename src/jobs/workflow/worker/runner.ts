@@ -5,7 +5,7 @@
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
 import { causedBy } from '../../../observability/tracing/propagation.ts'
-import { deadlines } from '../../../runtime/lifecycle/deadlines.ts'
+import { deadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobCore } from '../../core/core-contract.ts'
 import { jobErrorOf, versionOf } from '../../core/values.ts'
 import { isolationAfter } from '../../core/worker/crash-isolation.ts'
@@ -38,12 +38,8 @@ const blockedMax = 100_000
 export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definition>): Runner {
   const { node, name: workflow } = core.options
   const { observer, runtime } = node
-  const shared = {
-    node,
-    core,
-    deadlines: deadlines(runtime.clock, runtime.timers),
-    transactions: transactionSteps(core),
-  }
+  const deadlines = deadlinesOf(runtime.clock, runtime.timers)
+  const transactions = transactionSteps(core)
   const kept = keptExecutions(core)
   /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
   const blocked = new Set<string>()
@@ -108,8 +104,19 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
         }
       }
       const isInDoubt = job.attempt > 1
-      const context = { ...shared, claim, meta, definition, about, isInDoubt, readInput }
-      const options = causedBy(claim.meta, 'consumer', { ...about, version })
+      const context = {
+        node,
+        core,
+        deadlines,
+        transactions,
+        claim,
+        meta,
+        definition,
+        about,
+        isInDoubt,
+        readInput,
+      }
+      const options = causedBy(claim.meta, 'consumer', { workflow, id: job.id, version })
       try {
         await observer.span(`run ${workflow}`, options, () => execute(context))
       } catch (error) {
@@ -124,7 +131,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
     isolationMs: ({ job: { attempt } }) =>
       attempt > crashesBeforeIsolation ? isolationAfter(attempt - crashesBeforeIsolation + 1) : 0,
     close() {
-      shared.deadlines.close()
+      deadlines.close()
       kept.clear()
     },
   }
