@@ -3,13 +3,8 @@ import { expect, it } from 'vitest'
 import { range } from '../job-guarantees/helpers.ts'
 import { rareOutcomes, testSeeds } from './edits/property.ts'
 
-/** An added unnamed value shifts the later ones unnoticed, if the last record of the history is a value. */
-const knownFaultySeeds = [72]
-
 const counts = testSeeds(
-  range(150)
-    .map((index) => index + 1)
-    .filter((seed) => !knownFaultySeeds.includes(seed)),
+  range(150).map((index) => index + 1),
   true,
 )
 

@@ -174,6 +174,20 @@ describe('onCancel', () => {
     expect((await app.find('r')).parked).toMatchObject({ expected: 'sleep "grace"' })
   })
 
+  test('runs in the async context of its registration', async ({ node, pass }) => {
+    const tenants = new AsyncLocalStorage()
+    const seen = []
+    const runs = workflow(node, 'w', {}, (_, flow) => {
+      const note = () => seen.push(tenants.getStore())
+      tenants.run('acme', () => flow.onCancel('bye', (cleanup) => cleanup.step('note', note)))
+      return flow.waitForSignal('never')
+    })
+    await runs.begin(null, { id: 'r' })
+    await pass(500)
+    await runs.cancel('r')
+    expect([await runs.wait('r'), seen]).toEqual([{ status: 'cancelled' }, ['acme']])
+  })
+
   test('does not run after a failure', async ({ node }) => {
     const calls = []
     expect((await define(calls)(node).run(true)).status).toBe('failed')
@@ -230,6 +244,20 @@ describe('timeoutMs of a run', () => {
     )
     expect(ends).toEqual([...Array(3).fill(['deadline-exceeded', 10]), ['completed', 20]])
     expect(undone.sort()).toEqual(['loop', 'sleep', 'step'])
+  })
+
+  test('gives up a step that ignores its signal', async ({ node, nowMs }) => {
+    const undone = []
+    const runs = workflow(node, 'w', { timeoutMs: 2_000 }, (_, flow) =>
+      flow.step('stuck', hang, { compensate: (result) => undone.push(result) }),
+    )
+    const fromMs = nowMs()
+    const { error } = await runs.run(null)
+    expect([error.code, Math.round((nowMs() - fromMs) / 1_000), undone]).toEqual([
+      'deadline-exceeded',
+      5,
+      [undefined],
+    ])
   })
 
   test('ends with a pivot, also for later passes', async ({ node }) => {

@@ -6,6 +6,7 @@ import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
 import { requireGiven, requireOneOf, requireText, requireWork } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { isolations } from '../../../ports/transaction.ts'
+import { continuation } from '../../../runtime/lifecycle/continuation.ts'
 import { checkBeginOptions } from '../../core/options.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
 import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '../flow-contract.ts'
@@ -208,7 +209,10 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
         if (matcher.isCleanup)
           throw new InvalidArgumentError('flow.onCancel() was called inside an onCancel handler')
         replay.value('onCancel', name, () => true)
-        replay.cancelHandlers.push(() => handler(flow))
+        const inContext = continuation()
+        const entered = (): Promise<unknown> =>
+          new Promise((resolve) => inContext(() => resolve((async () => handler(flow))())))
+        replay.cancelHandlers.push(entered)
       }
       immediate('onCancel', register, ignore)
     },

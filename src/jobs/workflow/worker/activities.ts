@@ -10,8 +10,6 @@ import type { RunContext } from './run-context.ts'
 
 /** A step that runs for longer gets a `started` entry, so that `find` shows it. Shorter ones cost one write. */
 const announceAfterMs = 1_000
-/** Nobody knows which step has made a flow call, so the others get this long to finish. */
-const abandonAfterMs = 1_000
 
 export class Activities {
   /** Calls that must be left alone: their activity is running, or its entry is not stored yet. */
@@ -22,7 +20,9 @@ export class Activities {
   /** Oldest first. */
   readonly #unannounced = new Set<Attempt>()
   #failure: { readonly thrown: unknown } | undefined
-  #abandonAtMs = Number.POSITIVE_INFINITY
+  #abandoning:
+    | { readonly atMs: number; readonly reason: Error; readonly attempts: (Attempt | undefined)[] }
+    | undefined
   #isWoken = false
   #resume: (() => void) | undefined
   readonly #deadline = deadlineOf(0, () => this.wake())
@@ -55,12 +55,9 @@ export class Activities {
     for (const attempt of this.busy.values()) attempt?.abort(reason)
   }
 
-  /** Gives up the attempts that do not end soon, because one of them never will. Call it again when the time has come. */
-  abandonSoon(nowMs: number, error: Error): void {
-    this.#abandonAtMs = Math.min(this.#abandonAtMs, nowMs + abandonAfterMs)
-    if (this.#abandonAtMs > nowMs) return
-    this.#abandonAtMs = Number.POSITIVE_INFINITY
-    for (const attempt of this.busy.values()) attempt?.abandon(error)
+  /** Gives up those of the present attempts that are still running at this time. Their code may go on. */
+  abandonAt(atMs: number, reason: Error): void {
+    this.#abandoning = { atMs, reason, attempts: [...this.busy.values()] }
   }
 
   /**
@@ -88,7 +85,7 @@ export class Activities {
     const { deadlines, node } = this.#context
     const { clock } = node.runtime
     const nowMs = clock.wallMs()
-    const dueMs = Math.min(untilMs, this.#abandonAtMs, this.#announce(Math.floor(nowMs)))
+    const dueMs = Math.min(untilMs, this.#abandon(nowMs), this.#announce(Math.floor(nowMs)))
     if (this.#isWoken || this.#journal.hasUnstored || this.#hasProgress) return
     if (dueMs !== Number.POSITIVE_INFINITY) {
       this.#deadline.atMs = clock.monotonicMs() + Math.max(0, dueMs - nowMs)
@@ -97,6 +94,16 @@ export class Activities {
     await new Promise<void>((resolve) => {
       this.#resume = resolve
     })
+  }
+
+  /** @returns when attempts are to be abandoned. */
+  #abandon(nowMs: number): number {
+    if (this.#abandoning === undefined) return Number.POSITIVE_INFINITY
+    const { atMs, reason, attempts } = this.#abandoning
+    if (atMs > nowMs) return atMs
+    this.#abandoning = undefined
+    for (const attempt of attempts) attempt?.abandon(reason)
+    return Number.POSITIVE_INFINITY
   }
 
   /** While nothing runs, progress can wait for the next write. */

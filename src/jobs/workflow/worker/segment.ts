@@ -23,6 +23,10 @@ import { deadlineOf, type RunContext } from './run-context.ts'
 
 /** A shorter wait is spent in the process, because a suspension would cost more. */
 const lingerMs = 100
+/** It is not known which step has made a flow call and will never end, so the others get this long. */
+const blockedStepGraceMs = 1_000
+/** After the run's timeout, for steps that ignore their signal. */
+const timeoutGraceMs = 3_000
 
 export class Segment {
   readonly #context: RunContext
@@ -32,6 +36,7 @@ export class Segment {
   #execution: Execution
   #planner: Planner
   #compensations: Compensations | undefined
+  #blockedStep: Error | undefined
   #hasSeenEnd = false
   #hasSeenStop = false
   /** Of a function that has returned. */
@@ -134,7 +139,10 @@ export class Segment {
     const difference = replay.difference()
     const isParking = difference !== undefined && (await isMisfit(context, replay, difference))
     const nowMs = Math.floor(node.runtime.clock.wallMs())
-    if (replay.blockedStep !== undefined) activities.abandonSoon(nowMs, replay.blockedStep)
+    if (replay.blockedStep !== undefined && replay.blockedStep !== this.#blockedStep) {
+      this.#blockedStep = replay.blockedStep
+      activities.abandonAt(nowMs + blockedStepGraceMs, replay.blockedStep)
+    }
     this.#onStop()
     if (!isParking && (difference === undefined || replay.stop === undefined)) this.#storeEffects()
     // While the function differs, its pending calls are those of other code than the one that crashed.
@@ -250,6 +258,7 @@ export class Segment {
     const error = new DeadlineExceededError('unknown', 'the run did not end within its timeoutMs')
     this.#fail(jobErrorOf(error), nowMs)
     this.#activities.abortAll(error)
+    this.#activities.abandonAt(nowMs + timeoutGraceMs, error)
     return true
   }
 
