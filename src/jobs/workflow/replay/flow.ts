@@ -42,23 +42,25 @@ export interface FlowOptions {
   requireDeclared(kind: StoredMessage['kind'], name: string): void
 }
 
+type MakeCall = (
+  method: string,
+  kind: CallKind,
+  name: string,
+  planOf: (subject: string, key: string) => CallPlan,
+) => Promise<never>
+
 const ignore = (): void => {}
 const never = (): Promise<never> => new Promise(ignore)
 
 export function flowOf(replay: Replay, options: FlowOptions): Flow {
-  const { node, parentId, effects, requireDeclared } = options
+  const { node, parentId, effects } = options
   const { history, matcher } = replay
   const { clock, random } = node.runtime
   const patches = new Map<string, boolean>()
   let ignoredCalls = 0
 
   /** A rejection counts as handled, because the function may await the promise later, or after a suspension never. */
-  function call(
-    method: string,
-    kind: CallKind,
-    name: string,
-    planOf: (subject: string, key: string) => CallPlan,
-  ): Promise<never> {
+  const call: MakeCall = (method, kind, name, planOf) => {
     if (!replay.admits(method, true)) return never()
     try {
       requireText(`name in flow.${method}()`, name, nameLengthMax)
@@ -115,44 +117,6 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     })
   }
 
-  function inbox(kind: StoredMessage['kind'], name: string): string {
-    requireDeclared(kind, name)
-    return inboxOf(kind, name)
-  }
-
-  const messageOf = (record: CallRecord | undefined): StoredMessage | undefined =>
-    history.messages.get(record?.signalAt ?? -1)
-
-  function received(record: CallRecord): object | undefined {
-    const message = messageOf(record)
-    if (message === undefined) return undefined
-    const { kind, name, at } = message
-    const payload = history.resultOf(record)
-    if (kind === 'signal') return { kind, name, payload }
-    return { kind, name, payload, reply: (value?: unknown) => effects.reply(at, value) }
-  }
-
-  function anyPlan(subject: string, key: string, given: WaitForAnyOptions<string, string>) {
-    requireGiven(`options of ${subject}`, given)
-    const inboxes = [
-      ...checkedNames(`signals of ${subject}`, given.signals).map((one) => inbox('signal', one)),
-      ...checkedNames(`requests of ${subject}`, given.requests).map((one) => inbox('request', one)),
-    ]
-    const plan = waitPlan(node, subject, inboxes, given, anyNames)
-    if (inboxes.length === 0 && plan.durationMs === undefined) {
-      throw new InvalidArgumentError(
-        `${subject} would wait for ever; expected signals, requests or timeoutMs`,
-      )
-    }
-    const got = messageOf(history.records.get(key))
-    if (got !== undefined && !inboxes.includes(inboxOf(got.kind, got.name))) {
-      const expected = `${subject} that accepts the ${got.kind} "${got.name}"`
-      if (history.records.get(key)?.skips === 0)
-        replay.halt(otherCall(key, expected, 'one that does not'))
-    }
-    return { ...plan, resultOf: (record: CallRecord) => received(record) ?? { kind: 'timeout' } }
-  }
-
   const flow: Flow = {
     id: replay.turns.about.id,
     parentId,
@@ -175,18 +139,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
         signal: signalOf(node, subject, given, sleepNames),
         durationMs: checkedDuration(`duration of ${subject}`, durationMs),
       })),
-    waitForSignal: (name: string, given?: SignalWaitOptions) =>
-      call('waitForSignal', 'signal', name, (subject) => ({
-        ...waitPlan(node, subject, [inbox('signal', name)], given),
-        resultOf: (record) => (record.isEmptySignal ? null : history.resultOf(record)),
-      })),
-    waitForRequest: (name: string, given?: SignalWaitOptions) =>
-      call('waitForRequest', 'request', name, (subject) => ({
-        ...waitPlan(node, subject, [inbox('request', name)], given),
-        resultOf: received,
-      })),
-    waitForAny: (name: string, given: WaitForAnyOptions<string, string>) =>
-      call('waitForAny', 'any', name, (_, key) => anyPlan(describeCall(key), key, given)),
+    ...waitMethods(replay, options, call),
     run: (name, target, input, given) => child('run', name, target, input, given as never),
     begin(name, target, input, given) {
       const result = child('begin', name, target, input, given as never)
@@ -245,6 +198,67 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     },
   }
   return flow
+}
+
+function waitMethods(
+  replay: Replay,
+  { node, effects, requireDeclared }: FlowOptions,
+  call: MakeCall,
+): Pick<Flow, 'waitForSignal' | 'waitForRequest' | 'waitForAny'> {
+  const { history } = replay
+
+  function inbox(kind: StoredMessage['kind'], name: string): string {
+    requireDeclared(kind, name)
+    return inboxOf(kind, name)
+  }
+
+  const messageOf = (record: CallRecord | undefined): StoredMessage | undefined =>
+    history.messages.get(record?.signalAt ?? -1)
+
+  function received(record: CallRecord): object | undefined {
+    const message = messageOf(record)
+    if (message === undefined) return undefined
+    const { kind, name, at } = message
+    const payload = history.resultOf(record)
+    if (kind === 'signal') return { kind, name, payload }
+    return { kind, name, payload, reply: (value?: unknown) => effects.reply(at, value) }
+  }
+
+  function anyPlan(subject: string, key: string, given: WaitForAnyOptions<string, string>) {
+    requireGiven(`options of ${subject}`, given)
+    const inboxes = [
+      ...checkedNames(`signals of ${subject}`, given.signals).map((one) => inbox('signal', one)),
+      ...checkedNames(`requests of ${subject}`, given.requests).map((one) => inbox('request', one)),
+    ]
+    const plan = waitPlan(node, subject, inboxes, given, anyNames)
+    if (inboxes.length === 0 && plan.durationMs === undefined) {
+      throw new InvalidArgumentError(
+        `${subject} would wait for ever; expected signals, requests or timeoutMs`,
+      )
+    }
+    const got = messageOf(history.records.get(key))
+    if (got !== undefined && !inboxes.includes(inboxOf(got.kind, got.name))) {
+      const expected = `${subject} that accepts the ${got.kind} "${got.name}"`
+      if (history.records.get(key)?.skips === 0)
+        replay.halt(otherCall(key, expected, 'one that does not'))
+    }
+    return { ...plan, resultOf: (record: CallRecord) => received(record) ?? { kind: 'timeout' } }
+  }
+
+  return {
+    waitForSignal: (name: string, given?: SignalWaitOptions) =>
+      call('waitForSignal', 'signal', name, (subject) => ({
+        ...waitPlan(node, subject, [inbox('signal', name)], given),
+        resultOf: (record) => (record.isEmptySignal ? null : history.resultOf(record)),
+      })),
+    waitForRequest: (name: string, given?: SignalWaitOptions) =>
+      call('waitForRequest', 'request', name, (subject) => ({
+        ...waitPlan(node, subject, [inbox('request', name)], given),
+        resultOf: received,
+      })),
+    waitForAny: (name: string, given: WaitForAnyOptions<string, string>) =>
+      call('waitForAny', 'any', name, (_, key) => anyPlan(describeCall(key), key, given)),
+  }
 }
 
 /** A cancelled run accepts no messages, and nothing comes after its cleanup. */
