@@ -85,6 +85,49 @@ describe('fork', () => {
     expect([(await runs.wait(id)).result, ran.slice(4)]).toEqual(['p', ['crm', 'last']])
   })
 
+  test('keeps a child that ran beside a child, and repeats steps that were undone together', async ({
+    node,
+    pass,
+  }) => {
+    const ran = []
+    const child = job(node, 'child')
+    child.consume((name) => pass(name === 'pay' ? 50 : 5).then(() => ran.push(name)), {
+      concurrency: 2,
+    })
+    const runs = workflow(node, 'w', {}, async (isUndone, flow) => {
+      const step = (name) =>
+        flow.step(name, () => pass(5).then(() => ran.push(name)), { compensate() {} })
+      await Promise.all(
+        isUndone
+          ? ['a', 'b'].map(step)
+          : ['ship', 'pay'].map((name) => flow.run(name, child, name)),
+      )
+      return isUndone ? refuse('no') : undefined
+    })
+    for (const [isUndone, before, again] of [
+      [false, 'ship', ['ship']],
+      [true, undefined, ['a', 'b']],
+    ]) {
+      const { id } = await runs.begin(isUndone)
+      await runs.wait(id)
+      ran.length = 0
+      const [first] = (await runs.find(id)).steps
+      await runs.wait((await runs.fork(id, { before: before ?? first.name })).id)
+      expect(ran.sort()).toEqual(again)
+    }
+  })
+
+  test('refuses to build on a step that is about to be compensated', async ({ node, pass }) => {
+    const runs = workflow(node, 'w', {}, async (_, flow) => {
+      await flow.step('charge', () => {}, { compensate() {} })
+      await flow.step('reserve', () => {}, { compensate: () => refuse('stuck') })
+      return refuse('no')
+    })
+    await runs.begin(null, { id: 'r' })
+    await pass(1_000)
+    await expect(runs.fork('r', { before: 'reserve' })).rejects.toThrow('fork before "charge"')
+  })
+
   test('keeps the result of a child whose handle it has', async ({ node, pass }) => {
     const child = job(node, 'child')
     child.consume((isHanging, { id }) => (isHanging ? hang() : pass(1_000).then(() => id)), {

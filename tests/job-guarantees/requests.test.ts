@@ -98,6 +98,24 @@ describe('ask', () => {
     ])
   })
 
+  test('throws if another run has taken the place of the one that it asked', async ({
+    deploy,
+    pass,
+  }) => {
+    const define = (concurrency) => (on) =>
+      workflow(on, 'w', { concurrency }, (_, flow) => flow.waitForSignal('end'))
+    const runs = (await deploy(define(1))).app
+    const web = await deploy(define(0))
+    await runs.begin(null, { id: 'r' })
+    const asked = errorOf(web.app.ask('r', 'a'))
+    await pass(200)
+    web.pause(2_000)
+    await runs.signal('r', 'end')
+    await runs.wait('r')
+    await runs.signalOrBegin('r', 'other', 1, null)
+    expect(await asked).toMatchObject({ outcome: 'unknown' })
+  })
+
   test('throws if the run continues as new without a reply', async ({ node }) => {
     const runs = workflow(node, 'w', {}, (_, flow) =>
       flow.waitForRequest('a').then(() => flow.continueAsNew(null)),

@@ -260,6 +260,13 @@ describe('timeoutMs of a run', () => {
     ])
   })
 
+  test('gives up the hung loser of a race after the function has returned', async ({ node }) => {
+    const runs = workflow(node, 'w', { timeoutMs: 2_000 }, (_, flow) =>
+      Promise.race([flow.step('stuck', hang), flow.sleep('nap', 500).then(() => 'late')]),
+    )
+    expect(await runs.run(null)).toEqual({ status: 'completed', result: 'late' })
+  })
+
   test('ends with a pivot, also for later passes', async ({ node }) => {
     const runs = workflow(node, 'w', { timeoutMs: 1_000 }, async (isLater, flow) => {
       await flow.step('charge', () => {}, { pivot: !isLater })

@@ -22,6 +22,9 @@ type Emit = (this: unknown, event: string | symbol, ...args: unknown[]) => boole
 
 const emitter = process as unknown as { emit: Emit }
 const needsListener = 'Bun' in globalThis || 'Deno' in globalThis
+/** Shared turns can overlap. The last is the one that runs. */
+const turns: { readonly listener: TurnListener }[] = []
+let restore = (): void => {}
 
 /**
  * Keeps what a workflow function leaves unhandled from ending the process. Node reports unhandled rejections when the microtasks
@@ -31,13 +34,23 @@ const needsListener = 'Bun' in globalThis || 'Deno' in globalThis
  * wrapped for the length of the turn. Bun and Deno do not report through `emit`, and get a listener.
  */
 export function guardTurn(listener: TurnListener): () => void {
+  const turn = { listener }
+  if (turns.push(turn) === 1) restore = intercept()
+  return () => {
+    if (!turns.includes(turn)) return
+    turns.splice(turns.indexOf(turn), 1)
+    if (turns.length === 0) restore()
+  }
+}
+
+function intercept(): () => void {
   const { emit } = emitter
-  let isActive = true
   const onRejection = (reason: unknown, promise: unknown): void =>
-    listener.onUnhandledRejection(promise, reason)
+    turns.at(-1)?.listener.onUnhandledRejection(promise, reason)
 
   function guarded(this: unknown, event: string | symbol, ...args: unknown[]): boolean {
-    if (!isActive) return emit.call(this, event, ...args)
+    const listener = turns.at(-1)?.listener
+    if (listener === undefined) return emit.call(this, event, ...args)
     if (event === 'unhandledRejection') onRejection(args[0], args[1])
     else if (event === 'rejectionHandled') listener.onRejectionHandled(args[0])
     else if (event !== 'uncaughtException') return emit.call(this, event, ...args)
@@ -51,8 +64,6 @@ export function guardTurn(listener: TurnListener): () => void {
   emitter.emit = guarded
   if (needsListener) process.on('unhandledRejection', onRejection)
   return () => {
-    if (!isActive) return
-    isActive = false
     if (emitter.emit === guarded) emitter.emit = emit
     if (needsListener) process.off('unhandledRejection', onRejection)
   }

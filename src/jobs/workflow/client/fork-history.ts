@@ -2,7 +2,7 @@
  * Which entries of a run's journal a fork gets: those before one call, and the results of the work that ran beside that call.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import type { JobTags } from '../../../ports/jobs/stored-job.ts'
+import { hasEnded, type JobTags, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { JobCore } from '../../core/core-contract.ts'
 import type { ForkOptions } from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
@@ -37,20 +37,24 @@ export const tagsAt = (history: History, cut: number): JobTags | undefined =>
 /** @throws {InvalidArgumentError} the fork would rely on work that was undone, or on a child without a result. */
 export function entriesBefore(
   { values }: JobCore,
-  id: string,
+  { id, status }: StoredJob,
   history: History,
   call: CallRecord,
 ): Copied[] {
   const cut = call.firstAt
   const before = new History(id, values)
   for (const stored of history.stored.slice(0, cut)) before.append(stored)
-  const late = workBeside(history, before, call)
+  const isStopping = history.stop !== undefined && !hasEnded(status)
+  const isUndone = (record: CallRecord): boolean =>
+    history.records.has(undoKeyOf(record.key)) ||
+    (isStopping && record.hasUndo && record.mayHaveEffect && history.isOwn(record))
+  const late = workBeside(history, before, call, isUndone)
   const keptKeys = new Set(late.map(({ key }) => key))
   for (const { key, end, isUndo } of before.records.values()) if (end && !isUndo) keptKeys.add(key)
   for (const key of keptKeys) {
-    if (!history.records.has(undoKeyOf(key))) continue
+    if (!isUndone(history.records.get(key) as CallRecord)) continue
     throw new InvalidArgumentError(
-      `${describeCall(key)} of run "${id}" was compensated, so a fork cannot build on it; fork before "${partsOf(key).name}"`,
+      `${describeCall(key)} of run "${id}" was or will be compensated, so a fork cannot build on it; fork before "${partsOf(key).name}"`,
     )
   }
   const isKept = (entry: Entry, at: number): boolean => {
@@ -72,28 +76,35 @@ export function entriesBefore(
 }
 
 /** Steps and children that were under way at the cut, do not depend on the call, and have got a result since. */
-function workBeside(history: History, before: History, call: CallRecord): CallRecord[] {
-  const cut = call.firstAt
+function workBeside(
+  history: History,
+  before: History,
+  call: CallRecord,
+  isUndone: (record: CallRecord) => boolean,
+): CallRecord[] {
+  // What had started by the first completion after the cut was called because of earlier ones.
+  const nextAt = history.completions.find(({ at }) => at >= call.firstAt)?.at
+  const nextMs = nextAt === undefined ? Infinity : (history.read(nextAt) as { atMs: number }).atMs
   // A short step is first stored when it ends, so only its time tells that it had started.
-  const cutMs = (history.read(cut) as { readonly atMs: number }).atMs
-  const isSlowStep = call.kind === 'step' && (call.endedAtMs ?? Infinity) > call.startedAtMs
-  const startedBeforeMs = Math.max(cutMs, call.startedAtMs + (isSlowStep ? 1 : 0))
+  const hadStarted = ({ kind, firstAt, startedAtMs }: CallRecord): boolean =>
+    firstAt <= (nextAt ?? Infinity) || (kind === 'step' && startedAtMs < nextMs)
   const handles = new Set<unknown>()
   for (const begun of before.records.values())
-    if (begun.kind === 'begin') handles.add(before.resultOf(begun))
+    if (begun.kind === 'begin' && begun.end === 'completed') handles.add(before.resultOf(begun))
 
   return [...history.records.values()].filter((record) => {
-    const { key, kind, end, firstAt, child } = record
+    const { key, kind, end, retries, child } = record
     if (record === call || record.isUndo || record.isCleanup || record.isMovable) return false
     if (before.records.get(key)?.end !== undefined) return false
-    if (child === undefined || !handles.has(child.id)) {
-      const hadStarted = firstAt < cut || (kind === 'step' && record.startedAtMs < startedBeforeMs)
-      return (kind === 'step' || kind === 'child') && end === 'completed' && hadStarted
-    }
-    // The function has the child's id, so the fork cannot begin another.
-    if (end !== undefined && end !== 'cancelled') return true
+    const isWork = kind === 'step' || kind === 'child'
+    // With a handle the function has the child's id, so the fork cannot begin another.
+    const hasHandle = child !== undefined && handles.has(before.records.get(key)?.child?.id)
+    if (!hasHandle && !(isWork && end === 'completed' && hadStarted(record) && !isUndone(record)))
+      return false
+    if (end !== undefined && end !== 'cancelled' && (child === undefined || retries === 0))
+      return true
     throw new InvalidArgumentError(
-      `${describeCall(key)} was begun before that call and has no result; fork before "${partsOf(key).name}"`,
+      `${describeCall(key)} was under way at that call, and has no result or was retried; fork before "${partsOf(key).name}"`,
     )
   })
 }

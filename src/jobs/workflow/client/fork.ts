@@ -37,7 +37,7 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
     isStrict: history.isStrict ?? meta.isStrict === true,
     deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
   }
-  const copy = [...entriesBefore(core, id, history, call), { entry: forked }]
+  const copy = [...entriesBefore(core, origin, history, call), { entry: forked }]
   const forkOf = `${id}@${origin.createdAtMs}:${cut}`
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags

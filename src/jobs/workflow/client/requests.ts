@@ -47,7 +47,9 @@ export function requester(core: JobCore): Ask {
   const readers = new Map<string, ReplyReader>()
 
   function answerTo(id: string, key: string, from?: Anchor, signal?: AbortSignal): Promise<Answer> {
-    const reader = readers.get(id) ?? new ReplyReader(core, id, () => readers.delete(id))
+    const reader: ReplyReader =
+      readers.get(id) ??
+      new ReplyReader(core, id, () => readers.get(id) === reader && readers.delete(id))
     readers.set(id, reader)
     return reader.wait(key, from, signal)
   }
@@ -93,7 +95,12 @@ function unanswered(
     ? new HoldfastError('not-running', 'not-applied', `${ended} without reading the request`, {
         details,
       })
-    : new HoldfastError('no-reply', 'unknown', `${ended} without a reply`, { details })
+    : new HoldfastError(
+        'no-reply',
+        'unknown',
+        `run "${details.id}" of ${subject} has left no reply`,
+        { details },
+      )
 }
 
 class ReplyReader {
@@ -144,6 +151,8 @@ class ReplyReader {
     for await (const { status } of this.#core.changes(this.#id, { signal: this.#closed.signal })) {
       this.#mayHaveStopped ||= status !== this.#status
       this.#status = status
+      // A later caller may ask a new run with this id.
+      if (hasEnded(status)) this.#onClose()
       this.#changed.notify()
     }
   }
@@ -171,13 +180,15 @@ class ReplyReader {
   async #read(): Promise<void> {
     if (this.#status !== undefined && hasEnded(this.#status)) {
       const history = await readHistory(this.#core, this.#id)
+      const { status = 'completed' } = (await this.#core.get(this.#id)) ?? {}
       this.#deliver(history.stored)
-      this.#close({ history })
+      this.#close(hasEnded(status) ? { history } : { error: new Error('the run was replaced') })
       return
     }
     if (this.#mayHaveStopped && (this.#status === 'compensating' || this.#status === 'parked'))
       await this.#refuseUnread()
     const anchors = [...this.#anchors]
+    const awaited = [...this.#waiters.keys()]
     let after = anchors.reduce((least, anchor) => Math.min(least, anchor?.at ?? 0), Infinity)
     let entries = await this.#core.journal(this.#id, after)
     const isThere = (anchor: Anchor | undefined): boolean => {
@@ -191,12 +202,26 @@ class ReplyReader {
     const entry = entries.at(-1)
     this.#anchors.splice(0, anchors.length, entry && { at: after + entries.length - 1, entry })
     this.#deliver(entries)
+    if (after > 0 || this.#lost(awaited, entries).length === 0) return
+    // Read again, because the pages of one read can overlap a continuation.
+    const history = await readHistory(this.#core, this.#id)
+    this.#deliver(history.stored)
+    for (const key of this.#lost(awaited, history.stored)) this.#answer(key, { history })
+  }
+
+  /** Those whose request has left the journal, because the run was replaced or has dropped an old reply. */
+  #lost(awaited: readonly string[], journal: readonly JournalEntry[]): string[] {
+    const stored = new Set(journal.map(({ key }) => key && replyKeyOf(key)))
+    return awaited.filter((key) => this.#waiters.has(key) && !stored.has(key))
   }
 
   /** A run that has stopped reads no more requests, but may take long to end. */
   async #refuseUnread(): Promise<void> {
     this.#mayHaveStopped = false
-    const history = await readHistory(this.#core, this.#id)
+    const history = await readHistory(this.#core, this.#id).catch((error: unknown) => {
+      this.#mayHaveStopped = true
+      throw error
+    })
     for (const { at, isRead } of history.stop === undefined ? [] : history.messages.values()) {
       if (!isRead) this.#answer(replyKeyOf(history.stored[at]?.key ?? ''), { history })
     }

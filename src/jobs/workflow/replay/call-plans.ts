@@ -31,6 +31,7 @@ import type {
   WorkflowTransactionOptions,
 } from '../flow-contract.ts'
 import type { CallPlan } from './call.ts'
+import type { History } from './history.ts'
 
 export const nameLengthMax = 150
 export const defaultBackoff: Backoff = { baseMs: 100, capMs: 30_000 }
@@ -196,6 +197,7 @@ export function signalPlan(
   id: string,
   signal: string,
   payload: unknown,
+  history: Pick<History, 'presentIdOf'>,
 ): CallPlan {
   const target = targetOf(`receiver of ${subject}`, workflow)
   const { receiver } = target
@@ -206,6 +208,7 @@ export function signalPlan(
   }
   receiver.requireAddress(id, signal)
   const copy = decodeValue(encodeValue(`payload of ${subject}`, payload))
-  const work: CallPlan['work'] = (step) => receiver.signal(id, signal, copy, { id: step.id })
+  const work: CallPlan['work'] = (step) =>
+    receiver.signal(history.presentIdOf(id), signal, copy, { id: step.id })
   return { work, isSignal: true, attemptsMax: 1_000 }
 }

@@ -28,10 +28,7 @@ export function childHandle(
   }
 
   return {
-    /** An operator's `retry` begins the child again, under another id. */
-    get id() {
-      return record.child?.id ?? (history.resultOf(begun) as string)
-    },
+    id: history.resultOf(begun) as string,
     result() {
       if (++count <= callsMax)
         return matcher.isCleanup && !record.isCleanup ? resultInCleanup() : result

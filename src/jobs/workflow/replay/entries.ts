@@ -73,7 +73,7 @@ export interface FailedEntry extends OfCall {
   readonly startedAtMs?: number
   readonly error: JobError
   readonly retryAtMs?: number
-  /** The attempt was abandoned because the run was parked or timed out, so it does not count against `attemptsMax`. */
+  /** The attempt was abandoned because the run was parked, so it does not count against `attemptsMax`. */
   readonly uncounted?: true
 }
 

@@ -153,7 +153,9 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     signal: (name, workflow, id, signal, ...[payload]) =>
       call('signal', 'step', name, (subject, key) =>
         // The arguments of a signal that has been sent no longer matter.
-        history.records.get(key)?.end ? {} : signalPlan(subject, workflow, id, signal, payload),
+        history.records.get(key)?.end
+          ? {}
+          : signalPlan(subject, workflow, id, signal, payload, history),
       ),
     onCancel(name, handler) {
       const register = (): void => {

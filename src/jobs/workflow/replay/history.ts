@@ -98,6 +98,11 @@ export class History {
     return false
   }
 
+  /** The id of a child after an operator's `retry` has begun it again. Any other id stays as it is. */
+  presentIdOf(id: string): string {
+    return this.#children.get(id)?.child?.id ?? id
+  }
+
   /** Whether the call is this run's to undo. */
   isOwn(record: CallRecord): boolean {
     return record.firstAt > (this.fork?.at ?? -1)

@@ -282,7 +282,7 @@ export class Attempt {
   async #failed(thrown: unknown): Promise<void> {
     const { plan } = this.call
     const { history } = this.#replay
-    if (this.#isAbandoned && !this.isUndo) {
+    if (this.#isAbandoned && !this.isUndo && thrown === this.#replay.blockedStep) {
       const fields = this.#fields()
       const error = jobErrorOf(thrown)
       this.#journal.add({

@@ -28,7 +28,13 @@ export type Exit =
     }
   | { readonly kind: 'park'; readonly parking: Parking }
   | ({ readonly kind: 'continue' } & Continuation)
-  | { readonly kind: 'end'; readonly end: StoredEnd; readonly error?: string }
+  | {
+      readonly kind: 'end'
+      readonly end: StoredEnd
+      readonly error?: string
+      /** The positions of the messages that a function which has returned never got. */
+      readonly unread?: ReadonlySet<number>
+    }
 
 export interface LeaveOptions {
   /** To store. Above 0, the next worker treats open steps as interrupted. */
@@ -77,7 +83,7 @@ export async function leave(
   if ((await claim.end(exit.end, { seen, progress }, retainMinMs)).outcome === 'behind')
     return false
   reportEnd(node, about, exit.end.status, exit.error)
-  if (exit.end.status === 'completed') reportUnread(context, history)
+  if (exit.unread !== undefined) reportUnread(context, history, exit.unread)
   const labels = { name: about.workflow, status: exit.end.status }
   node.observer.measure('workflowMs', Math.max(0, nowMs - claim.job.createdAtMs), labels)
   return true
@@ -104,7 +110,9 @@ async function release(
  */
 export function exitAtReturn({ meta }: RunContext, replay: Replay, end: StoredEnd): Exit {
   const { history } = replay
-  if (history.messages.size === 0 || meta.parent !== undefined) return { kind: 'end', end }
+  if (history.messages.size === 0) return { kind: 'end', end }
+  const unread = unreadMessages(replay)
+  if (meta.parent !== undefined) return { kind: 'end', end, unread }
   const lastWaitGot = new Map<string, boolean>()
   for (const { plan, key, state } of replay.calls.values()) {
     const at = state === 'settled' ? history.records.get(key)?.signalAt : undefined
@@ -112,17 +120,21 @@ export function exitAtReturn({ meta }: RunContext, replay: Replay, end: StoredEn
     const got = message && inboxOf(message.kind, message.name)
     for (const inbox of plan.inboxes ?? []) lastWaitGot.set(inbox, inbox === got)
   }
-  for (const at of unreadMessages(replay)) {
+  for (const at of unread) {
     const { name, orBegin } = history.read(at) as SignalEntry
     if (orBegin?.version === versionOf(meta) && lastWaitGot.get(inboxOf('signal', name)) === false)
       return { kind: 'continue', input: orBegin.input, replay, signalAt: at }
   }
-  return { kind: 'end', end }
+  return { kind: 'end', end, unread }
 }
 
-function reportUnread({ node, about }: RunContext, history: History): void {
+function reportUnread(
+  { node, about }: RunContext,
+  history: History,
+  positions: ReadonlySet<number>,
+): void {
   const unread = [...history.messages.values()].filter(
-    ({ kind, isRead }) => kind === 'signal' && !isRead,
+    ({ kind, at }) => kind === 'signal' && positions.has(at),
   )
   const [first] = unread
   if (first === undefined) return

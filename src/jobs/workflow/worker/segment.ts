@@ -39,6 +39,7 @@ export class Segment {
   #blockedStep: Error | undefined
   #hasSeenEnd = false
   #hasSeenStop = false
+  #hasTimedOut = false
   /** Of a function that has returned. */
   #result: StoredEnd | undefined
   /** Of a function that has thrown. */
@@ -165,7 +166,8 @@ export class Segment {
     if (!journal.isCurrent || history.length !== length || claim.stopped !== undefined)
       return undefined
     if (activities.busy.size > 0) {
-      await activities.idle(isParking ? Infinity : Math.min(waits.earliestMs, this.#deadlineAtMs))
+      const timerMs = planner.isCutShort ? Infinity : waits.earliestMs
+      await activities.idle(isParking ? Infinity : Math.min(timerMs, this.#deadlineAtMs))
       return undefined
     }
     const exit = isParking ? this.#parkAt(difference) : await this.#conclude(nowMs)
@@ -223,7 +225,8 @@ export class Segment {
     this.#hasSeenStop = true
     this.#planner.parking = undefined
     this.#planner.reconsider()
-    if (this.#history.parked === undefined && this.#context.claim.job.status !== 'compensating')
+    const { status, entries } = this.#context.claim.job
+    if (this.#history.parked === undefined && (status !== 'compensating' || stop.at >= entries))
       this.#journal.status = 'compensating'
     if (stop.error === undefined)
       this.#activities.abortAll(new CancelledError('the run was cancelled'))
@@ -244,19 +247,25 @@ export class Segment {
     }
   }
 
-  /** `Infinity` once the run cannot time out. */
+  /** `Infinity` once the timeout can change nothing. After the function's end or a stop, it only gives up the steps that still run. */
   get #deadlineAtMs(): number {
-    const history = this.#history
-    const atMs = deadlineOf(this.#context, history)
-    if (atMs === undefined || history.stop !== undefined || history.isPastPivot) return Infinity
+    const atMs = deadlineOf(this.#context, this.#history)
+    if (atMs === undefined || this.#history.isPastPivot) return Infinity
+    const isUndoing = this.#compensations !== undefined || this.#execution.replay.matcher.isCleanup
+    const hasSteps = this.#activities.busy.size > 0 && !this.#hasTimedOut && !isUndoing
+    return this.#isForward || hasSteps ? atMs : Infinity
+  }
+
+  get #isForward(): boolean {
     const { end } = this.#execution.replay
-    return end === undefined || end.kind === 'continued' ? atMs : Infinity
+    return this.#history.stop === undefined && (end === undefined || end.kind === 'continued')
   }
 
   #failIfLate(nowMs: number): boolean {
     if (this.#deadlineAtMs > nowMs) return false
     const error = new DeadlineExceededError('unknown', 'the run did not end within its timeoutMs')
-    this.#fail(jobErrorOf(error), nowMs)
+    if (this.#isForward) this.#fail(jobErrorOf(error), nowMs)
+    this.#hasTimedOut = true
     this.#activities.abortAll(error)
     this.#activities.abandonAt(nowMs + timeoutGraceMs, error)
     return true
