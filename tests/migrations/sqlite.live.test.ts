@@ -47,7 +47,7 @@ test('processes migrate the file together, after a crash, and its version stays'
   query(path, 'ALTER TABLE holdfast_queue_message ADD COLUMN sample INTEGER')
   // The tables of jobs are made at their first use.
   const pending = async (tables) =>
-    (await pendingMigrations(sqlite(path), { tables })).filter((name) => name !== 'jobs/baseline')
+    (await pendingMigrations(sqlite(path), { tables })).filter((name) => !name.startsWith('jobs/'))
   expect(await pending([])).toHaveLength(2)
   await Promise.all([serve(path), serve(path), serve(path)])
   expect(await pending(['outbox'])).toEqual([])
