@@ -211,7 +211,7 @@ function replaceAll(sources: readonly Source[]): Restore {
   }
 }
 
-/** A frozen object stays as it is. So does a value that somebody else has set meanwhile. */
+/** A frozen object stays as it is. So does a value that other code has replaced in the meantime. */
 function replace(owner: object, name: string, value: unknown): Restore {
   const before = Object.getOwnPropertyDescriptor(owner, name)
   const enumerable = before?.enumerable ?? false
