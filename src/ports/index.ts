@@ -57,6 +57,7 @@ export type {
   LastResource,
 } from './database-store.ts'
 export type { Driver, DriverContext, DriverStores, Port, PortDrivers, Stores } from './driver.ts'
+export type { Announcement, JobAdmin, JobLease } from './jobs/job-admin.ts'
 export type {
   Exchange,
   Exchanged,

@@ -94,6 +94,20 @@ export type JobMove =
   | { readonly to: 'wake' }
   /** Only from `delayed`, and with `from: ['delayed']`: the job is `waiting` now. */
   | { readonly to: 'promote' }
+  /**
+   * Only with `from: ['delayed', 'waiting']`. What is absent stays as it is. With a time in the future the job is `delayed` until
+   * then. With another it is `waiting`, and has lost its debounce key. It keeps its number among the jobs of its group.
+   */
+  | {
+      readonly to: 'reschedule'
+      readonly inMs?: number | undefined
+      /** Not together with `inMs`. */
+      readonly atMs?: number | undefined
+      readonly priority?: number | undefined
+      /** Both or neither. */
+      readonly input?: string | undefined
+      readonly meta?: string | undefined
+    }
   /** Ends the job and its lease. It is kept for `inMs`, from the time when its parent has been told if it has one. */
   | {
       readonly to: 'end'

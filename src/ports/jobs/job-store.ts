@@ -13,6 +13,7 @@
 import type { HoldsValues } from '../data/stored-values.ts'
 import type { DatabaseStore } from '../database-store.ts'
 import type { TransactionPart } from '../transaction.ts'
+import type { JobAdmin } from './job-admin.ts'
 import type { Exchange, ExchangeResult, WriteResult } from './job-exchange.ts'
 import type { JobTags, JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
 
@@ -27,7 +28,7 @@ export interface JobStore extends HoldsValues {
   /** While a name is paused, `take` leases nothing. */
   pause(name: string, isPaused: boolean): Promise<void>
 
-  /** Stores 1 to 1_000 jobs, in order. No two have the same id or the same debounce key. */
+  /** Stores 1 to 1_000 jobs, in order. No two have the same id, debounce key or unique key. */
   add(name: string, jobs: readonly NewJob[]): Promise<readonly AddResult[]>
   /** The same object as the driver's port `database`, if the jobs are in that database. */
   readonly database?: DatabaseStore
@@ -42,7 +43,11 @@ export interface JobStore extends HoldsValues {
   readonly batch?: JobBatchStore | undefined
 
   /** @param ids 1 to 1_000. @returns those that exist, in any order. */
-  get(name: string, ids: readonly string[]): Promise<readonly StoredJob[]>
+  get(
+    name: string,
+    ids: readonly string[],
+    includesExpired?: boolean,
+  ): Promise<readonly StoredJob[]>
   /** Entries in the order in which they were appended, without the first `after`. `limit` is 1 to 1_000. */
   journal(name: string, id: string, after: number, limit: number): Promise<readonly JournalEntry[]>
   /**
@@ -52,6 +57,7 @@ export interface JobStore extends HoldsValues {
   output?(name: string, id: string, after: number, limit: number): Promise<readonly string[]>
   list(name: string, page: JobPage): Promise<JobListing>
   counts(name: string): Promise<JobCounts>
+  readonly admin?: JobAdmin | undefined
 
   /** Calls `wake` after a change by any process. Hints can be lost, late or spurious. It does not keep the process alive. @returns stops. */
   watch(name: string, hint: JobHint, wake: () => void): () => void
@@ -63,7 +69,7 @@ export interface JobStore extends HoldsValues {
  * After `invalid-argument` the feature splits the call until the cause is alone. A driver retries deadlocks itself.
  */
 export interface JobBatchStore {
-  /** 1 to 1_000 jobs, in order. No two of one name have the same id or the same debounce key. */
+  /** 1 to 1_000 jobs, in order. No two of one name have the same id, debounce key or unique key. */
   add(
     jobs: readonly NamedJob[],
     options?: BatchOptions,
@@ -127,6 +133,8 @@ export interface NewJob {
   /** 0 to 1_000. Within a group, higher is leased first, and then the one that was added first. */
   readonly priority: number
   readonly delayMs: number
+  /** Takes the place of `delayMs`, which is then the client's estimate. A time that has passed means now. Not together with `debounce`. */
+  readonly dueAtMs?: number | undefined
   /** It ends as `reporting`. */
   readonly hasParent: boolean
   /**
@@ -134,7 +142,13 @@ export interface NewJob {
    * `delayMs`, but no later than `delayMaxMs` after it was added. This is checked before the id. `delayMs` must be above 0.
    */
   readonly debounce?: { readonly key: string; readonly delayMaxMs: number } | undefined
-  /** The first entry of its journal. Not together with `debounce`. */
+  /**
+   * If the last job that was added with this key has not ended, and with `started` was never leased, nothing changes and the result
+   * is `joined`. This is checked before the id. In `addIn` with `started`, the joined job is not leased until the transaction
+   * ends. Not together with `debounce`.
+   */
+  readonly unique?: { readonly key: string; readonly until: 'started' | 'ended' } | undefined
+  /** The first entry of its journal. Not together with `debounce` or `unique`. */
   readonly entry?: JournalEntry | undefined
   /** Absent rather than empty. A job that `debounce` replaces gets these in place of its own. */
   readonly tags?: JobTags | undefined
@@ -142,7 +156,7 @@ export interface NewJob {
 
 export type AddResult =
   | { readonly outcome: 'added' }
-  | { readonly outcome: 'debounced'; readonly id: string }
+  | { readonly outcome: 'debounced' | 'joined'; readonly id: string }
   /** The id is taken, and nothing has changed. */
   | { readonly outcome: 'exists'; readonly input: string; readonly meta: string }
 
@@ -157,6 +171,8 @@ export interface JobPage {
   readonly group?: string | undefined
   /** Only jobs that have all of these, at least one. They are found through an index, not by reading the name's other jobs. */
   readonly tags?: JobTags | undefined
+  /** Also jobs that `JobAdmin.keepExpired` has kept. Not together with `tags`. */
+  readonly includesExpired?: boolean | undefined
   /** Bounds of `changedAtMs`, both included. */
   readonly fromMs: number
   readonly toMs: number

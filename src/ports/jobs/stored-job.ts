@@ -47,10 +47,12 @@ export interface StoredJob {
   readonly priority: number
   /** Absent if it has none. */
   readonly tags?: JobTags | undefined
-  /** Grows by one with each lease. */
+  /** Grows by one with each lease. A write may set any signed 32-bit integer. */
   readonly attempt: number
   /** While it is `running`. */
   readonly lease: string | undefined
+  /** The last `receipt` of a write. When maintenance ends a lease that has expired, it stores that lease here instead. */
+  readonly receipt?: string | undefined
   /** The length of its journal. */
   readonly entries: number
   readonly progress: string | undefined
@@ -61,4 +63,6 @@ export interface StoredJob {
   /** When it got its status. */
   readonly changedAtMs: number
   readonly dueAtMs: number
+  /** Only of a job that this call has leased: its `dueAtMs` before that. A job that was `delayed` keeps its time when it becomes `waiting`. */
+  readonly readyAtMs?: number | undefined
 }

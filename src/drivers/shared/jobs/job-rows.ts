@@ -12,7 +12,7 @@ import type {
 
 type Row = Readonly<Record<string, unknown>>
 
-/** Part of released SQL. `storedJobOf` also reads `tags`, a JSON text or null. */
+/** Part of released SQL. `storedJobOf` also reads `tags`, a JSON text or null, `receipt` and `ready`. */
 export const jobColumns =
   'id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result, created, started, changed, due'
 
@@ -41,6 +41,8 @@ export function storedJobOf(row: Row): StoredJob {
     changedAtMs: Number(row.changed),
     dueAtMs: Number(row.due),
     tags: tagsOf(row.tags),
+    receipt: textOrAbsent(row.receipt),
+    readyAtMs: row.ready == null ? undefined : Number(row.ready),
   }
 }
 

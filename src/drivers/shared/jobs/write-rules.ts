@@ -23,6 +23,7 @@ export const statesBefore: Readonly<Record<JobMove['to'], readonly JobState[]>> 
   release: ['running'],
   wake: unended,
   promote: ['delayed'],
+  reschedule: ['delayed', 'waiting'],
   end: unended,
   reported: ['reporting'],
   retry: ['ended'],
@@ -71,8 +72,8 @@ export function possibleHints(
     const mayBe = (state: JobState): boolean => after === undefined || after.state === state
     const to = move?.to
     const isDue = move?.to === 'release' && move.inMs < neverMs
-    if (isDue || to === 'retry' || to === 'promote' || (to === 'wake' && mayBe('waiting')))
-      hints.add('ready')
+    const isQueued = to === 'retry' || to === 'promote' || to === 'reschedule'
+    if (isDue || isQueued || (to === 'wake' && mayBe('waiting'))) hints.add('ready')
     const mayRun = to === 'end' || ((to === undefined || to === 'wake') && mayBe('running'))
     if (lease === undefined && mayRun) hints.add('interrupted')
     const isMoved = to !== undefined && to !== 'renew'

@@ -1,0 +1,43 @@
+/**
+ * What a `JobStore` offers beside running jobs: the live workers, and retention. A store without it also ignores `unique`,
+ * `dueAtMs`, `includesExpired` and the move `reschedule`.
+ */
+import type { EndStatus } from './stored-job.ts'
+
+export interface JobAdmin {
+  /**
+   * Stores a text of up to 200_000 characters under `id` for `ttlMs`, in place of an earlier one. 0 deletes it. It belongs to the
+   * namespace, not to a name. Expired ones are deleted in passing.
+   */
+  announce(id: string, value: string, ttlMs: number): Promise<void>
+  /** Those that have not expired, in any order. */
+  announcements(): Promise<readonly Announcement[]>
+  /** Up to 10_000 jobs whose lease has not expired, in any order. The cost does not grow with the number of other jobs. */
+  leases(name: string, withProgress: boolean): Promise<readonly JobLease[]>
+
+  /**
+   * Ends the retention of up to `tendedMax` jobs of this status that are not among the newest `keep`, by `changedAtMs` and id.
+   * It leaves those that are `reporting`, or whose row another transaction holds. @returns whether more may be left.
+   */
+  trim(name: string, status: EndStatus, keep: number): Promise<boolean>
+  /**
+   * For the next `2 * lingerMs`, maintenance deletes a job of this name only `lingerMs` after its retention is over. Meanwhile
+   * the job is absent for every call except a read with `includesExpired`, and it does not show in `counts` once maintenance has run.
+   */
+  keepExpired(name: string): Promise<void>
+}
+
+export const lingerMs = 60_000
+
+export interface Announcement {
+  readonly value: string
+  /** Since it was last stored. */
+  readonly ageMs: number
+}
+
+export interface JobLease {
+  readonly id: string
+  readonly lease: string
+  readonly attempt: number
+  readonly progress?: string | undefined
+}
