@@ -17,6 +17,7 @@ import type { RateStore } from './rate-store.ts'
 import type { RecordStore } from './record-store.ts'
 import type { Registry } from './registry.ts'
 import type { SearchStore } from './search/search-store.ts'
+import type { Transfer } from './transfer/transfer.ts'
 
 /** The contract behind each port. An interface, so that others can add a port of their own. */
 export interface Stores {
@@ -70,6 +71,8 @@ export interface Driver<Offered extends Port> {
     readonly runtime: Runtime
     readonly wanted?: string | undefined
   }): Promise<readonly string[]>
+  /** Opens the namespace as the source or the target of `holdfast move`. It works without `open`, and changes nothing. */
+  transfer?(context: DriverContext): Promise<Transfer>
 }
 
 /** What an opened driver gives: the stores it offers, closed together. */

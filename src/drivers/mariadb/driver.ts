@@ -99,6 +99,10 @@ export function mysql2Driver(
       const { pool, release } = await retain(context.runtime.timers)
       return examineServer(pool, context.runtime, product).finally(release)
     },
+    async transfer(context) {
+      const { mariadbTransfer } = await import('./transfer/open.ts')
+      return mariadbTransfer(await retain(context.runtime.timers), context, { product, migrate })
+    },
     async open(context) {
       checkOptionNames(context, `${name}()`, options, names)
       const { runtime, namespace, observer } = context

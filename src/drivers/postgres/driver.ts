@@ -69,6 +69,8 @@ export function postgres(
         .catch((error: unknown) => Promise.reject(connectError(error)))
         .finally(release)
     },
+    transfer: async (context) =>
+      (await import('./transfer/open.ts')).postgresTransfer(source, context, settings),
     async examine(context) {
       const { release, ...clients } = await openClients(source, direct, context)
       const { timers } = context.runtime

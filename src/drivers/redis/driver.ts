@@ -88,6 +88,8 @@ export function redis(
     },
     examine: async (context) => examineNamespace(await target(), context),
     namespaces: async (context) => storedNamespaces(await target(), context),
+    transfer: async (context) =>
+      (await import('./transfer/open.ts')).redisTransfer(await target(), context, migrate),
     async open(context) {
       checkOptionNames(context, 'redis()', options, names)
       const { runtime, namespace } = context

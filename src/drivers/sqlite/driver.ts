@@ -97,6 +97,8 @@ export function sqlite(
     },
     backupEngine: async (context) =>
       (await import('./backup/engine.ts')).sqliteBackup(await findPath(context.runtime), context),
+    transfer: async (context) =>
+      (await import('./transfer/open.ts')).sqliteTransfer(await findPath(context.runtime), context),
     async open(context) {
       checkOptionNames(context, 'sqlite()', options, names)
       const { outages, close: endReports } = driverOutages(context)

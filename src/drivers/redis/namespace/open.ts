@@ -64,7 +64,7 @@ interface Primary {
 }
 
 /** A URL or a plain client may name any server of a cluster. Closes the connection if `work` fails. */
-async function withServers<Result>(
+export async function withServers<Result>(
   client: RedisTarget['client'],
   options: RedisConnectionOptions,
   work: (connection: RedisConnection, primaries: readonly Primary[]) => Promise<Result>,
