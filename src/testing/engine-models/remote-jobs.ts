@@ -20,6 +20,13 @@ export function jobService(jobs: JobStore): LinkService {
       ...(jobs.output && { 'jobs.output': jobs.output }),
       'jobs.list': jobs.list,
       'jobs.counts': jobs.counts,
+      ...(jobs.admin && {
+        'jobs.announce': jobs.admin.announce,
+        'jobs.announcements': jobs.admin.announcements,
+        'jobs.leases': jobs.admin.leases,
+        'jobs.trim': jobs.admin.trim,
+        'jobs.keepExpired': jobs.admin.keepExpired,
+      }),
     },
     sources: {
       'jobs.watch': ({ news }, name: string, hint: JobHint) =>
@@ -41,6 +48,13 @@ export function remoteJobs(runtime: Runtime, link: Link): JobStore {
     output: (...values) => link.call('jobs.output', ...values),
     list: (...values) => link.call('jobs.list', ...values),
     counts: (name) => link.call('jobs.counts', name),
+    admin: {
+      announce: (...values) => link.call('jobs.announce', ...values),
+      announcements: () => link.call('jobs.announcements'),
+      leases: (...values) => link.call('jobs.leases', ...values),
+      trim: (...values) => link.call('jobs.trim', ...values),
+      keepExpired: (name) => link.call('jobs.keepExpired', name),
+    },
     watch: (name, hint, wake) => followHints(runtime, link, 'jobs.watch', [name, hint], wake),
   }
 }

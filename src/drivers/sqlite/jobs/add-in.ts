@@ -3,6 +3,7 @@
  */
 import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
+import { holderSql } from './add.ts'
 import { insertTags, tagRow } from './tags.ts'
 
 const DEBOUNCE = `
@@ -12,12 +13,16 @@ const INSERT = `
   INSERT OR IGNORE INTO holdfast_job
     (scope, id, input, meta, grp, priority, debounce, latest, state, status, created, changed, due, child, entries)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0) RETURNING id`
+const HOLDER = holderSql('?', '?', '?')
+const CLAIM = 'INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name) VALUES (?, ?, ?)'
 const TAGS = `
   ${insertTags} SELECT ${tagRow} FROM holdfast_job CROSS JOIN json_each(?) tag WHERE scope = ? AND holdfast_job.id = ?`
 
 export function* addingIn(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
   const result = yield* storing(scope, job, wallMs)
-  if (job.tags !== undefined && result.outcome !== 'exists') {
+  if (result.outcome === 'exists' || result.outcome === 'joined') return result
+  if (job.unique !== undefined) yield { text: CLAIM, values: [scope, job.id, job.unique.key] }
+  if (job.tags !== undefined) {
     const id = result.outcome === 'debounced' ? result.id : job.id
     yield { text: TAGS, values: [JSON.stringify(Object.entries(job.tags)), scope, id] }
   }
@@ -25,13 +30,18 @@ export function* addingIn(scope: string, job: NewJob, wallMs: number): Transacti
 }
 
 function* storing(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
-  const { id, input, meta, debounce, delayMs } = job
+  const { id, input, meta, debounce, unique, dueAtMs } = job
   // A write, so that the transaction has the lock before it reads.
   const clock = yield {
     text: 'UPDATE holdfast_counter SET id = 1 RETURNING CAST(clock_ms AS TEXT) AS now',
     values: [],
   }
   const now = Math.max(wallMs, Number(clock.rows[0]?.now))
+  const delayMs = dueAtMs === undefined ? job.delayMs : Math.max(0, dueAtMs - now)
+  if (unique !== undefined) {
+    const { rows } = yield { text: HOLDER, values: [scope, unique.key, unique.until] }
+    if (rows[0] !== undefined) return { outcome: 'joined', id: String(rows[0].id) }
+  }
   if (debounce !== undefined) {
     const { rows } = yield {
       text: DEBOUNCE,

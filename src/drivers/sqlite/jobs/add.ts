@@ -22,13 +22,30 @@ const DEBOUNCE = `
   FROM found WHERE seq IN (SELECT target FROM found) AND seq = target
   RETURNING holdfast_job.id, debounce`
 
-const STATE = "iif(value ->> 5 = 0, 'waiting', 'delayed')"
-const INSERT = `
+/** The id of the job that a repeat of this unique key joins. */
+export const holderSql = (scope: string, key: string, until: string): string => `
+  SELECT job.id FROM holdfast_job_unique own CROSS JOIN holdfast_job job ON job.scope = own.scope AND job.id = own.job
+  WHERE own.scope = ${scope} AND own.name = ${key} AND +state NOT IN ('reporting', 'ended') AND (${until} = 'ended' OR started IS NULL)`
+const HOLDER = holderSql('?1', 'value ->> 12', 'value ->> 13')
+const JOINED = `SELECT value ->> 12 AS name, (${HOLDER}) AS id FROM json_each(?2) WHERE value ->> 12 IS NOT NULL`
+const CLAIM = `
+  INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name)
+  SELECT ?1, job.id, value ->> 12 FROM json_each(?2) CROSS JOIN holdfast_job job
+  WHERE value ->> 12 IS NOT NULL AND scope = ?1 AND job.id = value ->> 0 AND mark = ?3`
+
+const stateAfter = (delay: string): string => `iif(${delay} = 0, 'waiting', 'delayed')`
+const insert = (delay: string, condition: string): string => `
   INSERT OR IGNORE INTO holdfast_job
     (scope, id, input, meta, grp, priority, child, debounce, latest, entries, state, status, created, changed, due, mark)
   SELECT ?1, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 6, value ->> 7, ${now} + (value ->> 8),
-    value ->> 9 IS NOT NULL, ${STATE}, ${STATE}, ${now}, ${now}, ${now} + (value ->> 5), ?3
-  FROM json_each(?2) ORDER BY key`
+    value ->> 9 IS NOT NULL, ${stateAfter(delay)}, ${stateAfter(delay)}, ${now}, ${now}, ${now} + ${delay}, ?3
+  FROM json_each(?2) ${condition} ORDER BY key`
+const INSERT = insert('(value ->> 5)', '')
+/** With `dueAtMs` and `unique`. It reads the table that it writes, so SQLite copies the rows to a temporary one first. */
+const INSERT_WITH_OPTIONS = insert(
+  `coalesce(max(0, (value ->> 11) - ${now}), value ->> 5)`,
+  `WHERE NOT EXISTS (${HOLDER})`,
+)
 const FIRST_ENTRIES = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
   SELECT seq, 1, one.value ->> 10, one.value ->> 9 FROM json_each(?2) one CROSS JOIN holdfast_job
@@ -41,9 +58,12 @@ const TAGS = `
     (SELECT seq FROM holdfast_job job WHERE scope = ?1 AND job.id = one.value ->> 0 AND mark = ?3),
     (SELECT seq FROM holdfast_job WHERE scope = ?1 AND debounce = one.value ->> 1))`
 
+const hasOptions = (job: NewJob): boolean => job.dueAtMs !== undefined || job.unique !== undefined
+
 const tupleOf = (job: NewJob): readonly unknown[] => [
   ...[job.id, job.input, job.meta, job.group, job.priority, job.delayMs, Number(job.hasParent)],
   ...[job.debounce?.key, job.debounce?.delayMaxMs, job.entry?.value, job.entry?.key],
+  ...(hasOptions(job) ? [job.dueAtMs, job.unique?.key, job.unique?.until] : []),
 ]
 
 export function adding(scope: string, jobs: readonly NewJob[], mark: string): Plan<AddResult[]> {
@@ -52,6 +72,7 @@ export function adding(scope: string, jobs: readonly NewJob[], mark: string): Pl
   const when = (isNeeded: boolean, ...statements: SqlStatement[]): SqlStatement[] =>
     isNeeded ? statements : []
   const debounces = jobs.some((job) => job.debounce !== undefined)
+  const joins = jobs.some((job) => job.unique !== undefined)
   const tagged = jobs.flatMap(({ id, debounce, tags }) =>
     tags === undefined ? [] : [[id, debounce?.key, Object.entries(tags)]],
   )
@@ -59,12 +80,14 @@ export function adding(scope: string, jobs: readonly NewJob[], mark: string): Pl
     statements: [
       { sql: FORGET, parameters: ids },
       { sql: EXISTING, parameters: ids },
+      ...when(joins, { sql: JOINED, parameters: all }),
       ...when(
         debounces,
         { sql: CLOSE_DEBOUNCE, parameters: all },
         { sql: DEBOUNCE, parameters: all },
       ),
-      { sql: INSERT, parameters: [...all, mark] },
+      { sql: jobs.some(hasOptions) ? INSERT_WITH_OPTIONS : INSERT, parameters: [...all, mark] },
+      ...when(joins, { sql: CLAIM, parameters: [...all, mark] }),
       ...when(
         jobs.some((job) => job.entry !== undefined),
         { sql: FIRST_ENTRIES, parameters: [...all, mark] },
@@ -73,10 +96,13 @@ export function adding(scope: string, jobs: readonly NewJob[], mark: string): Pl
     ],
     answer(results) {
       const existing = new Map(results[1]?.rows.map((row) => [row.id, row]))
+      const joined = new Map(joins ? results[2]?.rows.map((row) => [row.name, row.id]) : [])
       const debounced = new Map(
-        debounces ? results[3]?.rows.map((row) => [row.debounce, row.id]) : [],
+        debounces ? results[joins ? 4 : 3]?.rows.map((row) => [row.debounce, row.id]) : [],
       )
-      return jobs.map(({ id, debounce }): AddResult => {
+      return jobs.map(({ id, debounce, unique }): AddResult => {
+        const holder = unique && joined.get(unique.key)
+        if (holder != null) return { outcome: 'joined', id: String(holder) }
         const replaced = debounce && debounced.get(debounce.key)
         if (replaced !== undefined) return { outcome: 'debounced', id: String(replaced) }
         const row = existing.get(id)

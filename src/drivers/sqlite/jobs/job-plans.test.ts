@@ -4,6 +4,7 @@ import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
 import { adding } from './add.ts'
+import { expiredCounts, leasesSql, newestExcessSql, trimming } from './admin.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedListSql } from './tags.ts'
 import { maintaining, surveying, taking } from './take.ts'
@@ -14,23 +15,39 @@ database.exec([counterTable, ...allStatementsOf(sqliteJobSchema, 'sqlite')].join
 afterAll(() => database.close())
 
 const unbounded =
-  /^SCAN (holdfast_job|job|own)|^SEARCH (holdfast_job(_tag|_output)?|job|own|one) .*\(scope=\?\)/
+  /^SCAN (holdfast_job|job|own)|^SEARCH (holdfast_job(_tag|_output|_unique)?|job|own|one) .*\(scope=\?\)/
 
 function unboundedSteps({ sql, parameters = [] }) {
   const { rows } = database.prepare(`EXPLAIN QUERY PLAN ${sql}`).run(parameters)
   return rows.map(({ detail }) => detail).filter((step) => unbounded.test(step))
 }
 
+const reading = (sql, count) => ({ statements: [{ sql, parameters: Array(count).fill(1) }] })
 const lease = { lease: 'l', ttlMs: 100, pins: false }
 const added = { id: 'a', input: '', meta: '', group: '', priority: 0, delayMs: 1, hasParent: false }
 const entry = { value: '', key: 'k' }
 const tags = { k: 'v' }
-const moves = ['renew', 'release', 'wake', 'promote', 'end', 'reported', 'retry', 'delete']
+const moves = [
+  'renew',
+  'release',
+  'wake',
+  'promote',
+  'reschedule',
+  'end',
+  'reported',
+  'retry',
+  'delete',
+]
 
 it.each([
   ['adding', adding('s', [{ ...added, entry }], 'm')],
   ['debouncing', adding('s', [{ ...added, debounce: { key: 'k', delayMaxMs: 1 } }], 'm')],
   ['tagging', adding('s', [{ ...added, tags }], 'm')],
+  ['joining', adding('s', [{ ...added, unique: { key: 'k', until: 'ended' } }], 'm')],
+  ['trimming', trimming('s', 'failed', { changed: 1, id: 'a' })],
+  ['finding what to trim', reading(newestExcessSql, 6)],
+  ['reading leases', reading(leasesSql, 5)],
+  ['counting expired jobs', reading(expiredCounts, 4)],
   ['output and tags', writing('s', { id: 'a', output: [''], tags }, 'm')],
   ['clearing a part', writing('s', { id: 'a', seen: 1, clears: true, keepsLater: true }, 'm')],
   ['maintaining', maintaining('s')],

@@ -25,6 +25,7 @@ import type { SqliteStoresOptions } from '../store-files.ts'
 import { topicOf } from '../topic.ts'
 import { adding } from './add.ts'
 import { addingIn } from './add-in.ts'
+import { expiredCounts, sqliteJobAdmin } from './admin.ts'
 import { inSequence, nothing, type Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
@@ -40,19 +41,26 @@ const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 const NO_CLOCK = 'coalesce(?1, ?2, ?3) IS NOT NULL'
 const NAMES = `SELECT name, kind, paused FROM holdfast_job_name WHERE namespace = ?4 AND ${NO_CLOCK} ORDER BY name`
 const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowToReaders})`
-const GET = `SELECT ${taggedJobColumns} FROM holdfast_job WHERE ${LIVE} AND id IN (SELECT value FROM json_each(?5))`
+const visible = (includesExpired = false): string =>
+  includesExpired ? `scope = ?4 AND ${NO_CLOCK}` : LIVE
+const getSql = (includesExpired?: boolean): string => `
+  SELECT ${taggedJobColumns} FROM holdfast_job WHERE ${visible(includesExpired)} AND id IN (SELECT value FROM json_each(?5))`
 const JOURNAL = `
   SELECT name, value FROM holdfast_job_entry
   WHERE job = (SELECT seq FROM holdfast_job WHERE ${LIVE} AND id = ?5) AND position > ?6 ORDER BY position LIMIT ?7 + 0`
 const OUTPUT = `
   SELECT value FROM holdfast_job_output
   WHERE scope = ?4 AND job = (SELECT id FROM holdfast_job WHERE ${LIVE} AND id = ?5) AND position > ?6 ORDER BY position LIMIT ?7 + 0`
-const listSql = ({ isNewestFirst }: JobPage): string => `
+const listSql = ({ isNewestFirst, includesExpired }: JobPage): string => `
   SELECT ${taggedJobColumns} FROM holdfast_job INDEXED BY holdfast_job_listed
-  WHERE ${LIVE} AND status = ?5 AND (?6 IS NULL OR grp = ?6)
+  WHERE ${visible(includesExpired)} AND status = ?5 AND (?6 IS NULL OR grp = ?6)
     AND ${isNewestFirst ? '(changed, id) < (?7, ?8) AND changed >= ?9' : '(changed, id) > (?7, ?8) AND changed <= ?9'}
   ORDER BY ${isNewestFirst ? 'changed DESC, id DESC' : 'changed, id'} LIMIT ?10 + 0`
-const STATUSES = `SELECT status, count(*) AS count FROM holdfast_job WHERE scope = ?4 AND ${NO_CLOCK} GROUP BY status`
+const STATUSES = `
+  SELECT status, sum(count) AS count FROM (
+    SELECT status, count(*) AS count FROM holdfast_job WHERE scope = ?4 GROUP BY status
+    UNION ALL SELECT status, -count FROM (${expiredCounts}))
+  GROUP BY status HAVING sum(count) > 0`
 const LOAD = `
   SELECT count(*) AS ready, ${nowToReaders} - min(due) AS oldest,
     (SELECT count(*) FROM holdfast_job WHERE scope = ?4 AND state = 'running' AND due > ${nowToReaders}) AS leased,
@@ -86,6 +94,12 @@ export function sqliteJobs(
     return (await file.run({ statements, mode: 'read' })).results[0]?.rows ?? []
   }
 
+  async function opensTables(): Promise<boolean> {
+    if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
+    await tables()
+    return true
+  }
+
   // The file has one lock, so no item is locked alone.
   const batch: JobBatchStore = {
     async add(jobs) {
@@ -117,8 +131,7 @@ export function sqliteJobs(
       return (await change(single(DECLARE, parameters), []))?.kind as JobKind
     },
     async names() {
-      if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
-      await tables()
+      if (!(await opensTables())) return []
       return (await read(NAMES, namespace)).map(({ name, kind, paused }) => ({
         name: String(name),
         kind: kind as JobKind,
@@ -135,7 +148,8 @@ export function sqliteJobs(
       const batch = { statements: [{ sql: 'SELECT 1' }], hints: [topic(name, 'ready')] }
       file.run({ ...batch, durability: 'relaxed' }).catch(() => {}) // workers poll, too
     },
-    get: async (name, ids) => (await read(GET, scope(name), JSON.stringify(ids))).map(storedJobOf),
+    get: async (name, ids, includesExpired) =>
+      (await read(getSql(includesExpired), scope(name), JSON.stringify(ids))).map(storedJobOf),
     journal: async (name, id, after, limit) =>
       (await read(JOURNAL, scope(name), id, after, limit)).map(entryOf),
     output: async (name, id, after, limit) =>
@@ -157,6 +171,7 @@ export function sqliteJobs(
       ])
       return countsOf(statuses, load)
     },
+    admin: sqliteJobAdmin(namespace, { tables, opensTables, read, change }),
     watch: (name, hint, wake) => file.listen(topic(name, hint), wake),
   }
 }

@@ -19,6 +19,14 @@ const tagsAndOutput = [
     scope TEXT NOT NULL, job TEXT NOT NULL, place INTEGER NOT NULL, name TEXT NOT NULL, value TEXT NOT NULL,
     job_status TEXT NOT NULL, job_changed INTEGER NOT NULL, PRIMARY KEY (scope, job, place)) STRICT, WITHOUT ROWID`,
   'CREATE INDEX IF NOT EXISTS holdfast_job_tag_listed ON holdfast_job_tag (scope, name, value, job_status, job_changed, job)',
+  // The last job that was added with each key. Its state says whether a repeat joins it.
+  `CREATE TABLE IF NOT EXISTS holdfast_job_unique (
+    scope TEXT NOT NULL, job TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (scope, job)) STRICT, WITHOUT ROWID`,
+  'CREATE UNIQUE INDEX IF NOT EXISTS holdfast_job_unique_name ON holdfast_job_unique (scope, name)',
+  'CREATE TABLE IF NOT EXISTS holdfast_job_linger (scope TEXT PRIMARY KEY, expires INTEGER NOT NULL) STRICT, WITHOUT ROWID',
+  `CREATE TABLE IF NOT EXISTS holdfast_job_announcement (
+    namespace TEXT NOT NULL, id TEXT NOT NULL, changed INTEGER NOT NULL, expires INTEGER NOT NULL, value TEXT NOT NULL,
+    UNIQUE (namespace, id)) STRICT`,
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_moved AFTER UPDATE OF status ON holdfast_job
     WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND EXISTS (SELECT 1 FROM holdfast_job_tag WHERE ${ofJob('NEW')})
     BEGIN UPDATE holdfast_job_tag SET job_status = NEW.status, job_changed = NEW.changed WHERE ${ofJob('NEW')}; END`,
@@ -26,7 +34,8 @@ const tagsAndOutput = [
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_debounced AFTER UPDATE OF latest ON holdfast_job
     BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('NEW')}; END`,
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_removed AFTER DELETE ON holdfast_job
-    BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('OLD')}; DELETE FROM holdfast_job_output WHERE ${ofJob('OLD')}; END`,
+    BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('OLD')}; DELETE FROM holdfast_job_output WHERE ${ofJob('OLD')};
+      DELETE FROM holdfast_job_unique WHERE ${ofJob('OLD')}; END`,
 ]
 
 export const sqliteJobSchema: SqlSchema = {

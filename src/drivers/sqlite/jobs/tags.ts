@@ -9,7 +9,7 @@ const OF_JOB = `holdfast_job_tag own INDEXED BY sqlite_autoindex_holdfast_job_ta
   WHERE own.scope = holdfast_job.scope AND own.job = holdfast_job.id`
 
 /** All that `storedJobOf` reads. */
-export const taggedJobColumns: string = `${jobColumns}, (SELECT nullif(json_group_object(name, value), '{}') FROM ${OF_JOB}) AS tags`
+export const taggedJobColumns: string = `${jobColumns}, receipt, (SELECT nullif(json_group_object(name, value), '{}') FROM ${OF_JOB}) AS tags`
 
 /** Followed by a `SELECT` of `tagRow`. */
 export const insertTags =

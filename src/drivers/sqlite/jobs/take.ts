@@ -15,27 +15,28 @@ import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 import { storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import { now } from '../counter.ts'
+import { deleteExpired, nextDeletion } from './admin.ts'
 import type { Plan } from './plan.ts'
 import { taggedJobColumns } from './tags.ts'
 
 const dueIn = (state: string): string => `seq IN (
   SELECT seq FROM holdfast_job WHERE scope = ?1 AND state = '${state}' AND due <= ${now} ORDER BY due LIMIT ${tendedMax})`
 const promote = (state: string): string => `
-  UPDATE holdfast_job SET state = 'waiting', lease = NULL, debounce = NULL,
+  UPDATE holdfast_job SET state = 'waiting', receipt = coalesce(lease, receipt), lease = NULL, debounce = NULL,
     status = iif(pinned, status, 'waiting'), changed = iif(pinned, changed, ${now})
   WHERE ${dueIn(state)}`
 const MAINTENANCE = [
   `UPDATE holdfast_job SET due = ${now} + ${reportWithinMs} WHERE ${dueIn('reporting')} RETURNING ${taggedJobColumns}`,
   promote('delayed'),
   promote('running'),
-  `DELETE FROM holdfast_job WHERE ${dueIn('ended')}`,
+  deleteExpired,
   `DELETE FROM holdfast_job_rate WHERE scope = ?1 AND grp IN (
     SELECT grp FROM holdfast_job_rate WHERE scope = ?1 AND expires <= ${now} LIMIT ${tendedMax})`,
-  `SELECT min(due) AS due, ${now} AS now FROM (${['delayed', 'running', 'reporting', 'ended']
+  `SELECT min(due) AS due, ${now} AS now FROM (${['delayed', 'running', 'reporting']
     .map(
       (state) => `SELECT min(due) AS due FROM holdfast_job WHERE scope = ?1 AND state = '${state}'`,
     )
-    .join(' UNION ALL ')})`,
+    .join(' UNION ALL ')} UNION ALL ${nextDeletion})`,
 ]
 
 export function maintaining(
@@ -71,8 +72,8 @@ const GROUPS = `
 
 /**
  * Leases up to ?3 of the jobs that `shares` offer. ?4 is the lease, ?5 its duration, ?6 says whether it pins, and ?7 is
- * `countedAttemptsMax`. The mark is twice the job's place, plus one if its attempt was not counted. Without the `IN`, SQLite
- * scans the whole table for the join.
+ * `countedAttemptsMax`. The mark has the job's place, 1 if its attempt was not counted, and its old `due`, which `RETURNING`
+ * cannot see. Without the `IN`, SQLite scans the whole table for the join.
  */
 const lease = (shares: string, condition: string): string => `
   WITH RECURSIVE ${shares},
@@ -85,7 +86,7 @@ const lease = (shares: string, condition: string): string => `
     SELECT seq AS picked, turn * 1000 + place AS place, sum(size) OVER (ORDER BY turn, place) - size AS ahead
     FROM offered WHERE turn <= count ORDER BY turn, offered.place LIMIT ?3 + 0)
   UPDATE holdfast_job SET state = 'running', lease = ?4, due = ${now} + ?5,
-    attempt = attempt + (attempt < ?7), mark = place * 2 + (attempt >= ?7),
+    attempt = attempt + (attempt < ?7), mark = json_array(place, attempt >= ?7, due),
     started = coalesce(started, ${now}), status = iif(pinned, status, 'running'), changed = iif(pinned, changed, ${now}),
     pinned = pinned OR ?6
   FROM picked WHERE seq IN (SELECT picked FROM picked) AND seq = picked AND ahead < ${takeLengthMax} AND ${condition}
@@ -112,8 +113,15 @@ type TakeResult = Pick<ExchangeResult, 'taken' | 'isTruncated'>
 
 function takeResultOf(results: readonly SqlResult[]): TakeResult {
   const taken = (results.at(-1)?.rows ?? [])
-    .toSorted((a, b) => Number(a.mark) - Number(b.mark))
-    .map((row) => storedJobOf({ ...row, attempt: Number(row.attempt) + (Number(row.mark) % 2) }))
+    .map((row) => {
+      const [place, uncounted, ready]: [number, number, number] = JSON.parse(String(row.mark))
+      return {
+        place,
+        job: storedJobOf({ ...row, attempt: Number(row.attempt) + uncounted, ready }),
+      }
+    })
+    .sort((a, b) => a.place - b.place)
+    .map(({ job }) => job)
   // A character has up to three bytes.
   const bytesMax = 3 * taken.reduce((sum, { input }) => sum + input.length, 0)
   return { taken, isTruncated: bytesMax >= takeLengthMax }

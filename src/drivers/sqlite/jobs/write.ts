@@ -22,6 +22,7 @@ import { insertTags, tagRow } from './tags.ts'
 
 // ?1 scope, ?2 id, ?3 key, ?4 lease, ?5 receipt, ?6 from, ?7 seen, ?8 mark, ?9 clears (2: only ?7 entries),
 // ?10 number of entries, ?11 progress, ?12 attempt, ?13 status, ?14 inMs, ?15 status at the end, ?16 result
+// Only in `reschedule`: ?17 atMs, ?18 priority, ?19 input, ?20 meta
 const JOB = `scope = ?1 AND id = ?2 AND NOT (state = 'ended' AND due <= ${now})`
 const HAS_KEY =
   '(?3 IS NOT NULL AND EXISTS (SELECT 1 FROM holdfast_job_entry WHERE job = seq AND name = ?3))'
@@ -34,6 +35,9 @@ const conditions = (states: readonly JobState[]): string => `
 
 const WOKEN = "state = 'delayed' AND pinned"
 const RELEASED = "iif(?14 = 0, 'waiting', 'delayed')"
+/** Null if the time stays. */
+const NEW_DUE = `min(${neverMs}, max(${now}, coalesce(?17, ${now} + ?14)))`
+const RESCHEDULED = `CASE ${NEW_DUE} > ${now} WHEN 1 THEN 'delayed' WHEN 0 THEN 'waiting' ELSE state END`
 /** The assignments of each move, and the status after it. */
 const moves: Readonly<Record<Exclude<JobMove['to'], 'delete'> | 'none', readonly string[]>> = {
   none: ['', 'status'],
@@ -44,6 +48,11 @@ const moves: Readonly<Record<Exclude<JobMove['to'], 'delete'> | 'none', readonly
   ],
   wake: [`state = iif(${WOKEN}, 'waiting', state), due = iif(${WOKEN}, ${now}, due),`, 'status'],
   promote: [`state = 'waiting', due = ${now}, debounce = NULL,`, "'waiting'"],
+  reschedule: [
+    `state = ${RESCHEDULED}, due = coalesce(${NEW_DUE}, due), debounce = iif(${RESCHEDULED} = 'delayed', debounce, NULL),
+      priority = coalesce(?18, priority), input = coalesce(?19, input), meta = coalesce(?20, meta),`,
+    `iif(pinned, status, ${RESCHEDULED})`,
+  ],
   end: [
     `state = iif(child, 'reporting', 'ended'), lease = NULL, debounce = NULL, retain = ?14, result = ?16,
       due = ${now} + iif(child, ${reportWithinMs}, ?14),`,
@@ -128,6 +137,7 @@ export function writing(scope: string, write: JobWrite, mark: string): Plan<Writ
     ...[...job, write.lease, write.receipt, write.from?.join(), write.seen, mark],
     ...[clears, entries.length, write.progress, write.attempt, write.status],
     ...[move !== undefined && 'inMs' in move ? move.inMs : null, end?.status, end?.result],
+    ...(move?.to === 'reschedule' ? [move.atMs, move.priority, move.input, move.meta] : []),
   ].map((value) => value ?? null)
   const sql = move?.to === 'delete' ? DELETE : (changes[move?.to ?? 'none'] as string)
   return {
