@@ -1,6 +1,8 @@
 /**
  * Short forms of the calls of a `JobStore`, for one name.
  */
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import type {
   ExchangeResult,
   JobMove,
@@ -9,6 +11,7 @@ import type {
 } from '../../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { check } from '../assertions.ts'
 import type { ConformanceBench, ConformanceCase } from '../conformance.ts'
 
 export interface JobFixture extends ConformanceBench<JobStore> {
@@ -49,6 +52,42 @@ export const optionalJobCase: typeof jobCase = (name, run) => ({
   ...jobCase(name, run),
   skip: (store) => (store.output ? undefined : 'the store keeps neither output nor tags'),
 })
+
+/** A case of `JobAdmin`, or of what only a store with it supports. A driver that was written for release 0.3 has none. */
+export const adminJobCase = (
+  name: string,
+  run: (fixture: JobFixture, admin: JobAdmin) => Promise<void>,
+): ConformanceCase<JobStore> => ({
+  ...jobCase(name, (fixture) => run(fixture, fixture.store.admin as JobAdmin)),
+  skip: (store) => (store.admin ? undefined : 'the store has no admin'),
+})
+
+/** Runs each statement of `addIn` as a transaction of its own, except on MySQL and MariaDB. */
+export async function addInStatements(
+  { store, name }: JobFixture,
+  job: NewJob,
+): Promise<AddResult> {
+  const { addIn, database } = store
+  check(addIn && database, 'a store with addIn has a database')
+  // There the statements share variables of their connection, and need an open transaction.
+  const session = database.dialect === 'mysql' ? await database.session?.() : undefined
+  const run: DatabaseStore['run'] = session
+    ? async ({ text, values }) => ({
+        rows: await session.ask(text, ...(values as (string | number)[])),
+        changed: 0,
+      })
+    : (statement) => database.run(statement)
+  try {
+    await session?.ask('START TRANSACTION')
+    const part = addIn(name, job)
+    let step = part.next()
+    while (!step.done) step = part.next(await run(step.value))
+    await session?.ask('COMMIT')
+    return step.value
+  } finally {
+    session?.release(false)
+  }
+}
 
 async function fixtureOf(bench: ConformanceBench<JobStore>): Promise<JobFixture> {
   const { store } = bench

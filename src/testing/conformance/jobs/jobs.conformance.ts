@@ -6,10 +6,13 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
+import { adminCases } from './admin.conformance.ts'
 import { batchCases } from './batches.conformance.ts'
 import { ended, idsOf, jobCase } from './job-fixture.ts'
 import { keepsLaterCases, outputCases } from './output.conformance.ts'
+import { schedulingCases } from './scheduling.conformance.ts'
 import { tagCases } from './tags.conformance.ts'
+import { uniqueCases } from './unique.conformance.ts'
 import { addCases, writeCases } from './writes.conformance.ts'
 
 const grouped = (...ids: string[]) => ids.map((id) => ({ id, group: id.slice(0, -1) }))
@@ -246,4 +249,7 @@ export const jobStoreCases: readonly ConformanceCase<JobStore>[] = [
   ...keepsLaterCases,
   ...outputCases,
   ...tagCases,
+  ...uniqueCases,
+  ...schedulingCases,
+  ...adminCases,
 ]

@@ -1,13 +1,12 @@
 /**
  * Conformance of a `JobStore` that has `output`: the tags of jobs, and listing by them.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { JobWrite } from '../../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JobTags, StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import { check, checkEqual } from '../assertions.ts'
+import { checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
-import { ended, type JobFixture, oddText, optionalJobCase } from './job-fixture.ts'
+import { addInStatements, ended, type JobFixture, oddText, optionalJobCase } from './job-fixture.ts'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 const leased = { id: 'a', lease: 'L' } as const
@@ -23,30 +22,6 @@ async function found({ listed }: JobFixture, tags: JobTags): Promise<readonly st
     (await listed({ status, tags })).map((id) => `${status} ${id}`),
   )
   return (await Promise.all(lists)).flat()
-}
-
-/** Runs each statement of `addIn` as a transaction of its own, except on MySQL and MariaDB. */
-async function addInStatements({ store, name }: JobFixture, job: NewJob): Promise<AddResult> {
-  const { addIn, database } = store
-  check(addIn && database, 'a store with addIn has a database')
-  // There the statements share variables of their connection, and need an open transaction.
-  const session = database.dialect === 'mysql' ? await database.session?.() : undefined
-  const run: DatabaseStore['run'] = session
-    ? async ({ text, values }) => ({
-        rows: await session.ask(text, ...(values as (string | number)[])),
-        changed: 0,
-      })
-    : (statement) => database.run(statement)
-  try {
-    await session?.ask('START TRANSACTION')
-    const part = addIn(name, job)
-    let step = part.next()
-    while (!step.done) step = part.next(await run(step.value))
-    await session?.ask('COMMIT')
-    return step.value
-  } finally {
-    session?.release(false)
-  }
 }
 
 /** What `add` and `addIn` have in common. */
