@@ -1,36 +1,88 @@
 /**
  * The functions that add jobs of any names. They return those that were not added, as `[place, id of the debounced job]`,
- * `[place, null, input, meta]` if the id exists, or `[place]` if another transaction holds the row.
+ * `[place, id of the joined job]`, `[place, null, input, meta]` if the id exists, or `[place]` if another transaction holds the row.
  */
 import { lockTimeouts, nowMs, planned } from './tables.ts'
 
 const givenJobs = `json_to_recordset(p_jobs) as (
   scope text, id text, input text, meta text, grp text, priority int, delay bigint, child boolean, debounce text, latest bigint,
-  value text, name text, tags text)`
+  value text, name text, tags text, at bigint, unique_key text, until text, holds boolean)`
 const stateOf = (job: string): string =>
-  `case when ${job}.delay = 0 then 'waiting' else 'delayed' end`
+  `case when ${job}.due = v_now then 'waiting' else 'delayed' end`
 
-/** Plain jobs are inserted in one statement, the others one by one. Rows are locked in the order of debounce key or id. */
+const canJoin = `
+  select state not in ('reporting', 'ended') and (p_until = 'ended' or started is null) into v_joins
+  from holdfast_job where key = p_scope || v_id and unique_key = p_key`
+
+/**
+ * Returns the id of the job that a repeat of this unique key joins, or null. With `p_holds` that job stays locked, so no worker
+ * takes it. Any other lock is given back by the rollback of a block, because it would stop the job's heartbeats. Above
+ * `read committed`, the lock turns a state that has changed since the snapshot into a serialization failure.
+ */
+const findHolderFunction = `
+create or replace function holdfast_job_find_holder(p_scope text, p_key text, p_until text, p_holds boolean) returns text
+language plpgsql as $holder$
+declare
+  v_id text := (select id from holdfast_job_unique where key = p_scope || p_key);
+  v_joins boolean;
+begin
+  if v_id is null then return null; end if;
+  ${canJoin};
+  if (v_joins and p_holds) or current_setting('transaction_isolation') in ('repeatable read', 'serializable') then
+    begin
+      ${canJoin} for share;
+      if (v_joins and p_holds) is not true then raise sqlstate 'HF001'; end if;
+    exception when sqlstate 'HF001' then null;
+    end;
+  end if;
+  return case when v_joins then v_id end;
+end $holder$;
+`
+
+const findHolder = 'holdfast_job_find_holder(j.scope, j.unique_key, j.until, j.holds)'
+const upsertKey = `insert into holdfast_job_unique as u (key, id) values (j.scope || j.unique_key, j.id)
+          on conflict (key) do update set id = excluded.id`
+
+/**
+ * Plain jobs are inserted in one statement, the others one by one. Rows are locked in the order of debounce key, unique key or id.
+ * A job that finds none to join locks its unique key, and then looks again.
+ */
 const insertFunction = `
 create or replace function holdfast_job_insert(p_jobs json) returns json[]
 language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $insert$
 declare
   v_now bigint := ${nowMs};
   v_results json[] := '{}';
+  v_holder text;
+  v_is_new_key boolean;
   j record;
   r record;
 begin
   for j in
     with given as materialized (
-      select *, nextval('holdfast_job_seq') as seq from rows from (${givenJobs}) with ordinality),
+      select *, nextval('holdfast_job_seq') as seq, greatest(v_now, coalesce(at, v_now + delay)) as due
+      from rows from (${givenJobs}) with ordinality),
     inserted as (
       insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input, tags)
-      select seq, v_now, v_now, v_now + delay, priority, child, scope || id, scope, id, grp, ${stateOf('given')}, ${stateOf('given')}, meta, input, tags
-      from given where debounce is null and value is null order by (scope || id) collate "C"
+      select seq, v_now, v_now, due, priority, child, scope || id, scope, id, grp, ${stateOf('given')}, ${stateOf('given')}, meta, input, tags
+      from given where debounce is null and value is null and unique_key is null order by (scope || id) collate "C"
       on conflict do nothing returning seq)
     select * from given where seq not in (select seq from inserted)
-    order by debounce is not null, (scope || coalesce(debounce, id)) collate "C"
+    order by debounce is not null, unique_key is not null, (scope || coalesce(debounce, unique_key, id)) collate "C"
   loop
+    v_is_new_key := false;
+    if j.unique_key is not null then
+      v_holder := ${findHolder};
+      if v_holder is null then
+        ${upsertKey} where false;
+        v_is_new_key := found;
+        if not v_is_new_key then v_holder := ${findHolder}; end if;
+      end if;
+      if v_holder is not null then
+        v_results := v_results || json_build_array(j.ordinality, v_holder);
+        continue;
+      end if;
+    end if;
     for round in 1..100 loop
       if j.debounce is not null then
         update holdfast_job set
@@ -48,18 +100,23 @@ begin
       select seq, state, due, input, meta into r from holdfast_job where key = j.scope || j.id;
       if not found then
         insert into holdfast_job
-          (seq, created, changed, due, latest, priority, entries, child, key, scope, id, grp, state, status, debounce, meta, input, tags)
-        values (j.seq, v_now, v_now, v_now + j.delay, v_now + j.latest, j.priority, (j.value is not null)::int, j.child,
-          j.scope || j.id, j.scope, j.id, j.grp, ${stateOf('j')}, ${stateOf('j')}, j.debounce, j.meta, j.input, j.tags)
+          (seq, created, changed, due, latest, priority, entries, child, key, scope, id, grp, state, status, debounce, meta, input, tags,
+            unique_key)
+        values (j.seq, v_now, v_now, j.due, v_now + j.latest, j.priority, (j.value is not null)::int, j.child,
+          j.scope || j.id, j.scope, j.id, j.grp, ${stateOf('j')}, ${stateOf('j')}, j.debounce, j.meta, j.input, j.tags, j.unique_key)
         on conflict do nothing;
         if found and j.value is not null then
           insert into holdfast_job_entry (job, position, name, value) values (j.seq, 1, j.seq || ':' || j.name, j.value);
+        elsif found and j.unique_key is not null then
+          ${upsertKey} where u.id <> j.id;
+          exit;
         end if;
         exit when found;
       elsif r.state = 'ended' and r.due <= v_now then
         delete from holdfast_job where key = j.scope || j.id and seq = r.seq and state = 'ended' and due <= v_now;
         if found then delete from holdfast_job_entry where job = r.seq; end if;
       else
+        if v_is_new_key then delete from holdfast_job_unique where key = j.scope || j.unique_key; end if;
         v_results := v_results || json_build_array(j.ordinality, null, r.input, r.meta);
         exit;
       end if;
@@ -98,4 +155,4 @@ begin
 end $add$;
 `
 
-export const addFunctions: string = insertFunction + addBatchFunction
+export const addFunctions: string = findHolderFunction + insertFunction + addBatchFunction

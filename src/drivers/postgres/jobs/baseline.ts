@@ -1,15 +1,9 @@
 /**
  * All functions of the first schema. Only release 0.3 calls those that are written here; released SQL never changes.
  */
-import { reportWithinMs } from '../../../ports/jobs/job-exchange.ts'
+import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
-import {
-  groupsFunction,
-  maintenanceFunction,
-  surveyFunction,
-  waiting,
-  writeFunction,
-} from './functions.ts'
+import { groupsFunction, isDue, surveyFunction, waiting, writeFunction } from './functions.ts'
 import { nowMs, planned } from './tables.ts'
 
 const given = `json_to_recordset(p_jobs) as (
@@ -106,6 +100,42 @@ begin
 end $advance$;
 `
 
+/** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
+const maintenanceFunction = `
+create or replace function holdfast_job_tend(p_scope text, p_now bigint) returns json
+language plpgsql as $tend$
+declare
+  v_unreported json;
+  v_next bigint;
+  v_due bigint;
+  v_state text;
+begin
+  foreach v_state in array array['reporting', 'delayed', 'running', 'ended'] loop
+    select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
+    if v_due <= p_now then
+      if v_state = 'reporting' then
+        with asked as (
+          update holdfast_job set due = p_now + ${reportWithinMs} where ${isDue} returning ${jobColumns})
+        select json_agg(asked) into v_unreported from asked;
+      elsif v_state = 'ended' then
+        with gone as (delete from holdfast_job where ${isDue} returning seq, entries)
+        delete from holdfast_job_entry where job = any(array(select seq from gone where entries > 0));
+      else
+        update holdfast_job set state = 'waiting', lease = null, debounce = null,
+          status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else p_now end
+        where ${isDue};
+      end if;
+      select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
+    end if;
+    v_next := least(v_next, v_due);
+  end loop;
+  delete from holdfast_job_rate where name = any(array(
+    select name from holdfast_job_rate where scope = p_scope and expires <= p_now
+    order by expires limit ${tendedMax} for update skip locked));
+  return json_build_array(v_unreported, v_next);
+end $tend$;
+`
+
 const takeFunction = `
 create or replace function holdfast_job_take(p_scope text, p_take json, p_now bigint) returns json
 language plpgsql as $take$
@@ -154,7 +184,7 @@ begin
 end $take$;
 `
 
-export const baselineFunctions: string = `${addFunction}${writeFunction}${advanceFunction}${maintenanceFunction()}${groupsFunction}${takeFunction}${surveyFunction}
+export const baselineFunctions: string = `${addFunction}${writeFunction}${advanceFunction}${maintenanceFunction}${groupsFunction}${takeFunction}${surveyFunction}
 create or replace function holdfast_job_exchange(
   p_scope text, p_writes json, p_ordinary int, p_tends boolean, p_take json, p_survey json) returns text
 language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $exchange$

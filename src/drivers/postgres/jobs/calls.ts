@@ -22,7 +22,11 @@ import type { PostgresArgument } from '../client.ts'
 
 export type ScopeOf = (name: string) => string
 
-export function jobsArgument(scopeOf: ScopeOf, jobs: readonly NamedJob[]): string {
+export function jobsArgument(
+  scopeOf: ScopeOf,
+  jobs: readonly NamedJob[],
+  isInTransaction = false,
+): string {
   return JSON.stringify(
     jobs.map(({ name, job }) => ({
       scope: scopeOf(name),
@@ -32,7 +36,11 @@ export function jobsArgument(scopeOf: ScopeOf, jobs: readonly NamedJob[]): strin
       grp: job.group,
       priority: job.priority,
       delay: job.delayMs,
+      at: job.dueAtMs,
       child: job.hasParent,
+      unique_key: job.unique?.key,
+      until: job.unique?.until,
+      holds: job.unique && isInTransaction && job.unique.until === 'started',
       debounce: job.debounce?.key,
       latest: job.debounce?.delayMaxMs,
       value: job.entry?.value,
@@ -42,14 +50,14 @@ export function jobsArgument(scopeOf: ScopeOf, jobs: readonly NamedJob[]): strin
   )
 }
 
-export function addResultsOf(count: number, text: unknown): (AddResult | Locked)[] {
-  const results: (AddResult | Locked)[] = Array(count).fill({ outcome: 'added' })
+export function addResultsOf(jobs: readonly NamedJob[], text: unknown): (AddResult | Locked)[] {
+  const results: (AddResult | Locked)[] = Array(jobs.length).fill({ outcome: 'added' })
   const others: [place: number, id: string | null | undefined, input: string, meta: string][] =
     JSON.parse(String(text))
   for (const [place, id, input, meta] of others) {
     if (id === undefined) results[place - 1] = { outcome: 'locked' }
     else if (id === null) results[place - 1] = { outcome: 'exists', input, meta }
-    else results[place - 1] = { outcome: 'debounced', id }
+    else results[place - 1] = { outcome: jobs[place - 1]?.job.unique ? 'joined' : 'debounced', id }
   }
   return results
 }
@@ -59,7 +67,8 @@ type Route = 'probe' | 'bulk' | 'single' | 'extended'
 /** @param isOneOfSeveral the call has other writes of this job. */
 function routeOf(write: JobWrite, isOneOfSeveral: boolean): Route {
   const { lease, from, clears, status, move } = write
-  if (write.output?.length || write.tags || keepsLaterEntries(write)) return 'extended'
+  if (write.output?.length || write.tags || keepsLaterEntries(write) || move?.to === 'reschedule')
+    return 'extended'
   if (
     isOneOfSeveral ||
     lease === undefined ||
@@ -76,6 +85,7 @@ function routeOf(write: JobWrite, isOneOfSeveral: boolean): Route {
 function writeRow(scope: string, write: JobWrite, route: Route): object {
   const { id, lease, receipt, seen, clears, entries, progress, attempt, move } = write
   const end = move?.to === 'end' ? move : undefined
+  const changes = move?.to === 'reschedule' ? move : undefined
   return {
     route,
     scope,
@@ -95,6 +105,10 @@ function writeRow(scope: string, write: JobWrite, route: Route): object {
     move: move?.to,
     ms: move && 'inMs' in move ? move.inMs : undefined,
     requeue: (move?.to === 'release' && move.requeue) || undefined,
+    at: changes?.atMs,
+    priority: changes?.priority,
+    input: changes?.input,
+    meta: changes?.meta,
     ending: end?.status,
     result: end?.result,
     keeps: keepsLaterEntries(write) || undefined,
@@ -136,8 +150,9 @@ type LeasedRow = [
   changedAtMs: number,
   dueAtMs: number,
   totalLength: number,
-  waitedMs: number,
+  readyAtMs: number,
   tags: string | null,
+  receipt: string | null,
 ]
 type StoredSurvey = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
   readonly rate: string | null
@@ -242,7 +257,7 @@ export function exchangeCall(
         const { result, exchange } = taking[row[0] - 1] as Part
         const take = exchange.take as Take
         const count = result.taken.push(leasedJobOf(row, take.lease))
-        result.hasBacklog = 'limit' in take && count === take.limit && row[15] >= backlogMs
+        result.hasBacklog = 'limit' in take && count === take.limit && nowMs - row[15] >= backlogMs
       }
       if ((leased?.at(-1)?.[14] ?? 0) >= takeLengthMax)
         for (const { result } of taking) result.isTruncated = true
@@ -287,7 +302,9 @@ function leasedJobOf(row: LeasedRow, lease: string): StoredJob {
     startedAtMs: row[11],
     changedAtMs: row[12],
     dueAtMs: row[13],
+    readyAtMs: row[15],
     tags: tagsOf(row[16]),
+    receipt: row[17] ?? undefined,
   }
 }
 

@@ -3,26 +3,30 @@
  * names, so a further name costs a few index lookups.
  */
 import { reportWithinMs, takeLengthMax } from '../../../ports/jobs/job-exchange.ts'
-import { dueJobs, maintenanceFunction, waiting } from './functions.ts'
-import { taggedJobColumns } from './read-functions.ts'
+import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import { waiting } from './functions.ts'
+import { maintenanceFunctions } from './maintenance-functions.ts'
 import { lockTimeouts, nowMs, planned } from './tables.ts'
 
 const isEnd = "w.move = 'end'"
 const givenWrites = (columns: string): string =>
   `rows from (json_to_recordset(p_writes) as (route text, scope text, id text, lease text${columns})) with ordinality as w`
 
-/** The route `extended`: a write with output or tags, or one that clears only the entries that it has seen. */
+/** The route `extended`: a write with output or tags, one that clears only the entries that it has seen, or a `reschedule`. */
 const writeExtendedFunction = `
 create or replace function holdfast_job_write_extended(p_write json, p_now bigint) returns json
 language plpgsql as $extended$
 declare
   v_result json;
   v_outputs int;
+  v_due bigint;
+  v_state text;
   w record;
   j record;
 begin
   select *, scope || id as key into w
-  from json_to_record(p_write) as (scope text, id text, seen int, keeps boolean, entries jsonb, output json, tags text);
+  from json_to_record(p_write) as (scope text, id text, seen int, keeps boolean, entries jsonb, output json, tags text,
+    move text, ms bigint, at bigint, priority int, input text, meta text);
   if w.keeps then
     select seq, entries into j from holdfast_job where key = w.key for no key update;
     if j.entries > w.seen then
@@ -41,6 +45,16 @@ begin
       select w.key, v_outputs + place, value from json_array_elements_text(w.output) with ordinality as given (value, place)
       on conflict (job, position) do update set value = excluded.value;
     end if;
+  end if;
+  if v_result ->> 0 = 'applied' and w.move = 'reschedule' then
+    v_due := coalesce(p_now + w.ms, w.at);
+    v_state := case when v_due > p_now then 'delayed' when v_due <= p_now then 'waiting' else v_result ->> 1 end;
+    update holdfast_job set state = v_state, status = v_state, changed = case when status = v_state then changed else p_now end,
+      due = case when v_due is null then due else least(${neverMs}, greatest(p_now, v_due)) end,
+      debounce = case when v_state = 'delayed' then debounce end,
+      priority = coalesce(w.priority, priority), input = coalesce(w.input, input), meta = coalesce(w.meta, meta)
+    where key = w.key;
+    return json_build_array('applied', v_state, v_state, v_result -> 3);
   end if;
   return v_result;
 end $extended$;
@@ -136,59 +150,6 @@ begin
 end $write$;
 `
 
-const firstDue = (state: string): string =>
-  `(select due from holdfast_job where scope || state = name.scope || '${state}' order by due limit 1)`
-
-/** No further job is deleted in a call after so many values of output, or the statement could time out on every try. */
-const deletedOutputsMax = 100_000
-
-const maintainOneFunction = maintenanceFunction(
-  'holdfast_job_maintain_one',
-  taggedJobColumns,
-  `key = any(array(select key from (
-    select key, sum(outputs) over (rows between unbounded preceding and 1 preceding) as ahead from (${dueJobs('key, outputs')}) due_jobs
-  ) counted where coalesce(ahead, 0) < ${deletedOutputsMax}))`,
-)
-
-/** After this time, the names that have not had their turn are left for the next call. */
-const maintenanceMs = 100
-
-/** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */
-const maintainFunction = `
-create or replace function holdfast_job_maintain(p_scopes text[], p_now bigint) returns json
-language plpgsql set lock_timeout = ${lockTimeouts.row} as $maintain$
-declare
-  v_results json[] := '{}';
-  v_done json;
-  v_more boolean;
-  one record;
-begin
-  for one in
-    select name.scope, least(${['delayed', 'running', 'reporting', 'ended'].map(firstDue).join(',\n      ')}) as due,
-      (select expires from holdfast_job_rate r where r.scope = name.scope order by expires limit 1) as expires
-    from unnest(p_scopes) as name (scope)
-  loop
-    v_done := null;
-    v_more := false;
-    if least(one.due, one.expires) <= p_now then
-      if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
-        begin
-          v_done := holdfast_job_maintain_one(one.scope, p_now);
-          one.due := v_done ->> 1;
-        exception when lock_not_available or deadlock_detected then null;
-        end;
-      end if;
-      if one.due <= p_now then
-        perform from holdfast_job where scope || state = one.scope || 'delayed' and due <= p_now limit 1 for no key update skip locked;
-        v_more := found;
-      end if;
-    end if;
-    v_results := v_results || json_build_array(one.due, v_done -> 0, v_more);
-  end loop;
-  return array_to_json(v_results);
-end $maintain$;
-`
-
 /**
  * Turns takes under limits into shares, for those whose gate has not moved. A gate that is locked is about to move, so no take
  * waits for it. Nor does one wait long for a rate that another call's maintenance deletes, which could deadlock.
@@ -221,8 +182,8 @@ end $admit$;
 `
 
 /**
- * Returns the leased jobs in their order, each as its take's place and its fields, how long all offered inputs are, and how
- * long it has waited. If the last group with waiting jobs is the empty one, it is the only one. A take under limits has spent its rate, so it always gets
+ * Returns the leased jobs in their order, each as its take's place and its fields, how long all offered inputs are, and since
+ * when it has waited. If the last group with waiting jobs is the empty one, it is the only one. A take under limits has spent its rate, so it always gets
  * one job, by which its worker knows to correct that.
  */
 const leaseFunction = `
@@ -256,13 +217,13 @@ begin
     select *, row_number() over turns as rank, sum(size) over turns as total from offered window turns as (order by turn, take, place)),
   leased as (
     update holdfast_job j set state = 'running', lease = o.lease, due = p_now + o.ttl, started = coalesce(started, p_now),
-      attempt = case when j.attempt >= o.counted then j.attempt else j.attempt + 1 end,
+      attempt = case when j.attempt >= coalesce(o.counted, ${2 ** 31 - 1}) then j.attempt else j.attempt + 1 end,
       status = case when pinned then status else 'running' end, changed = case when pinned then changed else p_now end,
       pinned = pinned or o.pins
     from ranked o where j.key = o.key and (o.total - o.size < ${takeLengthMax} or (o.most is null and o.turn = 1 and o.place = 1))
     returning o.rank, json_build_array(
-      o.take, id, status, input, meta, grp, priority, o.attempt + 1, entries, progress, created, started, changed, j.due, o.total,
-      p_now - o.due, tags) as job)
+      o.take, id, status, input, meta, grp, priority, o.attempt + 1::bigint, entries, progress, created, started, changed, j.due, o.total,
+      o.due, tags, receipt) as job)
   select json_agg(job order by rank) into v_result from leased;
   return v_result;
 end $lease$;
@@ -298,8 +259,7 @@ export const exchangeFunctions: string = [
   writeExtendedFunction,
   writeOneFunction,
   writeBatchFunction,
-  maintainOneFunction,
-  maintainFunction,
+  maintenanceFunctions,
   admitFunction,
   leaseFunction,
   exchangeBatchFunction,

@@ -1,10 +1,9 @@
 /**
- * The functions of the first schema that work on one name, and that an exchange still uses: writes of any kind, maintenance,
+ * The functions of the first schema that work on one name, and that an exchange still uses: writes of any kind,
  * the search for groups, and the survey.
  */
 import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { jobColumns } from '../../shared/jobs/job-rows.ts'
 
 /** Returns `[outcome, state, status, entries]` for each write. `states` are those in which it is possible. */
 export const writeFunction: string = `
@@ -86,50 +85,10 @@ end $write$;
 `
 
 /** Selects these columns of the due jobs in `v_state`. */
-export const dueJobs = (columns: string): string => `
-  select ${columns} from holdfast_job where scope || state = p_scope || v_state and due <= p_now
+export const dueJobs = (columns: string, dueBy = 'p_now'): string => `
+  select ${columns} from holdfast_job where scope || state = p_scope || v_state and due <= ${dueBy}
   order by due limit ${tendedMax} for no key update skip locked`
-const isDue = `key = any(array(${dueJobs('key')}))`
-
-/** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
-export const maintenanceFunction = (
-  name = 'holdfast_job_tend',
-  columns: string = jobColumns,
-  isDeleted: string = isDue,
-): string => `
-create or replace function ${name}(p_scope text, p_now bigint) returns json
-language plpgsql as $tend$
-declare
-  v_unreported json;
-  v_next bigint;
-  v_due bigint;
-  v_state text;
-begin
-  foreach v_state in array array['reporting', 'delayed', 'running', 'ended'] loop
-    select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
-    if v_due <= p_now then
-      if v_state = 'reporting' then
-        with asked as (
-          update holdfast_job set due = p_now + ${reportWithinMs} where ${isDue} returning ${columns})
-        select json_agg(asked) into v_unreported from asked;
-      elsif v_state = 'ended' then
-        with gone as (delete from holdfast_job where ${isDeleted} returning seq, entries)
-        delete from holdfast_job_entry where job = any(array(select seq from gone where entries > 0));
-      else
-        update holdfast_job set state = 'waiting', lease = null, debounce = null,
-          status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else p_now end
-        where ${isDue};
-      end if;
-      select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
-    end if;
-    v_next := least(v_next, v_due);
-  end loop;
-  delete from holdfast_job_rate where name = any(array(
-    select name from holdfast_job_rate where scope = p_scope and expires <= p_now
-    order by expires limit ${tendedMax} for update skip locked));
-  return json_build_array(v_unreported, v_next);
-end $tend$;
-`
+export const isDue: string = `key = any(array(${dueJobs('key')}))`
 
 export const waiting = "holdfast_job where state = 'waiting' and scope || grp"
 const firstGroup = (from: string, to: string): string =>

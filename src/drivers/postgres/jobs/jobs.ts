@@ -22,6 +22,7 @@ import { scopeOf } from '../../shared/names.ts'
 import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
+import { type Ask, postgresJobAdmin } from './admin.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
 import { postgresHints } from './hints.ts'
 import { typedJobColumns } from './read-functions.ts'
@@ -52,11 +53,11 @@ const ADD_IN = `
 const EXCHANGE = `
   select holdfast_job_exchange_batch(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json) as result`
-const GET = `select * from holdfast_job_get($1::text, $2::text::text[]) as job (${typedJobColumns})`
+const GET = `select * from holdfast_job_get($1::text, $2::text::text[], $3::boolean) as job (${typedJobColumns})`
 const JOURNAL =
   'select * from holdfast_job_journal($1::text, $2::text, $3::int, $4::int) as entry (name text, value text)'
 const LIST = `
-  select * from holdfast_job_list($1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::int, $8::boolean)
+  select * from holdfast_job_list($1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::int, $8::boolean, $9::boolean)
   as job (${typedJobColumns})`
 const OUTPUT =
   'select * from holdfast_job_read_output($1::text, $2::text, $3::int, $4::int) as output (value text)'
@@ -71,10 +72,16 @@ const dueIn = (state: string): string =>
   `holdfast_job where scope || state = $1::text || '${state}' and due <= ${now}`
 /**
  * A row for each status, or one without, each with the totals. Waiting jobs are counted by their status, which reads only an
- * index; a count by state would read every row. Pinned ones have another status.
+ * index; a count by state would read every row. Pinned ones have another status. Jobs that `keepExpired` keeps are subtracted.
  */
 const COUNTS = `
-  with statuses as (select status, count(*) as count from holdfast_job where scope = $1::text group by status),
+  with statuses as (
+    select status, sum(count) as count from (
+      select status, count(*) from holdfast_job where scope = $1::text group by status
+      union all
+      select status, -count(*) from ${dueIn('ended')}
+        and exists (select from holdfast_job_linger where scope = $1::text and expires > ${now}) group by status) counted
+    group by status having sum(count) > 0),
   load as materialized (
     select count(*) + coalesce((select count from statuses where status = 'waiting'), 0)
         + (select count(*) from holdfast_job where scope || '' = $1::text and state = 'waiting' and status <> 'waiting') as ready,
@@ -87,15 +94,20 @@ const COUNTS = `
 /** A table or a function is missing. */
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
 
-async function listJobs(
-  ask: (text: string, values: readonly PostgresArgument[]) => Promise<readonly Row[]>,
-  scope: string,
-  page: JobPage,
-): Promise<JobListing> {
+async function listJobs(ask: Ask, scope: string, page: JobPage): Promise<JobListing> {
   const { status, group = null, tags, isNewestFirst, fromMs, toMs, limit } = page
   const [start, lastMs] = [pageStart(page), isNewestFirst ? fromMs : toMs]
   if (tags === undefined) {
-    const values = [scope, status, group, ...start, lastMs, limit, isNewestFirst]
+    const values = [
+      scope,
+      status,
+      group,
+      ...start,
+      lastMs,
+      limit,
+      isNewestFirst,
+      page.includesExpired === true,
+    ]
     return listingOf(await ask(LIST, values), page)
   }
   const range = [status, isNewestFirst, ...start]
@@ -176,7 +188,7 @@ export function postgresJobs(
     async add(jobs, { waitsForLocks = false } = {}) {
       const [row] = await ask(ADD, [jobsArgument(scope, jobs), waitsForLocks])
       for (const name of new Set(jobs.map((one) => one.name))) hints.give(scope(name), ['ready'])
-      return addResultsOf(jobs.length, row?.result)
+      return addResultsOf(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
       const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks)
@@ -217,11 +229,13 @@ export function postgresJobs(
     },
     ...withSingleName(batch),
     *addIn(name, job) {
-      const { rows } = yield { text: ADD_IN, values: [jobsArgument(scope, [{ name, job }])] }
+      const jobs = [{ name, job }]
+      const { rows } = yield { text: ADD_IN, values: [jobsArgument(scope, jobs, true)] }
       hints.giveAfter(scope(name), String(rows[0]?.transaction))
-      return addResultsOf(1, rows[0]?.result)[0] as AddResult
+      return addResultsOf(jobs, rows[0]?.result)[0] as AddResult
     },
-    get: async (name, ids) => (await ask(GET, [scope(name), ids])).map(storedJobOf),
+    get: async (name, ids, includesExpired = false) =>
+      (await ask(GET, [scope(name), ids, includesExpired])).map(storedJobOf),
     journal: async (name, id, after, limit) =>
       (await ask(JOURNAL, [scope(name), id, after, limit])).map(entryOf),
     output: async (name, id, after, limit) =>
@@ -234,6 +248,9 @@ export function postgresJobs(
         rows[0],
       )
     },
+    admin: postgresJobAdmin(namespace, scope, (text, values) =>
+      tables().then(() => ask(text, values)),
+    ),
     watch: (name, hint, wake) => hints.watch(scope(name), hint, wake),
     close: hints.close,
   }

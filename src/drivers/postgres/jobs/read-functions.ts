@@ -6,16 +6,16 @@ import { jobColumns } from '../../shared/jobs/job-rows.ts'
 import { nowMs, planned } from './tables.ts'
 import { tagKey } from './tags-and-output.ts'
 
-export const taggedJobColumns: string = `${jobColumns}, tags`
+export const readJobColumns: string = `${jobColumns}, tags, receipt`
 
 /** The callers name the columns. With the table's row type as their result, the table could not be dropped. */
 export const typedJobColumns = `id text, state text, status text, input text, meta text, grp text, priority int, attempt int,
   lease text, entries int, progress text, result text, created bigint, started bigint, changed bigint, due bigint,
-  tags text`
+  tags text, receipt text`
 
-const isRetained = "not (state = 'ended' and due <= v_now)"
+export const isRetained = "not (state = 'ended' and due <= v_now)"
 
-const reader = (signature: string, body: string): string => `
+export const reader = (signature: string, body: string): string => `
 create or replace function ${signature} returns setof record
 language plpgsql ${planned} set enable_sort = off as $read$
 declare
@@ -37,8 +37,8 @@ const inDirection = (query: (direction: Direction) => string): string =>
   end if;`
 
 const page = ({ beyond, within, order }: Direction): string => `
-    select ${taggedJobColumns} from holdfast_job
-    where scope = p_scope and status = p_status and (p_group is null or grp = p_group) and ${isRetained}
+    select ${readJobColumns} from holdfast_job
+    where scope = p_scope and status = p_status and (p_group is null or grp = p_group) and (p_expired or ${isRetained})
       and (changed, id) ${beyond} (p_changed, p_id) and changed ${within} p_last
     order by changed ${order}, id ${order} limit p_limit`
 
@@ -55,7 +55,7 @@ const tagEntry = (direction: Direction): string => `
 /** With `offset 0` the job is looked up by its key alone. */
 const taggedPage = (direction: Direction): string => `
     select job.* from holdfast_job_tag t, lateral (
-      select ${taggedJobColumns} from holdfast_job where key = p_scope || t.id offset 0) job
+      select ${readJobColumns} from holdfast_job where key = p_scope || t.id offset 0) job
     where ${inTagRange(direction)} and (t.changed, t.id) ${direction.within} (p_last, p_last_id)
       and job.status = t.status and job.changed = t.changed and job.tags::jsonb @> p_tags
       and (p_group is null or grp = p_group) and ${isRetained}
@@ -63,9 +63,9 @@ const taggedPage = (direction: Direction): string => `
 
 export const readFunctions: string = [
   reader(
-    'holdfast_job_get(p_scope text, p_ids text[])',
+    'holdfast_job_get(p_scope text, p_ids text[], p_expired boolean)',
     `return query select job.* from unnest(p_ids) as given (wanted), lateral (
-    select ${taggedJobColumns} from holdfast_job where key = p_scope || wanted and ${isRetained} limit 1) job;`,
+    select ${readJobColumns} from holdfast_job where key = p_scope || wanted and (p_expired or ${isRetained}) limit 1) job;`,
   ),
   reader(
     'holdfast_job_journal(p_scope text, p_id text, p_after int, p_limit int)',
@@ -75,7 +75,8 @@ export const readFunctions: string = [
   ),
   reader(
     `holdfast_job_list(
-  p_scope text, p_status text, p_group text, p_changed bigint, p_id text, p_last bigint, p_limit int, p_newest boolean)`,
+  p_scope text, p_status text, p_group text, p_changed bigint, p_id text, p_last bigint, p_limit int, p_newest boolean,
+  p_expired boolean)`,
     inDirection(page),
   ),
   reader(

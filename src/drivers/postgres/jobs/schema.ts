@@ -3,6 +3,7 @@
  */
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { addFunctions } from './add-functions.ts'
+import { adminTables } from './admin.ts'
 import { baselineFunctions } from './baseline.ts'
 import { exchangeFunctions } from './exchange-functions.ts'
 import { readFunctions } from './read-functions.ts'
@@ -18,7 +19,14 @@ export const postgresJobSchema: SqlSchema = {
   migrations: [
     {
       name: 'shared-batches',
-      postgres: [addFunctions + exchangeFunctions + readFunctions + ownedSequence + tagsAndOutput],
+      postgres: [
+        adminTables +
+          addFunctions +
+          exchangeFunctions +
+          readFunctions +
+          ownedSequence +
+          tagsAndOutput,
+      ],
     },
   ],
 }

@@ -1,6 +1,6 @@
 /**
- * The tables for the tags and the output of jobs. Triggers keep them right, also when release 0.3 moves or deletes a job. A job
- * without tags and output fires none.
+ * The tables for the tags, the output and the unique keys of jobs. Triggers keep them right, also when release 0.3 moves or
+ * deletes a job. A job that has none of these fires no trigger.
  */
 import { vacuumed } from '../queue/tables.ts'
 
@@ -26,6 +26,8 @@ create table if not exists holdfast_job_tag (
 create table if not exists holdfast_job_output (
   position int not null, job text collate "C" not null, value text not null, primary key (job, position)
 ) with (${vacuumed});
+-- key: scope and unique key; id: the last job that was added with it, if that job's unique_key is still this one
+create table if not exists holdfast_job_unique (key text collate "C" primary key, id text collate "C" not null) with (${vacuumed});
 create or replace function holdfast_job_sync() returns trigger
 language plpgsql as $sync$
 begin
@@ -39,12 +41,22 @@ begin
     select tag, new.status, new.changed, new.id from (${tagKeysOf('new')}) keys on conflict do nothing;
   end if;
   if tg_op = 'DELETE' and old.outputs is not null then delete from holdfast_job_output where job = old.key; end if;
+  if tg_op = 'DELETE' and old.unique_key is not null then
+    -- A key that is locked is about to get another job.
+    delete from holdfast_job_unique where key = (
+      select key from holdfast_job_unique where key = old.scope || old.unique_key and id = old.id for update skip locked);
+  end if;
   return null;
 end $sync$;
 -- tags: a JSON object; outputs: the number of its values
-alter table holdfast_job add column if not exists tags text, add column if not exists outputs int;${[
-  trigger('holdfast_job_added', 'insert', 'new.tags is not null'),
-  trigger('holdfast_job_moved', 'update', 'old.tags is not null or new.tags is not null'),
-  trigger('holdfast_job_removed', 'delete', 'old.tags is not null or old.outputs is not null'),
-].join('')}
+alter table holdfast_job add column if not exists tags text, add column if not exists outputs int,
+  add column if not exists unique_key text collate "C";${[
+    trigger('holdfast_job_added', 'insert', 'new.tags is not null'),
+    trigger('holdfast_job_moved', 'update', 'old.tags is not null or new.tags is not null'),
+    trigger(
+      'holdfast_job_removed',
+      'delete',
+      'old.tags is not null or old.outputs is not null or old.unique_key is not null',
+    ),
+  ].join('')}
 `

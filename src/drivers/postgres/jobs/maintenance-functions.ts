@@ -1,0 +1,101 @@
+/**
+ * The part of an exchange that does what is due: it promotes delayed jobs, ends expired leases, and deletes old jobs.
+ */
+import { lingerMs } from '../../../ports/jobs/job-admin.ts'
+import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
+import { dueJobs, isDue } from './functions.ts'
+import { readJobColumns } from './read-functions.ts'
+import { lockTimeouts, nowMs } from './tables.ts'
+
+const firstDue = (state: string): string =>
+  `(select due from holdfast_job where scope || state = name.scope || '${state}' order by due limit 1)`
+
+/** No further job is deleted in a call after so many values of output, or the statement could time out on every try. */
+const deletedOutputsMax = 100_000
+
+const isDeleted = `key = any(array(select key from (
+    select key, sum(outputs) over (rows between unbounded preceding and 1 preceding) as ahead
+    from (${dueJobs('key, outputs', 'p_now - v_linger')}) due_jobs
+  ) counted where coalesce(ahead, 0) < ${deletedOutputsMax}))`
+
+const lingerOf = (scope: string): string =>
+  `coalesce((select ${lingerMs} from holdfast_job_linger l where l.scope = ${scope} and l.expires > p_now), 0)`
+
+/** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
+const maintainOneFunction = `
+create or replace function holdfast_job_maintain_one(p_scope text, p_now bigint) returns json
+language plpgsql as $maintain_one$
+declare
+  v_unreported json;
+  v_next bigint;
+  v_due bigint;
+  v_state text;
+  v_linger bigint := 0;
+begin
+  foreach v_state in array array['reporting', 'delayed', 'running', 'ended'] loop
+    select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
+    if v_state = 'ended' and v_due <= p_now then v_linger := ${lingerOf('p_scope')}; end if;
+    if v_due + v_linger <= p_now then
+      if v_state = 'reporting' then
+        with asked as (
+          update holdfast_job set due = p_now + ${reportWithinMs} where ${isDue} returning ${readJobColumns})
+        select json_agg(asked) into v_unreported from asked;
+      elsif v_state = 'ended' then
+        with gone as (delete from holdfast_job where ${isDeleted} returning seq, entries)
+        delete from holdfast_job_entry where job = any(array(select seq from gone where entries > 0));
+      else
+        update holdfast_job set state = 'waiting', receipt = coalesce(lease, receipt), lease = null, debounce = null,
+          status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else p_now end
+        where ${isDue};
+      end if;
+      select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
+    end if;
+    v_next := least(v_next, v_due + v_linger);
+  end loop;
+  delete from holdfast_job_rate where name = any(array(
+    select name from holdfast_job_rate where scope = p_scope and expires <= p_now
+    order by expires limit ${tendedMax} for update skip locked));
+  return json_build_array(v_unreported, v_next);
+end $maintain_one$;
+`
+
+/** After this time, the names that have not had their turn are left for the next call. */
+const maintenanceMs = 100
+
+/** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */
+const maintainFunction = `
+create or replace function holdfast_job_maintain(p_scopes text[], p_now bigint) returns json
+language plpgsql set lock_timeout = ${lockTimeouts.row} as $maintain$
+declare
+  v_results json[] := '{}';
+  v_done json;
+  v_more boolean;
+  one record;
+begin
+  for one in
+    select name.scope, least(${['delayed', 'running', 'reporting', 'ended'].map(firstDue).join(',\n      ')}) as due,
+      (select expires from holdfast_job_rate r where r.scope = name.scope order by expires limit 1) as expires
+    from unnest(p_scopes) as name (scope)
+  loop
+    v_done := null;
+    v_more := false;
+    if least(one.due, one.expires) <= p_now then
+      if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
+        begin
+          v_done := holdfast_job_maintain_one(one.scope, p_now);
+          one.due := v_done ->> 1;
+        exception when lock_not_available or deadlock_detected then null;
+        end;
+      end if;
+      if one.due <= p_now then
+        perform from holdfast_job where scope || state = one.scope || 'delayed' and due <= p_now limit 1 for no key update skip locked;
+        v_more := found;
+      end if;
+    end if;
+    v_results := v_results || json_build_array(one.due, v_done -> 0, v_more);
+  end loop;
+  return array_to_json(v_results);
+end $maintain$;
+`
+
+export const maintenanceFunctions: string = maintainOneFunction + maintainFunction
