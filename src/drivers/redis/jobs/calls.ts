@@ -31,6 +31,7 @@ export type JobReply = readonly [
   meta: string,
   progress?: string | Absent,
   result?: string | Absent,
+  readyAt?: string,
   uncountedAttempt?: number,
 ]
 
@@ -39,42 +40,41 @@ export function addRequestOf(
   jobs: readonly NewJob[],
   argument: AddArgument,
 ): unknown {
-  const tuples = jobs.map(
-    ({ id, input, meta, group, priority, delayMs, hasParent, debounce, entry, tags }) => {
-      const index = argument(input)
-      argument(meta)
-      if (entry !== undefined) argument(entry.value)
-      const [key, delayMaxMs] = [debounce?.key ?? '', debounce?.delayMaxMs ?? 0]
-      const tuple = [
-        id,
-        group,
-        priority,
-        delayMs,
-        hasParent,
-        key,
-        delayMaxMs,
-        entry !== undefined,
-        entry?.key ?? '',
-        index,
-      ]
-      return tags === undefined ? tuple : [...tuple, tags]
-    },
-  )
+  const tuples = jobs.map((job) => {
+    const { debounce, entry, tags, dueAtMs, unique } = job
+    const index = argument(job.input)
+    argument(job.meta)
+    if (entry !== undefined) argument(entry.value)
+    const tuple = [
+      job.id,
+      job.group,
+      job.priority,
+      job.delayMs,
+      job.hasParent,
+      debounce?.key ?? '',
+      debounce?.delayMaxMs ?? 0,
+      entry !== undefined,
+      entry?.key ?? '',
+      index,
+    ]
+    if (tags === undefined && dueAtMs === undefined && unique === undefined) return tuple
+    return [...tuple, tags ?? false, dueAtMs ?? false, unique?.key ?? false, unique?.until ?? false]
+  })
   return [channel, tuples]
 }
 
-export type AddReply = readonly (readonly [
-  place: number,
-  id: string,
-  input?: string,
-  meta?: string,
-])[]
+export type AddReply = readonly (
+  | readonly [place: number, outcome: 'debounced' | 'joined', id: string]
+  | readonly [place: number, outcome: 'exists', input: string, meta: string]
+)[]
 
 export function addResultsOf(count: number, others: AddReply): AddResult[] {
   const results: AddResult[] = Array(count).fill({ outcome: 'added' })
-  for (const [place, id, input, meta = ''] of others) {
-    results[place - 1] =
-      input === undefined ? { outcome: 'debounced', id } : { outcome: 'exists', input, meta }
+  for (const other of others) {
+    results[other[0] - 1] =
+      other[1] === 'exists'
+        ? { outcome: other[1], input: other[2], meta: other[3] }
+        : { outcome: other[1], id: other[2] }
   }
   return results
 }
@@ -93,6 +93,7 @@ export function exchangeRequestOf(
 function writeOf(write: JobWrite, argument: AddArgument): object {
   const { id, lease, receipt, seen, clears, attempt, entries, output, tags, progress, move } = write
   const end = move?.to === 'end' ? move : undefined
+  const change = move?.to === 'reschedule' ? move : undefined
   return {
     id,
     lease,
@@ -117,6 +118,10 @@ function writeOf(write: JobWrite, argument: AddArgument): object {
     requeue: move?.to === 'release' ? move.requeue : undefined,
     ending: end?.status,
     result: end && argument(end.result),
+    at: change?.atMs,
+    priority: change?.priority,
+    input: change?.input === undefined ? undefined : argument(change.input),
+    meta: change?.meta,
   }
 }
 
@@ -140,9 +145,9 @@ export function exchangeResultOf(reply: ExchangeReply, nowMs: number): ExchangeR
   const nextMs = maintenance ? Number(maintenance[1]) : neverMs
   return {
     written: written === '' ? [] : written.split(',').map(writeResultOf),
-    taken: taken.map(jobOf),
+    taken: taken.map((job) => jobOf(job)),
     isTruncated: isTruncated === 1,
-    unreported: maintenance ? maintenance[0].map(jobOf) : [],
+    unreported: maintenance ? maintenance[0].map((job) => jobOf(job)) : [],
     nextInMs: nextMs >= neverMs ? undefined : Math.max(0, nextMs - nowMs),
     hasMoreDue: maintenance ? maintenance[2] === 1 : false,
     surveyed: survey ? surveyResultOf(survey, nowMs) : undefined,
@@ -170,7 +175,7 @@ function writeResultOf(text: string): WriteResult {
 }
 
 /** A job's `r`, in the order of `rowFields` in `prelude.ts`. */
-type Row = readonly [
+export type Row = readonly [
   state: JobState,
   status: StoredStatus,
   group: string,
@@ -190,11 +195,15 @@ type Row = readonly [
   debounce: string,
   latest: string,
   tags?: JobTags | false,
-  output?: number,
+  output?: number | false,
+  unique?: string | false,
+  kept?: boolean,
 ]
 
-export function jobOf([id, text, input, meta, progress, result, attempt]: JobReply): StoredJob {
-  const row: Row = JSON.parse(text)
+export function jobOf(
+  [id, text, input, meta, progress, result, readyAt, attempt]: JobReply,
+  row: Row = JSON.parse(text),
+): StoredJob {
   return {
     id,
     state: row[0],
@@ -206,6 +215,7 @@ export function jobOf([id, text, input, meta, progress, result, attempt]: JobRep
     tags: row[18] || undefined,
     attempt: attempt ?? row[4],
     lease: row[5] || undefined,
+    receipt: row[14] || undefined,
     entries: row[6],
     progress: typeof progress === 'string' ? progress : undefined,
     result: typeof result === 'string' ? result : undefined,
@@ -213,9 +223,16 @@ export function jobOf([id, text, input, meta, progress, result, attempt]: JobRep
     startedAtMs: row[8] === '' ? undefined : Number(row[8]),
     changedAtMs: Number(row[9]),
     dueAtMs: Number(row[10]),
+    readyAtMs: readyAt === undefined ? undefined : Number(readyAt),
   }
 }
 
-/** Leaves out the jobs whose retention is over at the server's time `now`. */
-export const liveJobs = (now: string, jobs: readonly JobReply[]): readonly StoredJob[] =>
-  jobs.map(jobOf).filter(({ state, dueAtMs }) => state !== 'ended' || dueAtMs > Number(now))
+/** Leaves out the jobs whose retention is over at the server's time `now`, unless they are asked for. */
+export const visibleJobs = (
+  now: string,
+  jobs: readonly JobReply[],
+  includesExpired = false,
+): readonly StoredJob[] =>
+  jobs
+    .map((job) => jobOf(job))
+    .filter(({ state, dueAtMs }) => includesExpired || state !== 'ended' || dueAtMs > Number(now))

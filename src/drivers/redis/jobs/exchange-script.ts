@@ -5,7 +5,19 @@
 import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { whenFull } from '../server/when-full.ts'
-import { forEachName, prelude } from './prelude.ts'
+import { expiry, forEachName, prelude, sequenceLimit } from './prelude.ts'
+
+/** Reads the hash `name` at most once in a name's turn. */
+const nameFields = `
+local cachedName
+local function nameFields()
+  if not cachedName then
+    local values = call('HMGET', base .. 'name', 'paused', 'gate', 'rate', 'linger')
+    cachedName = { isPaused = values[1] == '1', gate = values[2], rate = values[3], linger = values[4] }
+  end
+  return cachedName
+end
+`
 
 const write = `
 local function outcomeOf(w, job)
@@ -21,7 +33,17 @@ local function appendOutput(key, job, first, count)
   local length, fields = job[OUTPUT] or 0, {}
   for at = 0, count - 1 do fields[2 * at + 1], fields[2 * at + 2] = 'o' .. (length + at), ARGV[first + at] end
   send('HSET', key, fields)
-  job[TAGS], job[OUTPUT] = job[TAGS] or false, length + count
+  setOptional(job, OUTPUT, length + count)
+end
+local function reschedule(w, job)
+  local id, due = w.id, w.at or (w.ms and now + w.ms)
+  if w.priority then
+    job[PRIORITY], job[ORDER] = w.priority, orderOf(w.priority, tonumber(job[ORDER]) % ${sequenceLimit})
+    if job[STATE] == 'waiting' then put('ready:' .. job[GROUP], id, job[ORDER]) end
+  end
+  if due and due > now then move(id, job, 'delayed', whole(math.min(${neverMs}, due)))
+  elseif due and job[STATE] == 'delayed' then move(id, job, 'waiting', nowText) end
+  if w.input then call('HSET', base .. 'job:' .. id, 'input', ARGV[w.input], 'meta', w.meta) end
 end
 local function apply(w, job, hints)
   local id, to, key = w.id, w.move, base .. 'job:' .. w.id
@@ -47,6 +69,7 @@ local function apply(w, job, hints)
     if w.requeue then job[ORDER] = orderOf(job[PRIORITY], call('HINCRBY', base .. 'name', 'seq', 1)) end
     move(id, job, w.ms == 0 and 'waiting' or 'delayed', whole(math.min(${neverMs}, now + w.ms)))
     if w.ms < ${neverMs} then hints.ready = true end
+  elseif to == 'reschedule' then reschedule(w, job) hints.ready = true
   elseif to == 'reported' then move(id, job, 'ended', whole(now + tonumber(job[RETAIN])))
   elseif to == 'retry' or to == 'promote' or (to == 'wake' and job[STATE] == 'delayed' and job[PINNED]) then
     move(id, job, 'waiting', nowText)
@@ -90,8 +113,9 @@ local function changeDue(state, unreported)
     local job = read(id)
     maintained = maintained + 1
     if not job then put('due:' .. state, id, false)
-    elseif state == 'ended' then forget(id, job)
+    elseif state == 'ended' then expire(id, job, nameFields().linger)
     else
+      if state == 'running' then job[RECEIPT] = job[LEASE] end
       if state == 'reporting' then move(id, job, state, whole(now + ${reportWithinMs})) else
         move(id, job, 'waiting', job[DUE])
         if not job[PINNED] then label(id, job, 'waiting') end
@@ -100,7 +124,7 @@ local function changeDue(state, unreported)
       if state == 'reporting' then unreported[#unreported + 1] = shown(id) end
     end
   end
-  flush()
+  flushExpired()
 end
 -- Removes members whose job release 0.3 has deleted. Returns whether it found any, and has more to check.
 local function sweepTags(nameKey)
@@ -110,7 +134,8 @@ local function sweepTags(nameKey)
   for _, member in ipairs(members) do
     local name, value, id = string.match(member, '^(%Z*)%z(%Z*)%z(.*)$')
     local job = read(id)
-    if not (job and job[TAGS] and job[TAGS][name] == value) then stale[#stale + 1] = member end
+    local current = job and (name == '' and job[UNIQUE] or job[TAGS] and job[TAGS][name])
+    if current ~= value then stale[#stale + 1] = member end
   end
   send('ZREM', base .. 'tags', stale)
   local last = members[${sweptTagsMax}]
@@ -126,9 +151,12 @@ local function maintain(sweepsTags, nameKey)
     if due <= now and state == 'delayed' then hasMoreDue = 1 end
     nextDue = math.min(nextDue, due)
   end
-  local expired = call('ZRANGEBYSCORE', base .. 'rate-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
-  send('HDEL', base .. 'rates', expired)
-  send('ZREM', base .. 'rate-ends', expired)
+  -- Only a take of shares stores rates, and it moves the gate.
+  if nameFields().gate then
+    local expired = call('ZRANGEBYSCORE', base .. 'rate-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
+    send('HDEL', base .. 'rates', expired)
+    send('ZREM', base .. 'rate-ends', expired)
+  end
   return { unreported, whole(nextDue), hasMoreDue, sweepsTags and sweepTags(nameKey) and 1 or 0 }
 end
 `
@@ -153,13 +181,14 @@ local function sharesOf(take, nameKey)
   local shares = {}
   if take.limit then
     local found = groupsAfter(take.after, take.limit)
-    if #found == 0 or call('HGET', nameKey, 'paused') == '1' then return shares end
+    if #found == 0 or nameFields().isPaused then return shares end
     for place, group in ipairs(found) do shares[place] = { group = group, count = math.floor((take.limit - place + #found) / #found) } end
     return shares
   end
-  local name = call('HMGET', nameKey, 'paused', 'gate')
-  if name[1] == '1' or take.gate ~= tonumber(name[2] or 0) then return shares end
-  call('HSET', nameKey, 'gate', whole(take.gate + 1), 'rate', take.rate or '')
+  local name = nameFields()
+  if name.isPaused or take.gate ~= tonumber(name.gate or 0) then return shares end
+  name.gate, name.rate = whole(take.gate + 1), take.rate or ''
+  call('HSET', nameKey, 'gate', name.gate, 'rate', name.rate)
   return take.shares
 end
 local function lease(take, nameKey)
@@ -180,10 +209,11 @@ local function lease(take, nameKey)
       if fields then
         local job = decode(fields[2])
         local attempt = job[ATTEMPT]
+        fields[7] = job[DUE]
         move(id, job, 'running', whole(now + take.ttlMs))
         if not job[PINNED] then label(id, job, 'running') end
         job[LEASE], job[PINNED] = take.lease, job[PINNED] or take.pins
-        if attempt < (take.countedAttemptsMax or math.huge) then job[ATTEMPT] = attempt + 1 else fields[7] = attempt + 1 end
+        if attempt < (take.countedAttemptsMax or math.huge) then job[ATTEMPT] = attempt + 1 else fields[8] = attempt + 1 end
         if job[STARTED] == '' then job[STARTED] = nowText end
         fields[2] = encode(job)
         call('HSET', base .. 'job:' .. id, 'r', fields[2])
@@ -203,9 +233,9 @@ end
 `
 
 const survey = `
-local function survey(asked, nameKey)
-  local name, found = call('HMGET', nameKey, 'paused', 'gate', 'rate'), {}
-  if name[1] == '1' then return false end
+local function survey(asked)
+  local name, found = nameFields(), {}
+  if name.isPaused then return false end
   local names = groupsAfter(asked.after, asked.groupsMax)
   if #names > 0 then
     local running, rates = call('HMGET', base .. 'busy', unpack(names)), call('HMGET', base .. 'rates', unpack(names))
@@ -214,18 +244,19 @@ local function survey(asked, nameKey)
       found[place] = { group, waiting, tonumber(running[place] or 0), rates[place] or '' }
     end
   end
-  return encode({ name[2] or '0', call('ZCARD', base .. 'due:running'), name[3] or '', found })
+  return encode({ name.gate or '0', call('ZCARD', base .. 'due:running'), name.rate or '', found })
 end
 `
 
-export const exchangeScript: string = whenFull(`${prelude}${write}${maintain}${take}${survey}
+export const exchangeScript: string =
+  whenFull(`${prelude}${expiry}${nameFields}${write}${maintain}${take}${survey}
 local function forName(request, nameKey)
-  isBuffered = request.writes and #request.writes > 2
+  isBuffered, cachedName = request.writes and #request.writes > 2, nil
   local written = request.writes and write(request.writes, request.channel) or ''
   local maintenance = request.tends and maintain(request.sweepsTags, nameKey) or false
   local taken, isTruncated = {}, 0
   if request.take then taken, isTruncated = lease(request.take, nameKey) end
   flush()
-  return { written, taken, isTruncated, maintenance, request.survey and survey(request.survey, nameKey) or false }
+  return { written, taken, isTruncated, maintenance, request.survey and survey(request.survey) or false }
 end
 ${forEachName}`)

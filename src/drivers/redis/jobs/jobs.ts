@@ -12,6 +12,7 @@ import { keptSubscription } from '../../shared/kept-subscription.ts'
 import { escapedName, scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isCrossSlot, redisError } from '../server/errors.ts'
+import { redisJobAdmin } from './admin.ts'
 import {
   type AddArgument,
   type AddReply,
@@ -21,7 +22,7 @@ import {
   exchangeRequestOf,
   exchangeResultOf,
   type JobReply,
-  liveJobs,
+  visibleJobs,
 } from './calls.ts'
 import { exchangeScript } from './exchange-script.ts'
 import { listJobs } from './listing.ts'
@@ -65,18 +66,23 @@ interface RedisJobsOptions {
   readonly runtime: { readonly clock: Clock }
 }
 
-export function redisJobs(
-  connection: RedisConnection,
-  { namespace, timers, runtime }: RedisJobsOptions,
-): JobStore {
+/** Gives the start of all keys of a name. The empty name has those of the namespace. */
+export function keyTags(namespace: string): (name: string) => string {
   const tags = new Map<string, string>()
-  function tag(name: string): string {
+  return (name) => {
     // Escaped, so that no brace in a name ends the tag, and no name and id together give the key of another.
     if (!tags.has(name)) tags.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
     return tags.get(name) as string
   }
+}
+
+export function redisJobs(
+  connection: RedisConnection,
+  { namespace, timers, runtime }: RedisJobsOptions,
+): JobStore {
+  const tag = keyTags(namespace)
   const batch = redisBatch(connection, tag, runtime.clock)
-  const namesKey = [`{holdfast:jobs:${scopeOf(namespace, '')}}:names`]
+  const namesKey = [`${tag('')}names`]
   const run = <Answer>(
     script: string,
     name: string,
@@ -101,7 +107,10 @@ export function redisJobs(
     ...withSingleName(batch),
     // Each name has a slot of its own there, and must not wait for the primary of another.
     batch: connection.isCluster ? undefined : batch,
-    get: async (name, ids) => liveJobs(...(await run<[string, JobReply[]]>(getScript, name, ids))),
+    async get(name, ids, includesExpired) {
+      const [now, jobs] = await run<[string, JobReply[]]>(getScript, name, ids)
+      return visibleJobs(now, jobs, includesExpired)
+    },
     async journal(name, id, after, limit) {
       const entries = await run<[string, string][]>(journalScript, name, [
         id,
@@ -121,6 +130,7 @@ export function redisJobs(
       const byStatus = Object.fromEntries(statuses.map((status, at) => [status, counts[at]]))
       return { statuses: byStatus, ready, oldestMs, leased, isPaused: paused === 1 }
     },
+    admin: redisJobAdmin(connection, tag),
     watch: (name, hint, wake) =>
       keptSubscription(timers, wake, (changed) =>
         connection.subscribe(tag(name) + hint, { message: changed, missed: changed }),

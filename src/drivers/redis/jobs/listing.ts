@@ -8,7 +8,7 @@
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import { utf8Order } from '../../../runtime/text/utf8-order.ts'
 import { pageStart } from '../../shared/jobs/job-rows.ts'
-import { type JobReply, liveJobs } from './calls.ts'
+import { type JobReply, visibleJobs } from './calls.ts'
 import { prelude } from './prelude.ts'
 
 /** Runs a script on the keys of one name. */
@@ -32,11 +32,13 @@ end
 `
 
 /**
- * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter.
+ * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter, 1 to merge in
+ * the expired jobs that are kept.
  * Returns the time, the jobs, and the time and id at which to go on.
  */
 const statusPageScript = `${prelude}${filter}
-local key, isBackwards, limit = base .. 'at:' .. ARGV[1], ARGV[2] == '1', tonumber(ARGV[6])
+local isBackwards, limit, filter = ARGV[2] == '1', tonumber(ARGV[6]), decode(ARGV[7])
+local reach = next(filter) and ${scannedMax} or limit
 local function isBefore(one, other)
   for at = 1, math.min(#one, #other) do
     local a, b = string.byte(one, at), string.byte(other, at)
@@ -44,25 +46,40 @@ local function isBefore(one, other)
   end
   return #one < #other
 end
--- The rank of the first member that is not before the start, by bisection among those of the same time.
-local low = call('ZCOUNT', key, '-inf', '(' .. ARGV[3])
-local high = low + call('ZCOUNT', key, ARGV[3], ARGV[3])
-while low < high do
-  local middle = math.floor((low + high) / 2)
-  local id = call('ZRANGE', key, middle, middle)[1]
-  if isBefore(id, ARGV[4]) or (id == ARGV[4] and not isBackwards) then low = middle + 1 else high = middle end
+-- Returns a function that gives the id and time of each member from the start of the page.
+local function membersOf(key)
+  -- The rank of the first member that is not before the start, by bisection among those of the same time.
+  local low = call('ZCOUNT', key, '-inf', '(' .. ARGV[3])
+  local high = low + call('ZCOUNT', key, ARGV[3], ARGV[3])
+  while low < high do
+    local middle = math.floor((low + high) / 2)
+    local id = call('ZRANGE', key, middle, middle)[1]
+    if isBefore(id, ARGV[4]) or (id == ARGV[4] and not isBackwards) then low = middle + 1 else high = middle end
+  end
+  local members = {}
+  if not isBackwards then members = call('ZRANGE', key, low, low + reach - 1, 'WITHSCORES')
+  elseif low > 0 then members = call('ZRANGE', key, math.max(0, low - reach), low - 1, 'WITHSCORES') end
+  local at, step = isBackwards and #members + 2 or 0, isBackwards and -2 or 2
+  return function()
+    at = at + step
+    if members[at] then return members[at - 1], tonumber(members[at]) end
+  end
 end
-local filter = decode(ARGV[7])
-local reach = next(filter) and ${scannedMax} or limit
-local members = {}
-if not isBackwards then members = call('ZRANGE', key, low, low + reach - 1, 'WITHSCORES')
-elseif low > 0 then members = call('ZRANGE', key, math.max(0, low - reach), low - 1, 'WITHSCORES') end
-local jobs, count, last = {}, #members / 2, tonumber(ARGV[5])
-for step = 1, count do
-  local at = 2 * (isBackwards and count - step + 1 or step)
-  local id, changed = members[at - 1], tonumber(members[at])
-  if (isBackwards and changed < last) or (not isBackwards and changed > last) then break end
-  if not next(filter) or matches(id, filter) then jobs[#jobs + 1] = shown(id) or nil end
+local nextRetained = membersOf(base .. 'at:' .. ARGV[1])
+local nextExpired = ARGV[8] == '1' and membersOf(base .. 'expired:' .. ARGV[1]) or function() end
+local retained, retainedAt = nextRetained()
+local expired, expiredAt = nextExpired()
+local function isExpiredNext()
+  if not (expired and retained) then return expired end
+  if expired == retained and expiredAt == retainedAt then return false end
+  return (expiredAt < retainedAt or (expiredAt == retainedAt and isBefore(expired, retained))) ~= isBackwards
+end
+local jobs, last = {}, tonumber(ARGV[5])
+for step = 1, reach do
+  local id, changed, isKept = retained, retainedAt, isExpiredNext()
+  if isKept then id, changed = expired, expiredAt expired, expiredAt = nextExpired() else retained, retainedAt = nextRetained() end
+  if not id or (isBackwards and changed < last) or (not isBackwards and changed > last) then break end
+  if (not isKept or isKeptAs(id, ARGV[1], changed)) and (not next(filter) or matches(id, filter)) then jobs[#jobs + 1] = shown(id) or nil end
   if #jobs == limit or step == reach then return { nowText, jobs, whole(changed), id } end
 end
 return { nowText, jobs }`
@@ -130,16 +147,16 @@ export async function listJobs(run: RunScript, page: JobPage): Promise<JobListin
 }
 
 async function scanStatus(run: RunScript, page: JobPage): Promise<JobListing> {
-  const { status, isNewestFirst, fromMs, toMs, limit } = page
+  const { status, isNewestFirst, fromMs, toMs, limit, includesExpired = false } = page
   const [now, jobs, changed, id] = await run<[string, JobReply[], string?, string?]>(
     statusPageScript,
     [
       ...[status, Number(isNewestFirst), ...pageStart(page)],
-      ...[isNewestFirst ? fromMs : toMs, limit, filterOf(page)],
+      ...[isNewestFirst ? fromMs : toMs, limit, filterOf(page), Number(includesExpired)],
     ],
   )
   return {
-    jobs: liveJobs(now, jobs),
+    jobs: visibleJobs(now, jobs, includesExpired),
     next: id === undefined ? undefined : { changedAtMs: Number(changed), id },
   }
 }
@@ -183,7 +200,7 @@ async function scanTag(run: RunScript, page: JobPage, scan: TagScan): Promise<Jo
     ...first.flatMap(({ changedAtMs, id }) => [changedAtMs, id]),
   ]
   return {
-    jobs: liveJobs(...(await run<[string, JobReply[]]>(unchangedJobsScript, values))),
+    jobs: visibleJobs(...(await run<[string, JobReply[]]>(unchangedJobsScript, values))),
     next: last,
   }
 }

@@ -5,23 +5,26 @@
  *
  * | part | type | contents |
  * | --- | --- | --- |
- * | `name` | hash | `paused`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags` |
+ * | `name` | hash | `paused`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags`; `linger`, until when expired jobs are kept |
  * | `job:ID` | hash | `r`, the small fields as one JSON array; `input`, `meta`, `progress`, `result`; and the output as `o0`, `o1`, … |
  * | `log:ID`, `keys:ID` | list, hash | the journal, and the keys of its entries |
- * | `due:STATE` | sorted set | ids by `dueAtMs` |
+ * | `due:STATE` | sorted set | ids by `dueAtMs`; an expired job that is kept, by the time of its deletion |
  * | `at:STATUS` | sorted set | ids by `changedAtMs` |
+ * | `expired:STATUS` | sorted set | the same for expired jobs that are kept, which have left `at:STATUS` |
  * | `ready:GROUP` | sorted set | waiting ids by priority and number |
  * | `groups` | sorted set | the groups with waiting jobs, all with the score 0 |
  * | `busy` | hash | the number of running jobs in each group |
- * | `tags` | sorted set | name, value and id of every tag of every job, separated by NUL, all with the score 0 |
+ * | `tags` | sorted set | name, value and id of every tag of every job, separated by NUL, all with the score 0. The last job of a unique key has that key under the empty name |
  * | `debounce` | hash | the delayed job of each key |
  * | `rates`, `rate-ends` | hash, sorted set | the rate state of each group, and when it expires |
  *
  * Release 0.3 runs its own scripts on these keys. It keeps the fields of `r` that it does not know, and deletes `job:ID` with the
- * tags and the output in it. It does not update `tags`, so that index has no status or time, and readers verify its members.
+ * tags and the output in it. It updates neither `tags` nor `expired:STATUS`, so `tags` has no status or time, and readers verify the
+ * members of both.
  *
  * Changes of sorted sets are collected, and sent as one command for each key. For a single job that costs more than it saves.
  */
+import { lingerMs } from '../../../ports/jobs/job-admin.ts'
 
 /** The fields of `r`. Large numbers are strings, because `cjson` keeps only 14 digits. An absent text is `''`. */
 const rowFields = [
@@ -39,9 +42,13 @@ const rowFields = [
     'due',
   ],
   ...['order', 'pinned', 'child', 'receipt', 'retain', 'debounce', 'latest'],
-  // Absent until a job uses them: an object or `false`, and the length of the output.
-  ...['tags', 'output'],
+  // Absent until a job uses them: an object, the length of the output, the unique key, and whether it is in `expired:STATUS`.
+  // One that is absent before another is `false`.
+  ...['tags', 'output', 'unique', 'kept'],
 ] as const
+
+/** The numbers of a name's jobs are below this. */
+export const sequenceLimit: number = 2 ** 43
 
 const places = rowFields
   .map((field, index) => `local ${field.toUpperCase()} = ${index + 1}`)
@@ -108,12 +115,21 @@ local function flush()
 end
 
 -- 43 bits number the jobs, and the 10 above them hold the priority.
-local function orderOf(priority, seq) return format('%.0f', (1000 - priority) * 8796093022208 + seq) end
+local function orderOf(priority, seq) return format('%.0f', (1000 - priority) * ${sequenceLimit} + seq) end
+local function setOptional(job, field, value)
+  for at = TAGS, field - 1 do job[at] = job[at] or false end
+  job[field] = value
+end
 local function read(id)
   local text = call('HGET', base .. 'job:' .. id, 'r')
   return text and decode(text)
 end
 local function isExpired(job) return job[STATE] == 'ended' and tonumber(job[DUE]) <= now end
+-- Whether a member of expired:STATUS still stands for its job.
+local function isKeptAs(id, status, changed)
+  local job = read(id)
+  return job and job[KEPT] and job[STATUS] == status and tonumber(job[CHANGED]) == changed
+end
 
 local function markGroup(group, change) groups[group] = (groups[group] or change) == change and change or 'mixed' end
 local function leave(id, job)
@@ -148,9 +164,12 @@ local function setTags(id, job, tags)
   if job[TAGS] then indexTags(id, job[TAGS], false) job[TAGS] = false end
   if tags and next(tags) then indexTags(id, tags, '0') job[TAGS] = tags end
 end
+local function uniqueMember(key, id) return tagPrefix('', key) .. id end
 local function forget(id, job)
   leave(id, job)
   put('at:' .. job[STATUS], id, false)
+  if job[KEPT] then put('expired:' .. job[STATUS], id, false) end
+  if job[UNIQUE] then put('tags', uniqueMember(job[UNIQUE], id), false) end
   setTags(id, job, false)
   call(job[OUTPUT] and 'UNLINK' or 'DEL', base .. 'job:' .. id, base .. 'log:' .. id, base .. 'keys:' .. id)
 end
@@ -172,6 +191,28 @@ local function shown(id)
   return fields[1] and { id, fields[1], fields[2], fields[3], fields[4], fields[5] }
 end
 local function hint(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') end
+`
+
+/** Follows the prelude in the scripts that end a job's retention. */
+export const expiry: string = `
+local keptSets = {}
+-- Deletes a job whose retention is over, or keeps it until lingerMs after that. \`linger\` is that field of the name.
+local function expire(id, job, linger)
+  local deletion = tonumber(job[DUE]) + ${lingerMs}
+  if tonumber(linger or 0) <= now or deletion <= now then return forget(id, job) end
+  local part = 'expired:' .. job[STATUS]
+  put('due:ended', id, whole(deletion))
+  put('at:' .. job[STATUS], id, false)
+  put(part, id, job[CHANGED])
+  keptSets[base .. part] = true
+  setOptional(job, KEPT, true)
+  call('HSET', base .. 'job:' .. id, 'r', encode(job))
+end
+-- The sets expire, because release 0.3 deletes jobs without removing them there.
+local function flushExpired()
+  flush()
+  for key in pairs(keptSets) do call('PEXPIRE', key, '${2 * lingerMs}') keptSets[key] = nil end
+end
 `
 
 /**

@@ -18,26 +18,40 @@ redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 
 /**
  * The request of a name is its channel and its jobs, each `[id, group, priority, delayMs, child, debounce, delayMaxMs, has an
- * entry, its key, the index in ARGV of its input, tags]`. Its meta and entry follow the input. The result has those that were
- * not added.
+ * entry, its key, the index in ARGV of its input, tags, dueAtMs, unique key, until]`. The last four are absent or `false` unless
+ * they are used. Its meta and entry follow the input. The result has those that were not added.
  */
 export const addScript: string = `${prelude}
+-- Returns the id under which the key is indexed, and whether a repeat joins that job.
+local function holderOf(key, untilWhen)
+  local prefix = uniqueMember(key, '')
+  local member = call('ZRANGEBYLEX', base .. 'tags', '(' .. prefix, '(' .. prefix .. '\\255', 'LIMIT', '0', '1')[1]
+  if not member then return end
+  local id = string.sub(member, #prefix + 1)
+  local job = read(id)
+  if not job or job[UNIQUE] ~= key or job[STATE] == 'ended' or job[STATE] == 'reporting' then return id, false end
+  return id, untilWhen == 'ended' or job[STARTED] == ''
+end
 local function forName(request, nameKey)
   local jobs, others = request[2], {}
   local isDelayed = false
   isBuffered = #jobs > 2
   local seq = call('HINCRBY', nameKey, 'seq', whole(#jobs)) - #jobs
   for place, given in ipairs(jobs) do
-    local id, delay, debounce = given[1], given[4], given[6]
+    local id, debounce, unique = given[1], given[6], given[13]
+    local delay = given[12] and math.max(0, given[12] - now) or given[4]
+    local holder, joins
+    if unique then holder, joins = holderOf(unique, given[14]) end
     isDelayed = isDelayed or delay > 0
     local input, meta = ARGV[given[10]], ARGV[given[10] + 1]
     local delayed = debounce ~= '' and call('HGET', base .. 'debounce', debounce)
     local job = delayed and read(delayed)
-    if job and tonumber(job[DUE]) > now then
+    if joins then others[#others + 1] = { place, 'joined', holder }
+    elseif job and tonumber(job[DUE]) > now then
       move(delayed, job, 'delayed', whole(math.min(tonumber(job[LATEST]), now + delay)))
       setTags(delayed, job, given[11])
       call('HSET', base .. 'job:' .. delayed, 'r', encode(job), 'input', input, 'meta', meta)
-      others[#others + 1] = { place, delayed }
+      others[#others + 1] = { place, 'debounced', delayed }
     else
       if job then
         job[DEBOUNCE] = ''
@@ -47,7 +61,7 @@ local function forName(request, nameKey)
       job = read(id)
       if job and isExpired(job) then forget(id, job) job = nil end
       if job then
-        others[#others + 1] = { place, id, unpack(call('HMGET', base .. 'job:' .. id, 'input', 'meta')) }
+        others[#others + 1] = { place, 'exists', unpack(call('HMGET', base .. 'job:' .. id, 'input', 'meta')) }
       else
         local state = delay == 0 and 'waiting' or 'delayed'
         local order = orderOf(given[3], seq + place)
@@ -56,6 +70,8 @@ local function forName(request, nameKey)
         put('at:' .. state, id, nowText)
         if debounce ~= '' then job[LATEST] = whole(now + given[7]) call('HSET', base .. 'debounce', debounce, id) end
         if given[11] then setTags(id, job, given[11]) end
+        if holder then put('tags', uniqueMember(unique, holder), false) end
+        if unique then setOptional(job, UNIQUE, unique) put('tags', uniqueMember(unique, id), '0') end
         if given[8] then append(id, job, ARGV[given[10] + 2], given[9]) end
         call('HSET', base .. 'job:' .. id, 'r', encode(job), 'input', input, 'meta', meta)
       end

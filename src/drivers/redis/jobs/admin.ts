@@ -1,0 +1,115 @@
+/**
+ * `JobAdmin` in Redis. Workers call it, and `trim` frees memory, so all of it runs on a full server.
+ *
+ * Announcements belong to the namespace: the hash `announcements` has the time when each was stored, a colon and its text, and the
+ * sorted set `announcement-ends` says when it expires.
+ */
+import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
+import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
+import type { RedisConnection } from '../client.ts'
+import { whenFull } from '../server/when-full.ts'
+import { expiry, prelude } from './prelude.ts'
+
+const leasesMax = 10_000
+/** One `trim` looks no further for jobs behind those that are `reporting`. */
+const trimScannedMax = 5 * tendedMax
+/** The members of each `expired:STATUS` that one `keepExpired` checks. */
+const sweptMax = 500
+
+/** ARGV: id, text and time to live. */
+const announceScript = whenFull(`${prelude}
+local expired = call('ZRANGEBYSCORE', base .. 'announcement-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
+if ARGV[3] == '0' then expired[#expired + 1] = ARGV[1] end
+send('HDEL', base .. 'announcements', expired)
+send('ZREM', base .. 'announcement-ends', expired)
+if ARGV[3] == '0' then return end
+call('HSET', base .. 'announcements', ARGV[1], nowText .. ':' .. ARGV[2])
+call('ZADD', base .. 'announcement-ends', whole(now + ARGV[3]), ARGV[1])`)
+
+/** Returns the time, and the stored values. */
+const announcementsScript = `${prelude}
+local values = {}
+for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'announcement-ends', '(' .. nowText, '+inf')) do
+  values[#values + 1] = call('HGET', base .. 'announcements', id) or nil
+end
+return { nowText, values }`
+
+/** ARGV: 1 for the progress. Returns the id, lease, attempt and progress of each job. */
+const leasesScript = `${prelude}
+local leases = {}
+for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:running', '(' .. nowText, '+inf', 'LIMIT', '0', '${leasesMax}')) do
+  local job = read(id)
+  local progress = ARGV[1] == '1' and call('HGET', base .. 'job:' .. id, 'progress') or nil
+  if job then leases[#leases + 1] = { id, job[LEASE], job[ATTEMPT], progress } end
+end
+return leases`
+
+/** ARGV: the status, and how many jobs to keep. Returns 1 if more may be left. */
+const trimScript = whenFull(`${prelude}${expiry}
+local key, keep = base .. 'at:' .. ARGV[1], tonumber(ARGV[2])
+if call('ZCARD', key) <= keep then return 0 end
+local linger = call('HGET', KEYS[1], 'linger')
+-- Expired jobs go first, so that they do not count among the newest.
+local due = call('ZRANGEBYSCORE', base .. 'due:ended', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
+for _, id in ipairs(due) do
+  local job = read(id)
+  if job then expire(id, job, linger) else put('due:ended', id, false) end
+end
+flushExpired()
+if #due == ${tendedMax} then return 1 end
+local scanned = math.min(call('ZCARD', key) - keep, ${tendedMax} + call('ZCARD', base .. 'due:reporting'), ${trimScannedMax})
+if scanned <= 0 then return 0 end
+local trimmed = 0
+for _, id in ipairs(call('ZRANGE', key, '0', whole(scanned - 1))) do
+  local job = read(id)
+  if not job or job[STATE] == 'ended' then
+    if job then job[DUE] = nowText expire(id, job, linger) else put('at:' .. ARGV[1], id, false) end
+    trimmed = trimmed + 1
+    if trimmed == ${tendedMax} then break end
+  end
+end
+flushExpired()
+return trimmed == ${tendedMax} and 1 or 0`)
+
+/** Also removes the oldest members of `expired:STATUS` whose job release 0.3 has deleted. */
+const keepExpiredScript = whenFull(`${prelude}
+call('HSET', KEYS[1], 'linger', whole(now + ${2 * lingerMs}))
+for _, status in ipairs({ 'completed', 'failed', 'cancelled' }) do
+  local members = call('ZRANGE', base .. 'expired:' .. status, '0', '${sweptMax - 1}', 'WITHSCORES')
+  for at = 1, #members, 2 do
+    if not isKeptAs(members[at], status, tonumber(members[at + 1])) then put('expired:' .. status, members[at], false) end
+  end
+end
+flush()`)
+
+type LeaseReply = readonly [id: string, lease: string, attempt: number, progress?: string]
+
+export function redisJobAdmin(
+  connection: RedisConnection,
+  tag: (name: string) => string,
+): JobAdmin {
+  const run = <Reply>(script: string, name: string, ...values: (string | number)[]) =>
+    connection.script(script, [`${tag(name)}name`], values) as Promise<Reply>
+
+  return {
+    async announce(id, value, ttlMs) {
+      await run(announceScript, '', id, value, ttlMs)
+    },
+    async announcements() {
+      const [now, values] = await run<[string, string[]]>(announcementsScript, '')
+      return values.map((stored) => {
+        const colon = stored.indexOf(':')
+        const ageMs = Math.max(0, Number(now) - Number(stored.slice(0, colon)))
+        return { value: stored.slice(colon + 1), ageMs }
+      })
+    },
+    async leases(name, withProgress) {
+      const leases = await run<LeaseReply[]>(leasesScript, name, Number(withProgress))
+      return leases.map(([id, lease, attempt, progress]) => ({ id, lease, attempt, progress }))
+    },
+    trim: async (name, status, keep) => (await run(trimScript, name, status, keep)) === 1,
+    async keepExpired(name) {
+      await run(keepExpiredScript, name)
+    },
+  }
+}
