@@ -50,26 +50,22 @@ export async function ownSqlite(): Promise<OwnDatabase & { readonly file: string
   }
 }
 
-export async function ownPostgres(): Promise<OwnDatabase> {
+export async function ownPostgres(): Promise<OwnDatabase & { readonly url: string }> {
   const server = await postgresServer()
   const pool = new pg.Pool({ connectionString: server.url }).on('error', () => {})
   await pool.query(tablesOf('postgres'))
   const run = async (text: string) => (await pool.query(text)).rows
-  return onServer(
-    postgres(pool),
-    run,
-    () => pool.connect(),
-    () => pool.end().then(server.stop),
-  )
+  const end = () => pool.end().then(server.stop)
+  return { ...onServer(postgres(pool), run, () => pool.connect(), end), url: server.url }
 }
 
-export async function ownMariadb(): Promise<OwnDatabase> {
+export async function ownMariadb(): Promise<OwnDatabase & { readonly url: string }> {
   const server = await mariadbServer()
   const pool = mysql.createPool({ uri: server.url })
   for (const table of tablesOf('mysql').trim().split(';').slice(0, -1)) await pool.query(table)
   const run = async (text: string) => (await pool.query(text))[0] as Record<string, unknown>[]
   const end = () => pool.end().then(server.stop)
-  return onServer(mariadb(pool), run, () => pool.getConnection(), end)
+  return { ...onServer(mariadb(pool), run, () => pool.getConnection(), end), url: server.url }
 }
 
 function onServer(

@@ -6,6 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { type Command, command } from '../command-line/command.ts'
 import { flag, optional } from '../command-line/option.ts'
 import { listOf, text } from '../command-line/value-kinds.ts'
+import { storeForms, storeOptions } from '../store/store-options.ts'
 import { place } from '../transactions/command-line.ts'
 import { reportText } from './report.ts'
 
@@ -14,9 +15,15 @@ export const reencrypt: Command = command({
   about: 'Encrypts stored values with the newest secret, and says whether an older one is needed.',
   notes:
     'HOLDFAST_SECRETS has the secrets, the newest first, with commas between them; the other commands read it, too. ' +
+    'Without --store, --file and --engine it takes HOLDFAST_STORE, or else the file in .holdfast. ' +
     'The module of --engine may also export "records", "queues", "logs", "jobs" and "database", and a list "databases".',
   options: {
     ...place,
+    store: optional(text('URL'), storeForms),
+    schema: storeOptions.schema,
+    queues: storeOptions.queues,
+    jobs: storeOptions.jobs,
+    database: storeOptions.database,
     check: flag('rewrites nothing, and exits with 1 unless the older secrets are unused'),
     ignore: optional(
       listOf(text('KIND', 100)),
@@ -28,10 +35,11 @@ export const reencrypt: Command = command({
     if (!process.env.HOLDFAST_SECRETS) {
       throw new InvalidArgumentError('HOLDFAST_SECRETS is not set; expected NEW,OLD')
     }
-    const { engineModule, withNode } = await import('../engine-choice.ts')
+    const { engineModule } = await import('../engine-choice.ts')
+    const { withRotatedNode } = await import('./rotated-node.ts')
     const { reencrypt: run } = await import('../../node/index.ts')
     const { check, ignore, json, engine } = values
-    return withNode(values, async (node) => {
+    return withRotatedNode(values, async (node) => {
       const databases = engine === undefined ? undefined : (await engineModule(engine)).databases
       const report = await run(node, { check, ignore, databases })
       process.stdout.write(`${json ? JSON.stringify(report) : reportText(report, check)}\n`)

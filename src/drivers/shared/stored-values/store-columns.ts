@@ -2,11 +2,13 @@
  * The columns in which the SQL drivers keep the values of queues, logs and jobs.
  */
 import { homeOf } from '../../../ports/data/encryption.ts'
+import type { StoredValues } from '../../../ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Stores } from '../../../ports/driver.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { scopeOf } from '../names.ts'
 import { inputPlace } from './job-places.ts'
+import { postgresJournalValues } from './postgres-journals.ts'
 import { behind, columnValues, type ValueColumn } from './table-scan.ts'
 
 /** Gives the three stores their `storedValues`. */
@@ -21,7 +23,7 @@ export function offerStoredValues(
     })
   offer(queues, queueColumns)
   offer(logs, logColumns)
-  offer(jobs, jobColumns)
+  Object.assign(jobs, { storedValues: jobValues(database, namespace) })
 }
 
 /** `NAMESPACE:NAME` of the queue or log that a row belongs to. */
@@ -75,7 +77,8 @@ function logColumns(dialect: SqlDialect, namespace: string): readonly ValueColum
   ]
 }
 
-function jobColumns(dialect: SqlDialect, namespace: string): readonly ValueColumn[] {
+function jobValues(database: DatabaseStore, namespace: string): StoredValues {
+  const { dialect } = database
   const prefix = scopeOf(namespace, '')
   // Postgres wraps the scope as `LENGTH:SCOPE:`.
   const nameOf = (scope: string) =>
@@ -93,16 +96,18 @@ function jobColumns(dialect: SqlDialect, namespace: string): readonly ValueColum
     names: ['t.scope', 't.id', 't.meta'],
   }))
   const ofJob = (column: string) => `(SELECT j.${column} FROM holdfast_job j WHERE j.seq = t.job)`
-  const journals = { table: 'holdfast_job_entry', keys: ['job', 'position'], column: 'value' }
-  return [
-    ...fields,
-    { ...journals, names: [ofJob('scope'), ofJob('id')], placeOf: placeOf('entry') },
-    ...outputColumns[dialect].map((column) => ({
-      ...column,
-      column: 'value',
-      placeOf: placeOf('entry'),
-    })),
+  const journals = { table: 'holdfast_job_entry', keys: ['job', 'position'] }
+  const ofEntries = { column: 'value', placeOf: placeOf('entry') }
+  const output = outputColumns[dialect].map((column) => ({ ...column, ...ofEntries }))
+  const scans = [
+    columnValues(database, [...fields, ...output]),
+    dialect === 'postgres'
+      ? postgresJournalValues(database, ofEntries.placeOf)
+      : columnValues(database, [{ ...journals, ...ofEntries, names: ['scope', 'id'].map(ofJob) }]),
   ]
+  return async function* (current) {
+    for (const scan of scans) yield* scan(current)
+  }
 }
 
 const outputColumns: Record<SqlDialect, readonly Omit<ValueColumn, 'column' | 'placeOf'>[]> = {

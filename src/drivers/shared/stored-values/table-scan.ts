@@ -18,7 +18,7 @@ export interface ValueColumn {
 }
 
 /** A value may have a megabyte. */
-const pageRows = 100
+export const pageRows = 100
 
 /** MariaDB gives bytes for names that are compared exactly. */
 const textOf = (value: unknown): string =>

@@ -1,13 +1,14 @@
 /**
  * Key rotation: rewrites the values of older secrets, and then counts what still needs one.
  */
-import { CancelledError, outcomeOf } from '../../../errors.ts'
+import { CancelledError } from '../../../errors.ts'
 import { encryptedPrefix, isEncrypted } from '../../../ports/data/encryption.ts'
 import type { StoredValue } from '../../../ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { keyIdOf, unencrypted } from '../../../primitives/encryption/keyring.ts'
 import type { ReencryptOptions, RotatedKind, RotationReport } from './contract.ts'
+import { decrypted } from './decrypted.ts'
 import { kindOf } from './kinds.ts'
 import { allValues, type Scan, type Unchecked } from './sources.ts'
 import type { NodeKeyring } from './usage.ts'
@@ -120,18 +121,12 @@ async function rewrite(
 ): Promise<boolean> {
   const [kind = ''] = place
   if (replace === undefined || kindOf(kind)?.rotation !== 'rewritten') return false
-  if (!keys.keyIds.includes(keyIdOf(stored))) return false
   // An encrypted message holds its headers, which a plain one keeps apart. A plain branch note may be another namespace's.
   const isAtPlain = keyIdOf(stored) === unencrypted || !keys.isOn
   if (isAtPlain && (kind === 'queue' || kind === 'log' || (kind === 'branch' && keys.isOn)))
     return false
-  let text: string
-  try {
-    text = keys.encrypt(keys.decrypt(stored, place), place)
-  } catch (error) {
-    if (outcomeOf(error) === 'invalid') return false // it is damaged
-    throw error
-  }
-  await replace(text)
+  const plain = decrypted(keys, stored, place)
+  if (plain === undefined) return false
+  await replace(keys.encrypt(plain, place))
   return true
 }

@@ -14,6 +14,7 @@ import { isMissingTable } from '../../../primitives/join/join.ts'
 import { allRecords, recordValues } from '../records.ts'
 import { featureColumns } from './feature-columns.ts'
 import { kindOf } from './kinds.ts'
+import { withJobInput } from './relayed-jobs.ts'
 import { type NodeKeyring, portOfKind, type Use, usageSpace, useOf } from './usage.ts'
 
 export interface Unchecked {
@@ -61,6 +62,10 @@ async function* storedValues(scan: Scan, uses: Use[]): AsyncIterable<StoredValue
     yield* recordValues(records)
   } else scan.unchecked('record', 'no engine for records was given')
 
+  // Outboxes come before their destinations, so that a job that is relayed during the scan is met again.
+  const own = await store('database')
+  const found = yield* tableValues(scan, [...(own ? [own] : []), ...scan.databases])
+
   const namesOf = (kind: string) =>
     uses.flatMap((use) =>
       use.kind === kind && use.name !== '' && !isElsewhere(keys, use) ? use.name : [],
@@ -73,8 +78,6 @@ async function* storedValues(scan: Scan, uses: Use[]): AsyncIterable<StoredValue
     else scan.unchecked('job', 'their engine cannot list its values')
   }
 
-  const own = await store('database')
-  const found = yield* tableValues(scan, [...(own ? [own] : []), ...scan.databases])
   if (!node.hasEngine('records') && !node.hasEngine('database') && scan.databases.length === 0) {
     scan.unchecked(
       'database',
@@ -89,8 +92,11 @@ async function* storedValues(scan: Scan, uses: Use[]): AsyncIterable<StoredValue
 
 function isElsewhere(keys: NodeKeyring, { kind, engine }: Use): boolean {
   const port = portOfKind.get(kind)
-  return port !== undefined && engine !== keys.engineOf(port)
+  return port !== undefined && familyOf(engine) !== familyOf(keys.engineOf(port))
 }
+
+/** A URL with `mysql://` also names MariaDB, and both drivers use the same tables. */
+const familyOf = (engine: string | undefined) => (engine === 'mariadb' ? 'mysql' : engine)
 
 /** @param found the kinds whose tables exist, with whether they have values. */
 function whyUnchecked(
@@ -112,7 +118,7 @@ function whyUnchecked(
 }
 
 async function* tableValues(
-  { node, current }: Scan,
+  { node, keys, current }: Scan,
   databases: readonly DatabaseStore[],
 ): AsyncGenerator<StoredValue, ReadonlyMap<string, boolean>> {
   const found = new Map<string, boolean>()
@@ -121,9 +127,11 @@ async function* tableValues(
       // Aggregates do not run there, and their column `key` is a reserved word.
       if (database.dialect === 'mysql' && (kind === 'event' || kind === 'snapshot')) continue
       try {
-        for await (const value of columnValues(database, columns)(current)) {
+        // A current message of an outbox may hold the input of a job that is not.
+        const values = columnValues(database, columns)(kind === 'outbox' ? undefined : current)
+        for await (const value of values) {
           found.set(kind, true)
-          yield value
+          yield* withJobInput(keys, value)
         }
         found.set(kind, found.get(kind) ?? false)
       } catch (error) {
