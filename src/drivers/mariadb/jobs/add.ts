@@ -3,7 +3,7 @@
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { AddResult, JobBatchStore, Locked, NewJob } from '../../../ports/jobs/job-store.ts'
-import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
 import type { MariadbStatements } from '../client.ts'
 import { callProcedure, isLockTimeout } from './call.ts'
@@ -11,11 +11,13 @@ import { outcomesVariable } from './procedures/add.ts'
 import { type TagDigests, tagFields } from './tags.ts'
 
 function fieldsOf(digestsOf: TagDigests, scope: string, job: NewJob): object {
-  const { id, input, meta, group, priority, delayMs, hasParent, debounce, entry } = job
+  const { id, input, meta, group, priority, delayMs, hasParent, debounce, unique, entry } = job
   return {
     ...{ scope, id, input, meta, grp: group, priority, delay: Math.ceil(delayMs) },
     ...{ child: Number(hasParent), debounce: debounce?.key },
     delay_max: debounce && Math.ceil(debounce.delayMaxMs),
+    due_at: job.dueAtMs && Math.min(neverMs, Math.ceil(job.dueAtMs)),
+    ...(unique && { unique_key: unique.key, until_started: Number(unique.until === 'started') }),
     ...{ entry: entry?.value, entry_key: entry?.key },
     ...(job.tags && tagFields(digestsOf, scope, job.tags)),
   }
@@ -35,11 +37,11 @@ export function batchAdd(
     const json = JSON.stringify(
       jobs.map(({ name, job }) => fieldsOf(digestsOf, scopeOf(name), job)),
     )
-    const debounces = Number(jobs.some(({ job }) => job.debounce !== undefined))
+    const hasKeys = Number(jobs.some(({ job }) => job.debounce ?? job.unique))
     // A timeout rolls the call back. The second call does not wait, and finds out which jobs are locked.
     for (const waits of [options?.waitsForLocks === true, false]) {
       try {
-        const values = [json, debounces, Number(waits)]
+        const values = [json, hasKeys, Number(waits)]
         const rows = await callProcedure(connection, 'holdfast_job_add_batch', values)
         const results = jobs.map((): AddResult | Locked => ({ outcome: 'added' }))
         for (const { n, ...result } of rows as unknown as NotAdded[])
@@ -60,7 +62,7 @@ export interface JoinedAdd {
   /** Letters and digits, unique to this call. */
   readonly token: string
   /** Reads the committed job of that id, on another connection. */
-  readCommitted(): Promise<StoredJob | undefined>
+  readCommitted(id: string): Promise<StoredJob | undefined>
 }
 
 /** As `random.id()` makes them. Such an id is new, so nothing is gained by looking for it. */
@@ -72,14 +74,22 @@ const generatedId = /^[0-9a-f]{32}$/
  */
 export function* addInTransaction(add: JoinedAdd): TransactionPart<AddResult> {
   const { job } = add
-  for (let checks = !generatedId.test(job.id); ; checks = false) {
-    const [outcome, first = '', second = ''] = yield* callAddIn(add, checks)
+  let checks = !generatedId.test(job.id)
+  let holder: Holder | undefined
+  for (;;) {
+    const [outcome, first = '', second = ''] = yield* callAddIn(add, checks, holder)
     if (outcome === 'added') return { outcome }
-    if (outcome === 'debounced') return { outcome, id: fromHex(first) }
+    if (outcome === 'debounced' || outcome === 'joined') return { outcome, id: fromHex(first) }
     if (outcome === 'exists') return { outcome, input: fromHex(first), meta: fromHex(second) }
-    const read = yield* waitFor(add.readCommitted())
+    if (outcome === 'held') {
+      holder = yield* readHolder(add, fromHex(first), Number(second))
+      if (holder.holder === 'joined') return { outcome: 'joined', id: holder.holder_id }
+      continue
+    }
+    const read = yield* waitFor(add.readCommitted(job.id))
     const committed = read.status === 'fulfilled' ? read.value : undefined
     // The next call finds out under a lock.
+    checks = false
     if (outcome === 'visible' && committed === undefined) continue
     if (read.status === 'rejected') {
       const message = `the id "${job.id}" is taken, and its job could not be read`
@@ -91,6 +101,24 @@ export function* addInTransaction(add: JoinedAdd): TransactionPart<AddResult> {
   }
 }
 
+/** The last job of a unique key, and what `holdfast_job_add_in` is to do about it. */
+interface Holder {
+  readonly holder_id: string
+  readonly holder_created: number
+  readonly holder: 'joined' | 'free' | 'lock' | 'absent'
+}
+
+/** The transaction has locked the key, so no other job can take it meanwhile. */
+function* readHolder(add: JoinedAdd, id: string, createdAtMs: number): TransactionPart<Holder> {
+  const is = (holder: Holder['holder']) => ({ holder_id: id, holder_created: createdAtMs, holder })
+  const read = yield* waitFor(add.readCommitted(id))
+  if (read.status === 'rejected') return is('lock')
+  if (read.value?.createdAtMs !== createdAtMs) return is('absent')
+  if (hasEnded(read.value.status)) return is('free')
+  if (add.job.unique?.until === 'ended') return is('joined')
+  return is(read.value.startedAtMs === undefined ? 'lock' : 'free')
+}
+
 const outcomes = `convert(${outcomesVariable} using utf8mb4)`
 const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 
@@ -98,9 +126,11 @@ const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 function* callAddIn(
   { scope, job, digestsOf, token }: JoinedAdd,
   checks: boolean,
+  holder: Holder | undefined,
 ): TransactionPart<string[]> {
   const path = `$.t${token}`
-  const base64 = Buffer.from(JSON.stringify([fieldsOf(digestsOf, scope, job)])).toString('base64')
+  const fields = { ...fieldsOf(digestsOf, scope, job), ...holder }
+  const base64 = Buffer.from(JSON.stringify([fields])).toString('base64')
   yield { text: 'call holdfast_job_add_in(?, ?, ?)', values: [base64, Number(checks), path] }
   // Some clients return a text with a binary collation as bytes.
   const { rows } = yield {

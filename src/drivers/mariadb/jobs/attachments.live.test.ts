@@ -106,7 +106,7 @@ function transactionCases({ open, connect }: JobsOnServer): void {
       await open({ database: 'migrated' }),
     ]
     await before.add([newJob('old')])
-    await tx.query('alter table holdfast_job drop column tags, drop column output_id')
+    await tx.query('alter table holdfast_job drop tags, drop output_id, drop unique_key')
     await tx.query("delete from holdfast_migration where schema_name = 'jobs'")
     await begin(tx)
     await tx.query('select 1 from holdfast_job')

@@ -3,6 +3,7 @@
  */
 import type {
   Exchange,
+  JobMove,
   JobWrite,
   SurveyResult,
   WriteResult,
@@ -127,6 +128,14 @@ function writesJson(
   return jsonOrNull(list)
 }
 
+const roundUp = (ms: number | undefined): number | undefined => ms && Math.ceil(ms)
+
+function changesJson(move: Extract<JobMove, { to: 'reschedule' }>): string {
+  const times = { ms: roundUp(move.inMs), at_ms: roundUp(move.atMs) }
+  const { priority, input, meta } = move
+  return JSON.stringify([{ ...times, new_priority: priority, new_input: input, new_meta: meta }])
+}
+
 function writeFields(digestsOf: TagDigests, scope: string, job: number, write: JobWrite): object {
   const { id, lease, receipt, seen, progress, attempt, move, entries = [], output, tags } = write
   const end = move?.to === 'end' ? move : undefined
@@ -136,7 +145,8 @@ function writeFields(digestsOf: TagDigests, scope: string, job: number, write: J
     ...{ clears: Number(write.clears === true), appended: entries.length },
     entries: entries.length > 0 ? JSON.stringify(entries) : undefined,
     move: move?.to === 'renew' && move.isProbe ? 'probe' : (move?.to ?? 'none'),
-    ms: move !== undefined && 'inMs' in move ? Math.ceil(move.inMs) : undefined,
+    ms: roundUp(move !== undefined && 'inMs' in move ? move.inMs : undefined),
+    changes: move?.to === 'reschedule' ? changesJson(move) : undefined,
     requeues: move?.to === 'release' && move.requeue ? 1 : undefined,
     ...{ end_status: end?.status, result: end?.result },
     keeps_later: keepsLaterEntries(write) ? 1 : undefined,

@@ -305,9 +305,9 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
       const tx = await connect({ database })
       if (which === 'later') {
         await open({ database })
-        for (const table of ['debounce', 'lease', 'canary', 'tag'])
+        for (const table of ['debounce', 'lease', 'canary', 'tag', 'unique'])
           await tx.query(`drop table holdfast_job_${table}`)
-        await tx.query('alter table holdfast_job drop column tags, drop column output_id')
+        await tx.query('alter table holdfast_job drop tags, drop output_id, drop unique_key')
         await tx.query("delete from holdfast_migration where schema_name = 'jobs'")
       }
       await begin(tx)
@@ -346,7 +346,10 @@ function transactionCases({ engine, open, connect }: JobsOnServer): void {
     const page = { status: 'running', group: '', isNewestFirst: false, limit: 9 }
     const { jobs } = await store.list('a', { ...page, fromMs: job.changedAtMs, toMs: 9e15 })
     expect(await store.list('a', { ...page, tags, fromMs: 0, toMs: 9e15 })).toEqual({ jobs })
-    expect([jobs, (await store.counts('a')).leased]).toEqual([[job], 1])
+    expect([jobs, (await store.counts('a')).leased]).toEqual([
+      [{ ...job, readyAtMs: undefined }],
+      1,
+    ])
   })
 }
 

@@ -16,10 +16,11 @@ import type { MariadbConnection } from '../client.ts'
 import { isReset } from '../procedure.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { addInTransaction, batchAdd } from './add.ts'
+import { jobAdmin } from './admin.ts'
 import { callProcedure } from './call.ts'
 import { exchangeBatch } from './exchange.ts'
 import { type ListSource, listJobs } from './list.ts'
-import { exactDue } from './procedures/leases.ts'
+import { exactDue, runningJobs } from './procedures/leases.ts'
 import { mysqlJobSchemas } from './schema.ts'
 import { isRetained, nowMs } from './sql.ts'
 import { tagDigests } from './tags.ts'
@@ -35,10 +36,13 @@ const outputStatement = `select value from holdfast_job_output_value
   where output_id = (select output_id from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
   order by position limit ?`
 
-const statusesStatement =
-  'select status, count(*) as count from holdfast_job where scope = ? group by status'
-const runningJobs =
-  "holdfast_job force index (holdfast_job_due) where scope = ? and state = 'running'"
+/** The index of statuses does not say which jobs have expired, so those that `keepExpired` has kept are subtracted. */
+const statusesStatement = `select status, sum(jobs) as count from (
+    select status, count(*) as jobs from holdfast_job where scope = ? group by status
+    union all
+    select status, -count(*) from holdfast_job force index (holdfast_job_due) where scope = ? and state = 'ended' and due <= ${nowMs}
+      and (select lingers_until from holdfast_job_name where scope = ?) > ${nowMs} group by status
+  ) as parts group by status having sum(jobs) > 0`
 const loadStatement = `select queued + running - leased as ready, leased,
     ${nowMs} - least(coalesce(queued_since, ${neverMs}), coalesce(first_expiry, ${neverMs})) as oldest,
     (select paused from holdfast_job_name where scope = ?) as paused
@@ -69,9 +73,20 @@ export function mariadbJobs(
     return row.kind
   }
 
-  async function get(name: string, ids: readonly string[]): Promise<readonly StoredJob[]> {
-    const values = [scope(name), JSON.stringify([...new Set(ids)])]
+  async function get(
+    name: string,
+    ids: readonly string[],
+    includesExpired = false,
+  ): Promise<readonly StoredJob[]> {
+    const values = [scope(name), JSON.stringify([...new Set(ids)]), Number(includesExpired)]
     return (await callProcedure(connection, 'holdfast_job_read', values)).map(storedJobOf)
+  }
+
+  /** Brings them up to date if they exist. */
+  async function hasTables(): Promise<boolean> {
+    if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
+    await tables()
+    return true
   }
 
   /** After the tables were emptied. */
@@ -112,8 +127,7 @@ export function mariadbJobs(
     pollMs: 250,
     declare: (name, kind) => declare(name, kind, null),
     async names() {
-      if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
-      await tables()
+      if (!(await hasTables())) return []
       const rows = await connection.query<Row>(namesStatement, [namespace])
       return rows.map(({ name, kind, paused }) => ({
         name: String(name),
@@ -130,7 +144,7 @@ export function mariadbJobs(
     addIn: (name, job) =>
       addInTransaction({
         ...{ scope: scope(name), job, digestsOf, token: runtime.random.id('job-mark') },
-        readCommitted: async () => (await get(name, [job.id]))[0],
+        readCommitted: async (id) => (await get(name, [id]))[0],
       }),
     notify: (name) => hint(name, 'ready'),
     get,
@@ -155,11 +169,12 @@ export function mariadbJobs(
     async counts(name) {
       const key = scope(name)
       const [statuses, [load]] = await Promise.all([
-        connection.query<Row>(statusesStatement, [key]),
+        connection.query<Row>(statusesStatement, [key, key, key]),
         connection.query<Row>(loadStatement, [key, key, key]),
       ])
       return countsOf(statuses, load)
     },
+    admin: jobAdmin({ statements: connection, namespace, createTables: tables, hasTables }),
     watch: (name, which, wake) => hints.add(`${which}:${name}`, wake),
   }
 }

@@ -55,8 +55,10 @@ function rangeOf(scope: string, page: JobPage): readonly Clause[] {
   ]
 }
 
-const filterOf = ({ group }: JobPage): Clause =>
-  group === undefined ? [`and ${isRetained}`] : [`and ${isRetained} and grp = ${maybeEmpty}`, group]
+function filterOf({ group, includesExpired }: JobPage): Clause {
+  const retained = includesExpired ? '' : `and ${isRetained}`
+  return group === undefined ? [retained] : [`${retained} and grp = ${maybeEmpty}`, group]
+}
 
 const orderOf = ({ isNewestFirst }: JobPage, limit: number): Clause => [
   isNewestFirst ? 'order by changed desc, id desc limit ?' : 'order by changed, id limit ?',

@@ -14,23 +14,26 @@ import {
 } from '../procedure.ts'
 import { baseline } from './baseline/baseline.ts'
 import { addDefinitions } from './procedures/add.ts'
+import { adminDefinitions } from './procedures/admin.ts'
 import { attachmentDefinitions } from './procedures/attachments.ts'
 import { exchangeProcedure } from './procedures/exchange.ts'
 import { leaseTable, storedJobColumns } from './procedures/leases.ts'
 import { maintenanceProcedures } from './procedures/maintenance.ts'
 import { takeProcedures } from './procedures/take.ts'
+import { uniqueKeyDefinitions } from './procedures/unique-keys.ts'
 import { writeProcedure } from './procedures/write.ts'
 import { idText, isRetained, scopeText } from './sql.ts'
 
 const readJobs = innerProcedure({
   name: 'holdfast_job_read',
-  parameters: `in_scope ${scopeText}, in_ids ${longText}`,
+  parameters: `in_scope ${scopeText}, in_ids ${longText}, in_includes_expired boolean`,
   body: `select ${storedJobColumns} from json_table(in_ids, '$[*]' columns (wanted ${idText} path '$')) as ids
-    straight_join holdfast_job force index (primary) on scope = in_scope and id = wanted where ${isRetained};`,
+    straight_join holdfast_job force index (primary) on scope = in_scope and id = wanted where in_includes_expired or ${isRetained};`,
 })
 
 const batches = (server: ServerKind): readonly Definition[] => [
-  ...[...attachmentDefinitions, leaseTable, ...addDefinitions(server), readJobs, writeProcedure],
+  ...[...attachmentDefinitions, leaseTable, ...uniqueKeyDefinitions, ...adminDefinitions],
+  ...[...addDefinitions(server), readJobs, writeProcedure],
   ...[...maintenanceProcedures, ...takeProcedures, exchangeProcedure],
 ]
 

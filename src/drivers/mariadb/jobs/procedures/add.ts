@@ -18,6 +18,15 @@ import {
   wordText,
 } from '../sql.ts'
 import { deleteTags, digestsText, insertTags } from './attachments.ts'
+import {
+  hasEnded,
+  isTooLate,
+  joinLastJob,
+  lastJob,
+  lockUniqueKey,
+  readUniqueKey,
+  updateUniqueKey,
+} from './unique-keys.ts'
 
 const debounceTable = `create table if not exists holdfast_job_debounce (
     scope ${scopeText} not null,
@@ -31,12 +40,13 @@ const debounceTable = `create table if not exists holdfast_job_debounce (
   ) engine = InnoDB row_format = dynamic`
 
 /** A key is kept after its last job's delay, until InnoDB has purged the delete-marked entries of the column. */
-const keyRetentionMs = 3_600_000
+export const keyRetentionMs = 3_600_000
 
 const jobFields = {
   ...{ scope: scopeText, id: idText, input: longText, meta: longText, grp: idText },
   ...{ priority: 'int', delay: 'bigint', child: 'int', debounce: idText, delay_max: 'bigint' },
   ...{ entry: longText, entry_key: entryKeyText, tags: longText, digests: digestsText },
+  ...{ due_at: 'bigint', unique_key: idText, until_started: 'int' },
 }
 
 // The statements below work on a row `one` with these fields, and set `outcome`.
@@ -44,8 +54,8 @@ const jobFields = {
 const locals = `
   declare t bigint default ${nowMs};
   declare outcome ${wordText};
-  declare last_id, other_id, other_key, unique_key ${idText};
-  declare last_due, other_seq, other_entries, other_due, other_latest, debounced_seq bigint;
+  declare last_id, other_id, other_key, indexed_key ${idText};
+  declare last_due, last_created, other_seq, other_entries, other_due, other_latest, debounced_seq bigint;
   declare is_expired, had_tags boolean;
   declare digests_json ${digestsText};`
 
@@ -60,7 +70,7 @@ const lockKey = (row: string): string =>
 /** Leaves `last_due` null if another transaction holds the key. */
 const readKey = `
       select job_id, due into last_id, last_due from holdfast_job_debounce ${ofKey} for update skip locked;
-      set other_id = if(last_due > t, last_id, null), unique_key = if(last_id is null, one.debounce, null);`
+      set other_id = if(last_due > t, last_id, null), indexed_key = if(last_id is null, one.debounce, null);`
 
 const updateKey = `update holdfast_job_debounce set job_id = other_id, due = other_due, expires = other_latest + ${keyRetentionMs} ${ofKey};`
 
@@ -75,12 +85,13 @@ const debounce = `
         ${updateJob} set input = one.input, meta = one.meta, tags = one.tags, due = other_due ${ofJob('other_id')};
       end if;`
 
-const state = "if(one.delay = 0, 'waiting', 'delayed')"
+const due = 'greatest(t, coalesce(one.due_at, t + one.delay))'
+const state = `if(${due} = t, 'waiting', 'delayed')`
 
 const insertRow = `insert into holdfast_job (scope, id, input, meta, grp, priority, negated, debounce, latest,
-          state, status, created, changed, due, child, entries, tags)
-        values (one.scope, one.id, one.input, one.meta, one.grp, one.priority, -one.priority, unique_key, t + one.delay_max,
-          ${state}, ${state}, t, t, t + one.delay, one.child, one.entry is not null, one.tags)`
+          state, status, created, changed, due, child, entries, tags, unique_key)
+        values (one.scope, one.id, one.input, one.meta, one.grp, one.priority, -one.priority, indexed_key, t + one.delay_max,
+          ${state}, ${state}, t, t, ${due}, one.child, one.entry is not null, one.tags, one.unique_key)`
 
 /** Clients differ in how an upsert counts rows, so `last_insert_id()` tells whether it has inserted one. */
 const insertJob = `
@@ -93,10 +104,10 @@ const insertJob = `
         set other_seq = null, other_id = null;
         select seq, entries, debounce, state = 'ended' and due <= t into other_seq, other_entries, other_key, is_expired
           from holdfast_job ${ofJob('one.id')} for update;
-        if unique_key is not null and (other_seq is null or other_key = unique_key) then
+        if indexed_key is not null and (other_seq is null or other_key = indexed_key) then
           select id into other_id from holdfast_job force index (holdfast_job_debounce)
-            where scope = one.scope and debounce = unique_key for update;
-          set unique_key = null;${debounce}
+            where scope = one.scope and debounce = indexed_key for update;
+          set indexed_key = null;${debounce}
         elseif is_expired then
           delete from holdfast_job ${ofJob('one.id')};
           for place in 1 .. other_entries do -- one range would lock its gaps
@@ -122,27 +133,32 @@ const skipIfLocked = (id: string): string => `
       if lockable = 0 then select if(count(*) > 0, 'locked', null) into outcome from holdfast_job ${ofJob(id)}; end if;`
 
 /**
- * Selects a row for each job that it did not add. It locks debounce keys and then, with `in_waits`, existing jobs, both in
- * sorted order.
+ * Selects a row for each job that it did not add. It locks debounce keys, unique keys and then, with `in_waits`, existing jobs,
+ * each in sorted order.
  *
  * An insert has no `skip locked`. At READ UNCOMMITTED a plain read finds the uncommitted row that it would wait for. Whatever
  * is stored or returned is read under a lock.
  */
 const addBatch = batchProcedure('read uncommitted', {
   name: 'holdfast_job_add_batch',
-  parameters: `in_jobs ${longText}, in_debounces boolean, in_waits boolean`,
+  parameters: `in_jobs ${longText}, in_has_keys boolean, in_waits boolean`,
   loops: [
     `scope ${scopeText}, debounce ${idText}`,
+    `scope ${scopeText}, unique_key ${idText}`,
     `scope ${scopeText}, id ${idText}`,
     `${batchJobs.columns}, is_present boolean`,
   ],
   locals: `${locals}
   declare lockable int;`,
   body: `
-  if in_debounces then
+  if in_has_keys then
     for wanted in (select j.scope, j.debounce from ${batchJobs.table} where j.debounce is not null order by 1, 2) do
       select count(*) into lockable from holdfast_job_debounce where scope = wanted.scope and name = wanted.debounce;
       if in_waits or lockable = 0 then ${lockKey('wanted')} end if;
+    end for;
+    for wanted in (select j.scope, j.unique_key from ${batchJobs.table} where j.unique_key is not null order by 1, 2) do
+      select count(*) into lockable from holdfast_job_unique where scope = wanted.scope and name = wanted.unique_key;
+      if in_waits or lockable = 0 then ${lockUniqueKey('wanted')} end if;
     end for;
   end if;
   if in_waits then
@@ -151,10 +167,10 @@ const addBatch = batchProcedure('read uncommitted', {
     end for;
   end if;
   for one in (select j.*, ${isPresent} as is_present from ${batchJobs.table} order by n) do
-    set outcome = null, unique_key = null;
+    set outcome = null, indexed_key = null;
     if one.debounce is not null then
       set last_id = null, last_due = null;${readKey}
-      select if(due > t, id, other_id), null into other_id, unique_key from holdfast_job force index (holdfast_job_debounce)
+      select if(due > t, id, other_id), null into other_id, indexed_key from holdfast_job force index (holdfast_job_debounce)
         where scope = one.scope and debounce = one.debounce; -- a process of 0.3 may have added it
       if last_due is null then
         set outcome = 'locked';
@@ -162,12 +178,19 @@ const addBatch = batchProcedure('read uncommitted', {
       end if;
       if outcome is null and other_id is not null then${debounce}
       end if;
+    elseif one.unique_key is not null then${readUniqueKey}
+      if last_id is not null and not in_waits then${skipIfLocked('last_id')}
+      end if;
+      if last_id is not null and outcome is null then${joinLastJob}
+      end if;
     end if;
     if one.is_present and outcome is null and not in_waits then${skipIfLocked('one.id')}
     end if;${insertJob}
     if one.debounce is not null and outcome in ('added', 'debounced') then
       ${updateKey}
       if outcome = 'debounced' and had_tags then ${deleteTags('debounced_seq')} end if;
+    elseif one.unique_key is not null and outcome = 'added' then
+      ${updateUniqueKey}
     end if;${indexTags}
     if outcome = 'exists' then
       select one.n as n, outcome, input, meta from holdfast_job ${ofJob('one.id')};
@@ -179,7 +202,10 @@ const addBatch = batchProcedure('read uncommitted', {
   end for;`,
 })
 
-const joinedJob = jsonRows('job_json', jobFields)
+const joinedJob = jsonRows('job_json', {
+  ...jobFields,
+  ...{ holder_id: idText, holder_created: 'bigint', holder: wordText },
+})
 
 /**
  * A transaction whose snapshot is older than a table can insert into it, but not read it: ER_TABLE_DEF_CHANGED, which no handler
@@ -213,7 +239,7 @@ const requireTransaction = `
 const insertWithoutReading = `
       while outcome is null do
         begin
-          declare exit handler for 1062 set outcome = if(unique_key is null, 'unreadable', null), unique_key = null;
+          declare exit handler for 1062 set outcome = if(indexed_key is null, 'unreadable', null), indexed_key = null;
           ${insertRow};
           set outcome = 'added';
         end;
@@ -221,6 +247,29 @@ const insertWithoutReading = `
 
 /** At SERIALIZABLE a plain read takes locks, also on gaps. */
 const isolation = { mariadb: '@@tx_isolation', mysql: '@@transaction_isolation' }
+
+/**
+ * A lock on the key's last job would last until the user's commit, and the snapshot may be old. So unless the snapshot shows that
+ * the job has let go of the key, the outcome is `held`. The caller reads the committed job, and comes back with `holder`:
+ * `free`; `lock`, to decide under a lock; or `absent`, which leaves a job of this transaction.
+ */
+const checkHolder = (server: ServerKind): string => `
+        set holder = if(last_id = one.holder_id and last_created = one.holder_created, one.holder, null);
+        if holder = 'absent' or (holder is null and ${isolation[server]} <> 'SERIALIZABLE') then
+          select case when ${isTooLate} then 'free' when holder = 'absent' or ${hasEnded} then 'lock' end into holder from ${lastJob};
+        end if;
+        if holder is null then
+          set outcome = 'held', details = concat(hex(last_id), ' ', last_created);
+        elseif holder = 'lock' then${joinLastJob}
+        end if;`
+
+/** With a snapshot that is older than the table, only a new key can be taken. */
+const insertUniqueKey = `
+      begin
+        declare exit handler for 1062 signal sqlstate '40001' set mysql_errno = 1412,
+          message_text = 'the transaction is older than the table of unique keys, so the job was not added; retry the transaction';
+        insert into holdfast_job_unique (scope, name, job_id, job_created) values (one.scope, one.unique_key, one.id, t);
+      end;`
 
 /** Holds a JSON object, with a member for each call whose job was not added, until the caller has read that. */
 export const outcomesVariable = '@holdfast_job_outcomes'
@@ -240,16 +289,23 @@ const addInTransaction = (server: ServerKind): Definition =>
     locals: `${locals}
   declare job_json ${longText} default convert(from_base64(in_base64) using utf8mb4);
   declare details ${longText};
+  declare holder ${wordText};
   declare can_read_keys, can_read_jobs boolean default true;
   declare callers_insert_id bigint unsigned default last_insert_id();`,
     body: `${requireTransaction}${checkSnapshot}
   for one in (${joinedJob.query}) do
-    set unique_key = one.debounce;
+    set indexed_key = one.debounce;
     if one.debounce is not null and can_read_keys then
       ${lockKey('one')}
       set t = ${nowMs};${readKey}
       if other_id is not null then${debounce}
       end if;
+    elseif one.unique_key is not null and can_read_keys then
+      ${lockUniqueKey('one')}
+      set t = ${nowMs};${readUniqueKey}
+      if last_id is not null then${checkHolder(server)}
+      end if;
+    elseif one.unique_key is not null then${insertUniqueKey}
     end if;
     if outcome is null and in_checks and can_read_jobs and ${isolation[server]} <> 'SERIALIZABLE' then
       select 'visible' into outcome from holdfast_job ${ofJob('one.id')};
@@ -257,10 +313,14 @@ const addInTransaction = (server: ServerKind): Definition =>
     if can_read_jobs then${insertJob}
     else${insertWithoutReading}
     end if;
-    if one.debounce is not null and can_read_keys and outcome in ('added', 'debounced') then ${updateKey} end if;${indexTags}
+    if one.debounce is not null and can_read_keys and outcome in ('added', 'debounced') then
+      ${updateKey}
+    elseif one.unique_key is not null and can_read_keys and outcome = 'added' then
+      ${updateUniqueKey}
+    end if;${indexTags}
     if outcome = 'exists' then
       select concat(hex(input), ' ', hex(meta)) into details from holdfast_job ${ofJob('one.id')} for update;
-    elseif outcome = 'debounced' then
+    elseif outcome in ('debounced', 'joined') then
       set details = hex(other_id);
     end if;
   end for;

@@ -13,7 +13,9 @@ const addColumns = innerProcedure({
   name: 'holdfast_job_add_columns',
   parameters: '',
   locals: 'declare continue handler for 1060 begin end;',
-  body: `alter table holdfast_job add column tags ${longText}, add column output_id bigint, algorithm = instant;`,
+  body: `
+  alter table holdfast_job add column tags ${longText}, add column output_id bigint, add column unique_key ${idText}, algorithm = instant;
+  alter table holdfast_job_name add column lingers_until bigint, algorithm = instant;`,
 })
 
 /** The column `tags` decides. The index may also have a job under tags that it had earlier. */
@@ -39,9 +41,14 @@ const outputTables = [
   ) engine = InnoDB row_format = dynamic`,
 ]
 
-/** One row: below which keys the sweep goes on. Null: from the highest. */
-const sweepTable =
-  'create table if not exists holdfast_job_sweep (id int not null primary key, next_job bigint, next_output bigint) engine = InnoDB'
+/** One row: where the sweep goes on. */
+const sweepTable = `create table if not exists holdfast_job_sweep (
+    id int not null primary key,
+    next_job bigint,         -- below these two, or from the highest
+    next_output bigint,
+    next_scope ${scopeText}, -- after this unique key
+    next_name ${idText}
+  ) engine = InnoDB row_format = dynamic`
 
 /** A list of digests in hex, as JSON. */
 export const digestsText = 'varchar(400) character set ascii'
@@ -77,7 +84,7 @@ const page = (table: string, key: string, below: string): string => `
       where ${key} < ${below} order by ${key} desc limit ${sweptRowsMax}) as page_rows;`
 
 /**
- * Deletes the tags and output of jobs that are gone, from one page of each table and for all names. Each search reads one
+ * Deletes the tags, output and unique keys of jobs that are gone, from one page of each table and for all names. Each search reads one
  * snapshot, in which a job and its rows appear together. `out_has_more`: the next sweep is likely to find more.
  */
 const sweep = innerProcedure({
@@ -87,11 +94,14 @@ const sweep = innerProcedure({
   locals: `
   declare job_below, output_below, lowest bigint;
   declare has_row, is_full boolean;
+  declare scope_after ${scopeText};
+  declare name_after ${idText};
   declare values_left int default ${deletedValuesMax};`,
   body: `
   select count(*) into has_row from holdfast_job_sweep;
   if not has_row then insert ignore into holdfast_job_sweep (id) values (1); end if;
-  select count(*), max(next_job), max(next_output) into has_row, job_below, output_below
+  select count(*), max(next_job), max(next_output), coalesce(max(next_scope), ''), coalesce(max(next_name), '')
+    into has_row, job_below, output_below, scope_after, name_after
     from holdfast_job_sweep where id = 1 for update skip locked;
   if has_row then${page('holdfast_job_tag', 'job', 'job_below')}
     for one in (select distinct job from holdfast_job_tag force index (primary) where job >= lowest and job < job_below
@@ -108,7 +118,9 @@ const sweep = innerProcedure({
       set out_has_more = out_has_more or is_full or values_left = 0;
     end for;
     if values_left > 0 then set output_below = if(is_full, lowest, null); end if;
-    update holdfast_job_sweep set next_job = job_below, next_output = output_below where id = 1;
+    call holdfast_job_sweep_unique(scope_after, name_after, out_has_more);
+    update holdfast_job_sweep set next_job = job_below, next_output = output_below, next_scope = scope_after, next_name = name_after
+      where id = 1;
   end if;`,
 })
 

@@ -9,6 +9,7 @@ import { neverMs } from '../../../../ports/jobs/stored-job.ts'
 import { type Definition, longText, signalReset } from '../../procedure.ts'
 import { batchProcedure, idText, jsonRows, listText, nowMs, scopeText } from '../sql.ts'
 import { storedJobColumns } from './leases.ts'
+import { readLinger } from './maintenance.ts'
 import { waitingJobs } from './take.ts'
 
 /** The rows that maintenance changes in one call. Half of them are set aside in equal parts, so that no name starves. */
@@ -68,21 +69,28 @@ const ifDue = (time: keyof typeof times, task: string, isCut = 'is_cut'): string
 const lockName =
   'select count(*) into has_name from holdfast_job_name where scope = one.scope for update'
 
+const nextTimes = Object.entries(jobTimes).map(
+  ([name, query]) => `${query('one.scope')}${name === 'ended_due' ? ' + linger_ms' : ''}`,
+)
+
 const maintain = `
       set reserved = (request_count - one.n) * (${maintainedMax / 2} div request_count);
-      set budget = budget - reserved;
+      set budget = budget - reserved, linger_ms = 0;
       ${ifDue('running_due', 'holdfast_job_reclaim')}
       ${ifDue('lease_due', 'holdfast_job_reclaim_large')}
       ${ifDue('reporting_due', 'holdfast_job_claim_unreported')}
       ${ifDue('delayed_due', 'holdfast_job_promote', 'has_more_due')}
-      ${ifDue('ended_due', 'holdfast_job_delete_expired')}
+      if one.ended_due <= t then
+        ${readLinger('one.scope')}
+        call holdfast_job_delete_expired(one.scope, t - linger_ms, budget, is_cut, seqs);
+      end if;
       ${ifDue('key_due', 'holdfast_job_delete_keys')}
       if one.rate_due <= t then
         ${lockName} skip locked;
         if has_name then call holdfast_job_delete_rates(one.scope, t, budget, is_cut, seqs); end if;
       end if;
       set budget = budget + reserved;
-      select ${earliest(Object.values(jobTimes).map((query) => query('one.scope')))} into next_due;
+      select ${earliest(nextTimes)} into next_due;
       set next_due = case when is_cut or has_more_due then t when next_due <= t then t + ${lockedRetryMs} else next_due end;`
 
 const terms =
@@ -132,7 +140,7 @@ export const exchangeProcedure: Definition = batchProcedure('read committed', {
   declare request_count int default json_length(in_requests);
   declare budget int default ${maintainedMax};
   declare room bigint default ${takeLengthMax};
-  declare next_due bigint;
+  declare next_due, linger_ms bigint;
   declare reserved, group_count, waiting, waiting_max int;
   declare is_due, is_cut, has_more_due, is_truncated, has_name boolean;
   declare has_more_orphans boolean default false;
@@ -154,7 +162,7 @@ export const exchangeProcedure: Definition = batchProcedure('read committed', {
   select 'call' as part, t, written, has_more_orphans, substring(results, 2) as results;
   if all_seqs <> '' then
     set seqs_json = concat('[', substring(replace(all_seqs, '-', ''), 2), ']');
-    select 'job' as part, seq, ${storedJobColumns}
+    select 'job' as part, seq, if(state = 'running', mark, null) as ready, ${storedJobColumns}
       from json_table(seqs_json, '$[*]' columns (wanted bigint path '$')) as seqs
       straight_join holdfast_job force index (holdfast_job_seq) on seq = wanted;
   end if;

@@ -30,9 +30,12 @@ export const leaseExpiry =
   '(select expires from holdfast_job_lease where job_scope = scope and job_id = id and job_lease = lease)'
 export const exactDue: string = `if(state = 'running', coalesce(${leaseExpiry}, due), due)`
 
+export const runningJobs =
+  "holdfast_job force index (holdfast_job_due) where scope = ? and state = 'running'"
+
 /** What `storedJobOf` reads. */
 export const storedJobColumns: string = `id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result,
-    tags, created, started, changed, ${exactDue} as due`
+    tags, receipt, created, started, changed, ${exactDue} as due`
 
 export const storeExpiry = (scope: string, id: string, lease: string, expires: string): string =>
   `insert into holdfast_job_lease (job_scope, job_id, job_lease, expires) values (${scope}, ${id}, ${lease}, ${expires})

@@ -2,17 +2,25 @@
  * The procedures that do what is due for one name: reclaim expired leases, hand out unreported children, promote due jobs, and
  * delete what has expired. Each skips locked rows, spends `io_budget`, and sets `out_is_cut` if it had to leave a row.
  */
+import { lingerMs } from '../../../../ports/jobs/job-admin.ts'
 import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
 import { type Definition, innerProcedure } from '../../procedure.ts'
 import { deleteJob, idText, listText, scopeText, updateJob } from '../sql.ts'
 import { deletedValuesMax, deleteTags } from './attachments.ts'
+import { deleteKeyOf } from './unique-keys.ts'
 
 /** Unless the status is pinned, it follows the state. */
 export const moveTo = (state: string): string =>
   `state = '${state}', status = if(pinned, status, '${state}'), changed = if(pinned, changed, in_now)`
 
-interface Task {
+/** Sets `linger_ms`: how long after the end of their retention the jobs of a name are deleted. */
+export const readLinger = (scope: string): string =>
+  `select if(max(lingers_until) > t, ${lingerMs}, 0) into linger_ms from holdfast_job_name where scope = ${scope};`
+
+export interface Task {
   readonly name: string
+  /** Further ones, each after a comma. */
+  readonly parameters?: string
   /** Declared columns. */
   readonly columns: string
   /** A `select` of the rows that are due, earliest first. */
@@ -31,10 +39,18 @@ const skippedMax = 2_000
  * It scans without locks, and locks each row by its primary key. A locking scan would keep its locks on the index entries of
  * skipped rows and of the first row that is not due, and deadlock with the transactions that change those.
  */
-const task = ({ name, columns, query, row, each, locals = '' }: Task): Definition =>
+export const task = ({
+  name,
+  parameters = '',
+  columns,
+  query,
+  row,
+  each,
+  locals = '',
+}: Task): Definition =>
   innerProcedure({
     name,
-    parameters: `in_scope ${scopeText}, in_now bigint, inout io_budget int, inout out_is_cut boolean, inout out_seqs ${listText}`,
+    parameters: `in_scope ${scopeText}, in_now bigint, inout io_budget int, inout out_is_cut boolean, inout out_seqs ${listText}${parameters}`,
     loops: [columns],
     locals: `
   declare rows_left int default greatest(0, least(io_budget, ${tendedMax}));
@@ -57,8 +73,9 @@ const ofJob = 'where scope = in_scope and id = one.id'
 const ofLease = 'where job_scope = in_scope and job_id = one.id'
 
 const dueJobs = (state: string): Pick<Task, 'columns' | 'query' | 'row'> => ({
-  columns: `id ${idText}, seq bigint, lease ${idText}, has_tags boolean, output_id bigint`,
-  query: `select id, seq, lease, tags is not null as has_tags, output_id from holdfast_job force index (holdfast_job_due)
+  columns: `id ${idText}, seq bigint, lease ${idText}, has_tags boolean, output_id bigint, unique_key ${idText}, created bigint`,
+  query: `select id, seq, lease, tags is not null as has_tags, output_id, unique_key, created
+    from holdfast_job force index (holdfast_job_due)
     where scope = in_scope and state = '${state}' and due <= in_now order by due`,
   row: `holdfast_job force index (primary) ${ofJob}
         and state = '${state}' and due <= in_now and seq = one.seq and lease <=> one.lease`,
@@ -73,7 +90,7 @@ const reclaimJobs = task({
       if its_expiry > in_now then
         ${updateJob} set due = its_expiry ${ofJob};
       else
-        ${updateJob} set ${moveTo('waiting')}, lease = null ${ofJob};
+        ${updateJob} set ${moveTo('waiting')}, receipt = one.lease, lease = null ${ofJob};
         if its_expiry is not null then delete from holdfast_job_lease ${ofLease}; end if;
       end if;`,
 })
@@ -89,7 +106,7 @@ const reclaimLargeJobs = task({
   each: `
       select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease for update skip locked;
       if leased > 0 then
-        ${updateJob} set ${moveTo('waiting')}, lease = null, due = one.expires ${ofJob};
+        ${updateJob} set ${moveTo('waiting')}, receipt = one.lease, lease = null, due = one.expires ${ofJob};
       end if;
       select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease;
       if leased = 0 then delete from holdfast_job_lease ${ofLease}; end if;`,
@@ -129,6 +146,7 @@ const deleteExpired = task({
       if not is_cut then
         ${deleteJob('in_scope', 'one.id', 'one.seq')}
         if one.has_tags then ${deleteTags('one.seq')} end if;
+        ${deleteKeyOf('in_scope', 'one.id', 'one.unique_key', 'one.created')}
       end if;`,
 })
 

@@ -23,10 +23,11 @@ const lease = (count: string): string =>
 /** The server reads a whole input to measure it, so jobs are read in pages. */
 const pageMax = 50
 
+/** `mark` keeps the time since when the job was ready. Release 0.3 looks there for a time in microseconds, so it is not misled. */
 const leaseGroup = innerProcedure({
   name: 'holdfast_job_lease_group',
   parameters: `${terms}, in_group ${idText}, in_count int, inout out_taken int`,
-  loops: [`id ${idText}, seq bigint, attempt int, bytes bigint, is_large boolean`],
+  loops: [`id ${idText}, seq bigint, attempt int, due bigint, bytes bigint, is_large boolean`],
   locals: `
   declare wanted int default in_count;
   declare page_size, unread int default 0;
@@ -35,14 +36,14 @@ const leaseGroup = innerProcedure({
   while wanted > 0 and unread = 0 and not out_is_truncated do
     set page_size = if(io_room > 0, least(wanted, ${pageMax}), 1);
     set unread = page_size, wanted = wanted - page_size;
-    for one in (select id, seq, attempt, length(input) as bytes, ${isLarge} as is_large
+    for one in (select id, seq, attempt, due, length(input) as bytes, ${isLarge} as is_large
       from ${waitingJobs('in_scope')} and grp = in_group order by negated, seq limit page_size for update skip locked)
     do
       if io_room <= 0 then
         set out_is_truncated = true;
       else
         set is_counted = in_counted_max is null or one.attempt < in_counted_max;
-        ${updateJob} set ${moveTo('running')}, pinned = pinned or in_pins, lease = in_lease,
+        ${updateJob} set ${moveTo('running')}, pinned = pinned or in_pins, lease = in_lease, mark = one.due,
           due = in_now + in_ttl_ms + one.is_large * ${slackMs.min}, attempt = attempt + is_counted, started = coalesce(started, in_now)
           where scope = in_scope and id = one.id;
         if one.is_large then ${storeExpiry('in_scope', 'one.id', 'in_lease', 'in_now + in_ttl_ms')} end if;

@@ -15,16 +15,18 @@ import {
   updateJob,
   wordText,
 } from '../sql.ts'
+import { keyRetentionMs } from './add.ts'
 import { deletedValuesMax, deleteTags, digestsText, insertTags } from './attachments.ts'
 import { isLarge, leaseExpiry, slackMs, storeExpiry } from './leases.ts'
+import { deleteKeyOf } from './unique-keys.ts'
 
-/** `job` is a number that the writes of one job share. */
+/** `job` is a number that the writes of one job share. `changes` has the fields of the move `reschedule`, as JSON. */
 const writes = jsonRows('in_writes', {
   ...{ scope: scopeText, id: idText, job: 'int', lease: idText, receipt: idText },
   ...{ repeat_key: entryKeyText, seen: 'int', statuses: wordText, states: wordText },
   ...{ clears: 'int', appended: 'int', entries: longText, progress: longText },
   ...{ attempt: 'int', pin: wordText, move: wordText, ms: 'bigint', requeues: 'int' },
-  ...{ end_status: wordText, result: longText },
+  ...{ end_status: wordText, result: longText, changes: longText },
   ...{ keeps_later: 'int', output: longText, tags: longText, digests: digestsText },
 })
 
@@ -93,16 +95,33 @@ const replaceTags = `
 
 /** What is left of a long output is an orphan. */
 const remove = `
+      select unique_key, created into its_key, its_created from holdfast_job ${ofJob};
+      ${deleteKeyOf('one.scope', 'one.id', 'its_key', 'its_created')}
       ${deleteJob('one.scope', 'one.id', 'its_seq')}
       if has_tags then ${deleteTags('its_seq')} end if;
       if its_output is not null then call holdfast_job_delete_output(its_output, deletable_values); end if;`
 
-/** Keeps the next job of the key from locking this one. */
-const endDebounce = `
+const changes = jsonRows('appended_json', {
+  ...{ ms: 'bigint', at_ms: 'bigint' },
+  ...{ new_priority: 'int', new_input: longText, new_meta: longText },
+})
+
+/** `new_due` stays null if the move has no time. */
+const reschedule = `
+        set appended_json = one.changes;
+        select least(${neverMs}, greatest(in_now, coalesce(j.at_ms, in_now + j.ms))), j.new_priority, j.new_input, j.new_meta
+          into new_due, given_priority, given_input, given_meta from ${changes.table};
+        set new_state = case when new_due > in_now then 'delayed' when new_due = in_now then 'waiting' else its_state end;
+        ${updateJob} set due = coalesce(new_due, due), priority = coalesce(given_priority, priority),
+          negated = coalesce(-given_priority, negated), input = coalesce(given_input, input), meta = coalesce(given_meta, meta) ${ofJob};`
+
+/** Moves the end of the first delay in the job's debounce key. With 0, the next job of the key does not lock this one. */
+const moveDebounce = (due: string): string => `
         set its_key = null;
         select name into its_key from holdfast_job_debounce force index (holdfast_job_debounce_job)
           where scope = one.scope and job_id = one.id and due > in_now limit 1 for update skip locked;
-        update holdfast_job_debounce set due = 0 where scope = one.scope and name = its_key;`
+        update holdfast_job_debounce set due = ${due}, expires = greatest(expires, ${due} + ${keyRetentionMs})
+          where scope = one.scope and name = its_key;`
 
 /** A job's own writes can keep renewals from its row, so they move `due` along, by which release 0.3 reclaims it. */
 const apply = `
@@ -114,8 +133,12 @@ const apply = `
           when 'retry' then 'waiting'
           when 'promote' then 'waiting'
           else its_state end;
+      if one.move = 'reschedule' then${reschedule}
+        if is_debounced and its_state = 'delayed' and new_due > in_now then${moveDebounce('new_due')}
+        end if;
+      end if;
       set new_status = coalesce(one.end_status, one.pin,
-          if(one.move in ('retry', 'promote') or (one.move = 'release' and not is_pinned), new_state, its_status));
+          if(one.move in ('retry', 'promote') or (one.move in ('release', 'reschedule') and not is_pinned), new_state, its_status));
       if one.keeps_later = 1 and one.seen < its_entries then
         set seen_entries = one.seen;${clearSeen}
       elseif one.clears = 1 then
@@ -135,7 +158,7 @@ const apply = `
       end if;
       if one.requeues = 1 then${requeue}
       end if;
-      if is_debounced and its_state = 'delayed' and new_state <> 'delayed' then${endDebounce}
+      if is_debounced and its_state = 'delayed' and new_state <> 'delayed' then${moveDebounce('0')}
       end if;
       if its_state = 'running' and new_state <> 'running' then
         if not (one.scope <=> checked_scope) then
@@ -159,7 +182,7 @@ const apply = `
           when one.move = 'release' then least(${neverMs}, in_now + one.ms)
           when one.move = 'end' then in_now + if(is_child, ${reportWithinMs}, one.ms)
           when one.move = 'reported' then in_now + retain_ms
-          when new_state <> its_state then in_now
+          when new_state <> its_state and one.move <> 'reschedule' then in_now
           when new_state = 'running' then greatest(due, coalesce(its_expiry, 0))
           else due end,
         retain_ms = if(one.move = 'end', one.ms, retain_ms)
@@ -172,15 +195,15 @@ export const writeProcedure: Definition = innerProcedure({
   parameters: `in_now bigint, in_writes ${longText}, in_waits boolean, inout out_written ${listText}`,
   loops: [writes.columns],
   locals: `
-  declare its_seq, new_seq, its_due, its_expiry, new_expiry, its_output, output_length bigint;
-  declare its_entries, repeats, seen_entries, append_after, shift int;
+  declare its_seq, new_seq, its_created, its_due, new_due, its_expiry, new_expiry, its_output, output_length bigint;
+  declare its_entries, repeats, seen_entries, append_after, shift, given_priority int;
   declare deletable_values int default ${deletedValuesMax};
   declare its_state, its_status, new_state, new_status, outcome ${wordText};
   declare its_lease, its_receipt, its_key ${idText};
   declare is_pinned, is_child, is_debounced, is_large, has_lock, has_tags, has_lease_rows boolean;
   declare checked_scope ${scopeText};
   declare locked_jobs ${listText} default '';
-  declare appended_json ${longText};`,
+  declare appended_json, given_input, given_meta ${longText};`,
   body: `
   for one in (${writes.query}) do
     set its_seq = null, repeats = 0;

@@ -1,0 +1,60 @@
+/**
+ * `JobAdmin` on MariaDB and MySQL.
+ */
+import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
+import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import { scopeOf } from '../../shared/names.ts'
+import type { MariadbStatements } from '../client.ts'
+import type { Rows } from '../server/mysql2.ts'
+import { exactDue, runningJobs } from './procedures/leases.ts'
+import { nowMs } from './sql.ts'
+
+export interface AdminContext {
+  readonly statements: MariadbStatements
+  readonly namespace: string
+  createTables(): Promise<void>
+  /** Creates none. */
+  hasTables(): Promise<boolean>
+}
+
+type Row = Rows[number]
+
+const leasesMax = 10_000
+const announcementsStatement = `select value, ${nowMs} - announced as age from holdfast_job_announcement
+  where namespace = ? and expires > ${nowMs}`
+const keepStatement = `update holdfast_job_name set lingers_until = ${nowMs} + ${2 * lingerMs} where scope = ?`
+
+export function jobAdmin(context: AdminContext): JobAdmin {
+  const { statements, namespace } = context
+  return {
+    async announce(id, value, ttlMs) {
+      await context.createTables()
+      await statements.call('holdfast_job_announce', [namespace, id, value, Math.ceil(ttlMs)])
+    },
+    async announcements() {
+      if (!(await context.hasTables())) return []
+      const rows = await statements.query<Row>(announcementsStatement, [namespace])
+      return rows.map((row) => ({ value: String(row.value), ageMs: Math.max(0, Number(row.age)) }))
+    },
+    async leases(name, withProgress) {
+      const rows = await statements.query<Row>(
+        `select id, lease, attempt${withProgress ? ', progress' : ''} from ${runningJobs} and ${exactDue} > ${nowMs} limit ${leasesMax}`,
+        [scopeOf(namespace, name)],
+      )
+      return rows.map((row) => ({
+        id: String(row.id),
+        lease: String(row.lease),
+        attempt: Number(row.attempt),
+        progress: textOrAbsent(row.progress),
+      }))
+    },
+    async trim(name, status, keep) {
+      const values = [scopeOf(namespace, name), status, keep]
+      const [row] = (await statements.call('holdfast_job_trim', values)).flat() as Rows
+      return Number(row?.has_more) === 1
+    },
+    async keepExpired(name) {
+      await statements.query(keepStatement, [scopeOf(namespace, name)])
+    },
+  }
+}
