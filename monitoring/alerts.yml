@@ -23,6 +23,85 @@ groups:
         annotations:
           summary: The queue {{ $labels.queue }} has dead letters. Fix the cause, then redrive them.
 
+      # Workers may be scraped under another `job` than the processes that begin jobs, so only the name is matched.
+      - alert: HoldfastJobWorkersMissing
+        expr: |
+          max by (job, name) (holdfast_job_ready) > 0
+            unless on (name) holdfast_job_worker_concurrency
+            unless on (name) holdfast_job_in_flight > 0
+            unless on (name) holdfast_job_paused == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Jobs or runs of {{ $labels.name }} are ready, and no process has a worker for them.
+
+      - alert: HoldfastJobBacklogAging
+        expr: max by (job, name) (holdfast_job_oldest_seconds unless holdfast_job_paused == 1) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A job or run of {{ $labels.name }} has been ready for more than five minutes. Add workers, or raise its limits.
+
+      - alert: HoldfastJobsPaused
+        expr: max by (job, name) (holdfast_job_ready and holdfast_job_paused == 1) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The name {{ $labels.name }} has been paused for an hour while work is ready.
+
+      - alert: HoldfastJobsFailing
+        expr: |
+          sum by (job, name) (increase(holdfast_jobs_ended_total{status="failed"}[15m]))
+            / sum by (job, name) (increase(holdfast_jobs_ended_total[15m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 5 % of the jobs of {{ $labels.name }} fail permanently. List them with `holdfast work list`.
+
+      - alert: HoldfastWorkflowsFailing
+        expr: |
+          sum by (job, name) (increase(holdfast_workflows_ended_total{status="failed"}[15m]))
+            / sum by (job, name) (increase(holdfast_workflows_ended_total[15m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 5 % of the runs of {{ $labels.name }} fail permanently. List them with `holdfast work list`.
+
+      - alert: HoldfastWorkflowsParked
+        expr: max by (job, name) (holdfast_jobs{state="parked"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Runs of {{ $labels.name }} are parked. They need an operator, or code that fits their history.
+
+      - alert: HoldfastJobLeaseLost
+        expr: increase(holdfast_events_total{event="jobLeaseLost"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A worker in {{ $labels.instance }} lost the lease of a job, which may run twice. Look for a long pause or a slow engine.
+
+      - alert: HoldfastScheduleLate
+        expr: |
+          sum by (job, name) (increase(holdfast_schedule_lag_seconds_sum[15m]))
+            / sum by (job, name) (increase(holdfast_schedule_lag_seconds_count[15m])) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The schedules {{ $labels.name }} begin their jobs more than a minute late on average.
+
+      - alert: HoldfastScheduleBlocked
+        expr: sum by (job) (increase(holdfast_events_total{event="scheduleBlocked"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A schedule is overdue, because its previous job has not ended. The log names it.
+
+      - alert: HoldfastScheduleFailed
+        expr: sum by (job, event) (increase(holdfast_events_total{event=~"scheduleSkipped|scheduledRunFailed|scheduledRunGivenUp"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A due time of a schedule failed and is not retried. Search the log for {{ $labels.event }}.
+
       - alert: HoldfastErrorBudgetBurning
         expr: |
           sum by (job, service) (rate(holdfast_rpc_calls_failed_total[1h]))
@@ -68,7 +147,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The process {{ $labels.instance }} cannot read its queues or topics, so their alerts cannot fire.
+          summary: The process {{ $labels.instance }} cannot read its queues, topics or jobs, so their alerts cannot fire.
 
       - alert: HoldfastProcessDown
         expr: up == 0 and on (job, instance) last_over_time(holdfast_process_resident_bytes[1d])

@@ -8,6 +8,7 @@ import { lock } from 'holdfast/coordination'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { postgres } from 'holdfast/drivers/postgres'
 import { sqlite } from 'holdfast/drivers/sqlite'
+import { job, schedules, workflow } from 'holdfast/jobs'
 import { queue, topic } from 'holdfast/messaging'
 import { alert, prometheus } from 'holdfast/observability'
 import { client, procedure, serve, service } from 'holdfast/services'
@@ -43,6 +44,8 @@ function missingIn(scrape: string): string[] {
       .flatMap((match) => match.slice(1).join('').split(', '))
       .filter((label) => !['job', 'instance'].includes(label))
       .map((label) => (label.includes('=') ? label : `${label}="`))
+    for (const [, label, values = ''] of use.matchAll(/(\w+)=~"([\w|]+)"/g))
+      labels.push(...values.split('|').map((value) => `${label}="${value}"`))
     const names = use.match(/holdfast_\w+/g) ?? []
     const linesOf = (name: string) => scrape.match(new RegExp(`^${name}[ {].*`, 'gm'))?.join() ?? ''
     return [
@@ -107,7 +110,12 @@ engineSuite('postgres', 'metrics on Postgres', () => {
       .consume(async () => {}, { concurrency: 1, ttlMs: 60_000 })
     const order = saga(node, 'order', { version: 1 }).step('pay', { run: () => 1 })
     alert(node, 'always', { when: () => 1, above: 0, forMs: 0 })
+    const exporting = job(node, 'export')
+    exporting.consume(() => Promise.reject(new Error('planted')), { attemptsMax: 2 })
+    const refund = workflow(node, 'refund', {}, () => 1)
+    await schedules(node, 'refunds', { to: refund }).set('often', { everyMs: 200 })
     await node.start()
+    await exporting.run(1)
     const calls = client(node, bank, { timeoutMs: 60_000 })
     await calls.pay(undefined)
     await calls.fail(undefined).catch(() => {})

@@ -144,6 +144,8 @@ async function begin(
         ? core.prepare(input, options, { version })
         : await target.prepare(input, options),
     )
+    const lagMs = Math.max(0, node.runtime.clock.wallMs() - dueMsOf(id))
+    node.observer.measure('scheduleLagMs', lagMs, { name })
   } catch (error) {
     // It was begun, and then `set` changed the input.
     if (isHoldfastError(error) && error.code === 'id-reused') return

@@ -51,6 +51,15 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
       gauge('job_ready', 'Those that need a worker now.', (of) => of.ready),
       gauge('job_in_flight', 'Those that a worker holds.', (of) => of.inFlight),
       gauge('job_oldest_seconds', 'How long the oldest ready one has waited.', oldest),
+      gauge('job_paused', '1 while the name is paused.', (of) => Number(of.isPaused)),
+    ],
+  },
+  'job-workers': {
+    label: 'name',
+    aggregator: 'sum',
+    gauges: [
+      gauge('job_worker_in_flight', 'Jobs or runs that this process holds.', (of) => of.inFlight),
+      gauge('job_worker_concurrency', 'How many it may hold at once.', (of) => of.concurrency),
     ],
   },
   groups: {

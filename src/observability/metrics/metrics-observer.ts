@@ -9,12 +9,21 @@ import { register } from './registry.ts'
 
 /** They begin at 0, because `increase()` does not see the first increment of a new series. */
 const rareCounters = ['leaseRenewalsFailed', 'leasesLost', 'metricReadsFailed']
+/** The same for the events that the shipped alerting rules select. */
+const rareEvents = [
+  'jobLeaseLost',
+  'scheduleBlocked',
+  'scheduleSkipped',
+  'scheduledRunFailed',
+  'scheduledRunGivenUp',
+]
 
 export type MetricsObserver = Pick<Observer, 'event' | 'count' | 'measure' | 'snapshot'>
 
 export function metricsObserver(context: MetricsContext): MetricsObserver {
   const { count, measure } = instruments(context)
   for (const name of rareCounters) count(name, undefined, 0)
+  for (const event of rareEvents) count('events', { event, level: levelOf(event, {}) }, 0)
   const { gauges, snapshot } = gaugeReaders(context, count)
   for (const gauge of gauges) register(context.registry, { ...gauge, type: 'gauge' })
   return {

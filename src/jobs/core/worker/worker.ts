@@ -61,6 +61,8 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part {
         const { leased } = running
         const snapshot = () => ({ kind, name, inFlight: leased.slotsInUse, concurrency })
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
+        // `increase()` does not see the first increment of a new series, which may be a rare job's only failure.
+        node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
       })
     },
   }
