@@ -45,6 +45,8 @@ create table if not exists holdfast_job_announcement (
 ) with (${vacuumed});
 -- expires: until when maintenance deletes the expired jobs of this scope late
 create table if not exists holdfast_job_linger (scope text collate "C" primary key, expires bigint not null);
+-- lowest: the lowest seq that holdfast move has reserved
+create table if not exists holdfast_job_reserved (id int primary key, lowest bigint not null);
 ${trimFunction}${leasesFunction}`
 
 const now = `(select ${nowMs})`

@@ -18,7 +18,6 @@ import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shar
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
-import { scopeOf } from '../../shared/names.ts'
 import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
@@ -27,7 +26,7 @@ import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult }
 import { postgresHints } from './hints.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
-import { nowMs } from './tables.ts'
+import { jobScopeOf, nowMs } from './tables.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
@@ -134,8 +133,7 @@ export function postgresJobs(
   function scope(name: string): string {
     const known = scopes.get(name)
     if (known !== undefined) return known
-    const whole = scopeOf(namespace, name)
-    scopes.set(name, `${whole.length}:${whole}:`)
+    scopes.set(name, jobScopeOf(namespace, name))
     return scope(name)
   }
 

@@ -4,7 +4,13 @@
  * A plan that was made while the table was empty is kept when it is full. So each way of finding jobs has an index on an
  * expression of its own, and no query can use a wrong one. `scope` is the prefix of no other scope.
  */
+import { scopeOf } from '../../shared/names.ts'
 import { vacuumed } from '../queue/tables.ts'
+
+export function jobScopeOf(namespace: string, name: string): string {
+  const whole = scopeOf(namespace, name)
+  return `${whole.length}:${whole}:`
+}
 
 export const planned =
   'set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off'

@@ -1,0 +1,15 @@
+/**
+ * What the collections of a Postgres database work with.
+ */
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { PostgresConnection } from '../client.ts'
+
+export interface PostgresTransferContext {
+  /** Adds the schema to the names of tables. A statement may take two minutes. */
+  readonly connection: PostgresConnection
+  /** The same connection, for `hasTable`. */
+  readonly database: DatabaseStore
+  readonly runtime: Runtime
+  readonly namespace: string
+}

@@ -1,0 +1,14 @@
+/**
+ * What the collections of a SQLite file work with.
+ */
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { SqlFile } from '../../../runtime/sql.ts'
+
+export interface SqliteTransferContext {
+  readonly file: SqlFile
+  /** The same file, for `hasTable`. */
+  readonly database: DatabaseStore
+  readonly runtime: Runtime
+  readonly namespace: string
+}
