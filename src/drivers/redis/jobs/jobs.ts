@@ -46,7 +46,7 @@ interface ScriptPart<Reply, Result> {
   result(reply: Reply, nowMs: number): Result
 }
 
-const statuses: readonly StoredStatus[] = [
+export const statuses: readonly StoredStatus[] = [
   'delayed',
   'waiting',
   'running',

@@ -6,6 +6,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { RedisConnection } from '../client.ts'
 import type { StoredSettings } from '../namespace/settings.ts'
+import { redisJobCollection } from './jobs.ts'
 
 /** With the connection, what the driver gives its stores. */
 export interface RedisTransferContext {
@@ -20,9 +21,8 @@ export interface RedisTransferContext {
 }
 
 export function redisCollections(context: RedisTransferContext): Collections {
-  void context
   return {
-    // jobs
+    jobs: redisJobCollection(context.connection, context.namespace),
     // queues and logs
     // records
   }

@@ -1,0 +1,180 @@
+/**
+ * The jobs and runs in Redis, for `holdfast move`. A page is one script. Jobs are read by status, then in the order of `list`,
+ * each with its entries and its output, which may continue on later pages.
+ */
+import { LimitExceededError, OutcomeUnknownError, StoreBusyError } from '../../../errors.ts'
+import type { JobKind } from '../../../ports/jobs/job-store.ts'
+import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
+import type { JobItem, NameItem, StoredJobItem } from '../../../ports/transfer/job-items.ts'
+import type { RedisConnection } from '../client.ts'
+import { type JobReply, jobOf, type Row } from '../jobs/calls.ts'
+import { keyTags, statuses } from '../jobs/jobs.ts'
+import { sequenceLimit } from '../jobs/prelude.ts'
+import { fieldsScript, keepFirstScript } from '../jobs/scripts.ts'
+import { readJobsScript, readNameScript, writeJobsScript, writeNameScript } from './job-scripts.ts'
+
+/** The last job that was read, and how many of its entries and output values. */
+type Place = readonly [id: string, entries: number, outputs: number] | readonly []
+type Cursor = readonly [statusIndex: number, ...Place]
+
+/** A job of an earlier page has only its id and `r`. */
+type FoundJob = readonly [
+  job: JobReply | readonly [id: string, row: string],
+  holdsUniqueKey: number,
+  entries?: readonly (readonly [key: string, value: string])[],
+  output?: readonly string[],
+]
+/** Without a place at the end of the status. Absent if the job of the cursor has left it. */
+type JobPageReply = readonly [found: readonly FoundJob[], ...Place] | null | false
+
+export function redisJobCollection(
+  connection: RedisConnection,
+  namespace: string,
+): Collection<JobItem> {
+  const tag = keyTags(namespace)
+  const namesKey = [`${tag('')}names`]
+  const run = <Reply>(script: string, name: string, values: readonly (string | number)[]) =>
+    connection.script(script, [`${tag(name)}name`], values) as Promise<Reply>
+
+  async function kinds(): Promise<ReadonlyMap<string, JobKind>> {
+    const fields = (await connection.script(fieldsScript, namesKey, [])) as string[]
+    return new Map(
+      fields.flatMap((name, at) => (at % 2 === 0 ? [[name, fields[at + 1] as JobKind]] : [])),
+    )
+  }
+
+  async function readName(name: string): Promise<TransferPage<JobItem>> {
+    const kind = (await kinds()).get(name)
+    if (kind === undefined) return { items: [] }
+    const [paused, sequence] = await run<unknown[]>(readNameScript, name, [])
+    const local = { sequenceMax: Number(sequence || 0) }
+    return { items: [{ type: 'name', kind, isPaused: paused === '1', local }], next: '[0]' }
+  }
+
+  async function readJobs(name: string, [index, ...after]: Cursor): Promise<TransferPage<JobItem>> {
+    const status = statuses[index]
+    if (status === undefined) return { items: [] }
+    const reply = await run<JobPageReply>(readJobsScript, name, [status, ...after])
+    if (!reply) {
+      throw new StoreBusyError(
+        `the jobs of "${name}" have changed since the move began; stop all processes of the namespace, and move to an empty target`,
+      )
+    }
+    const [found, ...last] = reply
+    const items = found.flatMap((one) => itemsOf(one, after))
+    const next: Cursor = last.length === 0 ? [index + 1] : [index, ...last]
+    if (items.length === 0 && last.length === 0) return readJobs(name, next)
+    return { items, next: JSON.stringify(next) }
+  }
+
+  async function writeName(name: string, { kind, isPaused, local }: NameItem): Promise<void> {
+    // The other half is left for the jobs that are added later.
+    if (local.sequenceMax >= sequenceLimit / 2) {
+      throw new LimitExceededError(
+        `the jobs of "${name}" are numbered up to ${local.sequenceMax}; Redis takes numbers below ${sequenceLimit / 2}`,
+      )
+    }
+    await connection.script(keepFirstScript, namesKey, [name, kind])
+    await run(writeNameScript, name, [Number(isPaused), local.sequenceMax])
+  }
+
+  return {
+    names: async () => [...(await kinds()).keys()].sort(),
+    read: (name, after) =>
+      after === undefined ? readName(name) : readJobs(name, JSON.parse(after)),
+    async write(name, items) {
+      if (items[0]?.type === 'name') await writeName(name, items[0])
+      if (items.every(({ type }) => type === 'name')) return undefined
+      const incomplete = await run<unknown>(writeJobsScript, name, argumentsOf(items))
+      if (typeof incomplete !== 'string') return undefined
+      throw new OutcomeUnknownError(
+        `Redis has lost a part of the job "${incomplete}" of "${name}" that was moved before; move to an empty target`,
+      )
+    },
+  }
+}
+
+function itemsOf([job, holdsUniqueKey, entries, output]: FoundJob, after: Place): JobItem[] {
+  const id = job[0]
+  const row: Row = JSON.parse(job[1])
+  const expiresAtMs = row[0] === 'ended' ? Number(row[10]) : undefined
+  const isContinued = job.length === 2
+  const [, entriesBefore = 0, outputsBefore = 0] = isContinued ? after : []
+  const items: JobItem[] = isContinued ? [] : [jobItemOf(job, row, holdsUniqueKey === 1)]
+  for (const [at, [key, value]] of entries?.entries() ?? []) {
+    const position = entriesBefore + at + 1
+    items.push({ type: 'entry', id, position, value, key: key || undefined, expiresAtMs })
+  }
+  for (const [at, value] of output?.entries() ?? [])
+    items.push({ type: 'output', id, position: outputsBefore + at + 1, value, expiresAtMs })
+  return items
+}
+
+function jobItemOf(reply: JobReply, row: Row, holdsUniqueKey: boolean): StoredJobItem {
+  const { readyAtMs: _, ...job } = jobOf(reply, row)
+  const { 11: order, 12: isPinned, 13: hasParent, 15: retain, 16: key, 17: latest } = row
+  return {
+    type: 'job',
+    ...job,
+    isPinned,
+    hasParent,
+    retainMs: job.state === 'reporting' ? Number(retain) : undefined,
+    debounce: key === '' ? undefined : { key, latestAtMs: Number(latest) },
+    uniqueKey: (holdsUniqueKey && row[20]) || undefined,
+    expiresAtMs: job.state === 'ended' ? job.dueAtMs : undefined,
+    local: { sequence: Number(order) % sequenceLimit },
+  }
+}
+
+function rowOf(job: StoredJobItem): Row {
+  const row = [
+    job.state,
+    job.status,
+    job.group,
+    job.priority,
+    job.attempt,
+    job.lease ?? '',
+    job.entries,
+    String(job.createdAtMs),
+    String(job.startedAtMs ?? ''),
+    String(job.changedAtMs),
+    String(job.dueAtMs),
+    String((1_000 - job.priority) * sequenceLimit + job.local.sequence),
+    job.isPinned,
+    job.hasParent,
+    job.receipt ?? '',
+    String(job.retainMs ?? ''),
+    job.debounce?.key ?? '',
+    String(job.debounce?.latestAtMs ?? ''),
+  ] as const
+  if (job.uniqueKey !== undefined) return [...row, job.tags ?? false, false, job.uniqueKey]
+  return job.tags === undefined ? row : [...row, job.tags]
+}
+
+/** Those of `writeJobsScript`. */
+function argumentsOf(items: readonly JobItem[]): readonly string[] {
+  const values = ['']
+  const jobs: (readonly [id: string, index: number, hasProgress: boolean, hasResult: boolean])[] =
+    []
+  const parts: [id: string, type: string, position: number, index: number, keys: string[]][] = []
+  let run: (typeof parts)[number] | undefined
+  for (const item of items) {
+    if (item.type === 'job') {
+      const { id, input, meta, progress, result } = item
+      jobs.push([id, values.length + 1, progress !== undefined, result !== undefined])
+      values.push(JSON.stringify(rowOf(item)), input, meta)
+      if (progress !== undefined) values.push(progress)
+      if (result !== undefined) values.push(result)
+      run = undefined
+    } else if (item.type !== 'name') {
+      if (run?.[0] !== item.id || run[1] !== item.type) {
+        run = [item.id, item.type, item.position, values.length + 1, []]
+        parts.push(run)
+      }
+      run[4].push((item.type === 'entry' && item.key) || '')
+      values.push(item.value)
+    }
+  }
+  values[0] = JSON.stringify({ jobs, parts })
+  return values
+}
