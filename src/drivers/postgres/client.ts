@@ -9,6 +9,7 @@
 import { ClosedError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
+import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { dispatcher } from './connection/dispatcher.ts'
 import type { Borrowed } from './connection/lanes.ts'
@@ -76,8 +77,11 @@ export interface PostgresConnection extends PostgresStatements {
   migrate(script: string): Promise<void>
   /** Uses one connection for all channels, and reports its outages. Behind a pooler only `missed` is called. */
   listen(channel: string, listener: PostgresListener): Promise<() => void>
-  /** Looks at a session of the pool. From then on, statements are sent in a form that works there. */
-  adapt(): Promise<SessionDefaults>
+  /**
+   * Looks at a session of the pool. From then on, statements are sent in a form that works there.
+   * @param columns are selected by the same statement.
+   */
+  adapt<Row = unknown>(columns?: readonly string[]): Promise<SessionDefaults & Row>
   /** Opens connections whose session state lasts, unless they go through a pooler. */
   readonly sessions: SessionSource
   /** For the background work of the stores. */
@@ -188,16 +192,15 @@ export function postgresConnection(
       requireOpen()
       return notifications.listen(channel, listener)
     },
-    async adapt() {
+    async adapt<Row>(columns: readonly string[] = []) {
+      const text = inSchema([defaultsQuery, ...columns].join(', '), schema)
       const defaults = await connections.run(
         async ({ send, announcedPid }) => {
-          const [{ pid, isolation, commit, standbys }] = (await send({ text: defaultsQuery })) as [
-            DefaultsRow,
-          ]
-          traits.hasSynchronousStandby = standbys !== ''
-          return { isDirect: pid === announcedPid, isolation, synchronousCommit: commit }
+          const [row] = (await send({ text })) as [DefaultsRow & Row]
+          traits.hasSynchronousStandby = row.standbys !== ''
+          return { ...row, isDirect: row.pid === announcedPid, synchronousCommit: row.commit }
         },
-        { text: defaultsQuery, isUrgent: false },
+        { text, isUrgent: false },
       )
       traits.isPrepared = mayPrepare && defaults.isDirect
       traits.setsIsolation = ['repeatable read', 'serializable'].includes(defaults.isolation)

@@ -14,6 +14,7 @@ import type {
 } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
+import { swept } from '../../shared/connection/outages.ts'
 import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
@@ -21,6 +22,7 @@ import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
+import type { StoredState } from '../server/stored-state.ts'
 import { type Ask, postgresJobAdmin } from './admin.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
 import { postgresHints } from './hints.ts'
@@ -123,11 +125,15 @@ export function postgresJobs(
   connection: PostgresConnection,
   database: DatabaseStore,
   context: Pick<DriverContext, 'runtime' | 'namespace' | 'observer'>,
+  state: StoredState,
 ): JobStore & { close(): Promise<void> } {
   const { namespace, observer } = context
   const hints = postgresHints(connection, context.runtime.timers)
   const kinds = new Map<string, JobKind>()
-  const tables = openOnce(() => ensureSchema(context, database, postgresJobSchema))
+  let isUpToDate = state.wasUpToDate(postgresJobSchema)
+  const tables = openOnce(async () => {
+    if (!isUpToDate) await ensureSchema(context, database, postgresJobSchema)
+  })
   const scopes = new Map<string, string>()
 
   function scope(name: string): string {
@@ -150,6 +156,7 @@ export function postgresJobs(
       if (!isDropped(error)) throw error
       if (known === tables.attempt)
         observer.event('storeEmptied', { driver: 'postgres', namespace })
+      isUpToDate = false
       tables.forget(known)
       await tables()
       return on.query<Row>(text, values)
@@ -196,8 +203,9 @@ export function postgresJobs(
         const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
         if (hasBacklog) hints.onBacklog(scope(name))
         if (written.length > 0) hints.give(scope(name), possibleHints(exchange.writes, written))
-        // The results must not be lost over it, and the next survey finds out whether it has failed.
-        if (isUndeclared) await declare(name).catch(() => {})
+        // The results must not be lost over it, and the next survey tries again.
+        if (isUndeclared)
+          await swept(connection.outages(`declaring "${name}" again`), declare(name))
       }
       return results
     },

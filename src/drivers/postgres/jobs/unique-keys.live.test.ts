@@ -17,8 +17,8 @@ const end = (id, inMs = 60_000) => ({
 })
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'unique keys in Postgres', () => {
-  let server
-  let pool
+  let server: Awaited<ReturnType<typeof postgresServer>>
+  let pool: Pool
   let count = 0
   beforeAll(async () => {
     server = await postgresServer()

@@ -25,23 +25,27 @@ export interface ServerFacts extends SessionDefaults {
   readonly first_schema: string | null
   /** Where the `search_path` finds the tables. */
   readonly found_schema: string | null
+  /** The tables and sequences of Holdfast that the role may read, separated by spaces. */
+  readonly tables: string | null
+  readonly functions: string | null
 }
 
 const settings = ['fsync', 'full_page_writes', 'autovacuum']
-const factsQuery = `select current_setting('server_version_num')::int as version,
+const factColumns = `current_setting('server_version_num')::int as version,
   current_setting('default_transaction_read_only') as read_only, pg_is_in_recovery() as is_replica,
-  current_setting('server_encoding') as encoding, current_setting('synchronous_standby_names') as standbys,
+  current_setting('server_encoding') as encoding,
   ${settings.map((name) => `current_setting('${name}') as ${name}`).join(', ')},
   to_regproc('aurora_version') is not null or current_setting('neon.timeline_id', true) is not null as has_own_storage,
   current_schema()::text as first_schema,
   (select n.nspname::text from pg_class c join pg_namespace n on n.oid = c.relnamespace
-    where c.relname = 'holdfast_format' and pg_table_is_visible(c.oid)) as found_schema`
+    where c.relname = 'holdfast_format' and pg_table_is_visible(c.oid)) as found_schema,
+  (select string_agg(relname, ' ') from pg_class where relname like 'holdfast%' and relkind in ('r', 'p', 'S')
+    and pg_table_is_visible(oid) and has_schema_privilege(relnamespace, 'USAGE') and has_table_privilege(oid, 'SELECT')) as tables,
+  (select string_agg(proname, ' ') from pg_proc where proname like 'holdfast%' and pg_function_is_visible(oid)) as functions`
 
 /** Also adapts the connection to the server. */
 export async function serverFacts(connection: PostgresConnection): Promise<ServerFacts> {
-  const defaults = await connection.adapt()
-  const [row] = await connection.plain<ServerFacts>(factsQuery)
-  const facts = { ...(row as ServerFacts), ...defaults, has_primary: false }
+  const facts = { ...(await connection.adapt<ServerFacts>([factColumns])), has_primary: false }
   if (!facts.is_replica) return facts
   // Aurora does not support this view. Either way the driver does not open.
   const receivers = await connection.plain('select 1 from pg_stat_wal_receiver').catch(() => [])

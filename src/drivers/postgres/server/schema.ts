@@ -20,7 +20,7 @@ import { registryTables } from '../registry-tables.ts'
 import { searchTables } from '../search/tables.ts'
 import { sharedLeaseFunctions } from '../shared-lease-tables.ts'
 
-const format = 1
+export const format = 1
 /** Of `script`, as release 0.2 computes it. */
 const scriptDigest = '17bd183088a3788d'
 

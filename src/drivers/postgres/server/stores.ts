@@ -41,6 +41,7 @@ import {
   sharedClientFinding,
 } from './preflight.ts'
 import { advisoryLockSchema, cacheSchema, postgresStoreSchema, searchSchema } from './schema.ts'
+import { type StoredState, storedState } from './stored-state.ts'
 
 export type PostgresPort =
   | 'leases'
@@ -79,6 +80,7 @@ export async function openStores(
   const ensure = (tables: SqlSchema) => ensureSchema(context, database, tables)
   let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
   let hasOffsets = true
+  let state: StoredState
   try {
     const facts = await serverFacts(opened)
     const fault = serverFault(facts)
@@ -86,8 +88,10 @@ export async function openStores(
     const shared = (await opened.sessions.isOwn()) ? [] : [sharedClientFinding]
     reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...shared])
     if (direct !== undefined) await requireSameDatabase(opened)
+    state = await storedState(opened, facts)
     if (ports?.some((port) => !onDemand.includes(port)) ?? true) {
-      hasOffsets = await ensureStoreTables(context, database)
+      if (!state.wasUpToDate(postgresStoreSchema))
+        hasOffsets = await ensureStoreTables(context, database)
       if (locks === 'advisory') {
         await ensure(advisoryLockSchema)
         advisory = await advisoryLeases(connection, { runtime, namespace, schema })
@@ -100,7 +104,7 @@ export async function openStores(
   const emptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
   const queues = postgresQueues(connection, { runtime, namespace, emptied })
   const logs = postgresLogs(connection, { runtime, namespace, emptied, hasOffsets })
-  const jobs = postgresJobs(connection, database, context)
+  const jobs = postgresJobs(connection, database, context, state)
   offerStoredValues({ queues, logs, jobs }, database, namespace)
   const withdraw = publishPool(observer, 'postgres', () => {
     const { totalCount, idleCount, waitingCount, options } = Object(client)

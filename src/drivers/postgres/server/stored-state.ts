@@ -1,0 +1,59 @@
+/**
+ * What a node reads from the tables of Holdfast when it opens. It is one statement, because a short process pays for each. A
+ * statement fails if it names a missing table, so the preflight check has first asked the catalog which ones exist.
+ */
+import {
+  laterMigrations,
+  ledger,
+  objectsOf,
+  type SqlSchema,
+} from '../../../runtime/migrations/sql-schema.ts'
+import type { PostgresConnection } from '../client.ts'
+import type { ServerFacts } from './preflight.ts'
+import { format, postgresStoreSchema } from './schema.ts'
+
+export interface StoredState {
+  /** `false`: `ensureSchema` must look, and migrate or say what is wrong. */
+  wasUpToDate(schema: SqlSchema): boolean
+}
+
+interface StateRow {
+  readonly format?: number | null
+  /** `schema/name`, separated by spaces. */
+  readonly migrations?: string | null
+}
+
+/** Each is selected if its table exists and the role may read it. */
+const columns: readonly { readonly table: string; readonly column: string }[] = [
+  { table: 'holdfast_format', column: '(select format from holdfast_format) as format' },
+  {
+    table: ledger,
+    column: `(select string_agg(schema_name || '/' || name, ' ') from ${ledger}) as migrations`,
+  },
+]
+
+const setOf = (names: string | null | undefined): ReadonlySet<string> => new Set(names?.split(' '))
+
+export async function storedState(
+  connection: PostgresConnection,
+  facts: Pick<ServerFacts, 'tables' | 'functions'>,
+): Promise<StoredState> {
+  const [tables, functions] = [setOf(facts.tables), setOf(facts.functions)]
+  const selected = columns.filter(({ table }) => tables.has(table)).map(({ column }) => column)
+  const [row] =
+    selected.length === 0 ? [] : await connection.plain<StateRow>(`select ${selected.join(', ')}`)
+  const applied = setOf(row?.migrations)
+  return {
+    wasUpToDate: (schema) =>
+      (schema !== postgresStoreSchema || row?.format === format) &&
+      objectsOf(schema.baseline.postgres).every(
+        ({ kind, name }) =>
+          kind === 'index' ||
+          kind === 'trigger' ||
+          (kind === 'function' ? functions : tables).has(name),
+      ) &&
+      laterMigrations(schema, 'postgres').every(({ name }) =>
+        applied.has(`${schema.name}/${name}`),
+      ),
+  }
+}
