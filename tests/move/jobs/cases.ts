@@ -21,7 +21,8 @@ async function readsOf({ store }: Side) {
   const reads = [await store.names()]
   for (const name of ['mail', 'order']) {
     const { oldestMs: _, ready: __, ...counts } = await store.counts(name)
-    reads.push(counts)
+    const statuses = Object.entries(counts.statuses).filter(([, count]) => count > 0)
+    reads.push({ ...counts, statuses: Object.fromEntries(statuses) })
     for (const status of [
       'delayed',
       'waiting',

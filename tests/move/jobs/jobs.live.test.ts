@@ -5,7 +5,7 @@ import { engines } from '../../workflows/engines.mjs'
 import { engineCases, stateCase } from './cases.ts'
 import { serverOf } from './sides.ts'
 
-const servers = ['postgres']
+const servers = ['postgres', 'redis', 'redis-cluster']
 
 describe('jobs on sqlite', () => {
   const file = serverOf('sqlite')

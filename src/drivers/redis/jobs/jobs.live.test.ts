@@ -1,4 +1,4 @@
-/** What output and tags cost in Redis, counted in commands, and what they leave behind. */
+/** What output, tags, unique keys and retention cost in Redis, counted in commands, and what they leave behind. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { silentObserver } from '../../../observability/index.ts'
@@ -11,7 +11,7 @@ const take = { lease: 'L', ttlMs: 600_000, pins: false, after: '', limit: 1_000 
 const end = (inMs: number) => ({ to: 'end', inMs, status: 'completed', result: '' })
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 
-engineSuiteWith(describe, { controlled: true })('redis', 'output and tags in Redis', () => {
+engineSuiteWith(describe, { controlled: true })('redis', 'jobs in Redis', () => {
   let server: Awaited<ReturnType<typeof redisServer>>
   beforeAll(async () => {
     server = await redisServer()
@@ -80,6 +80,55 @@ engineSuiteWith(describe, { controlled: true })('redis', 'output and tags in Red
     expect(commands.filter(([, key]) => key.includes('tag'))).toEqual([])
   })
 
+  test('an idle poll reads the due sets, the name and the groups once each', async () => {
+    const { exchange, commandsOf } = await open()
+    const commands = await commandsOf(() => exchange({ tends: true, take }))
+    expect(commands.map(([, key]) => key).filter((key) => !key.startsWith('due:'))).toEqual([
+      ...['name', 'tags', 'groups'],
+    ])
+  })
+
+  test('unique keys and trimmed jobs leave nothing behind', async () => {
+    const { store, exchange, keys } = await open()
+    for (const id of ['a', 'b', 'c']) {
+      await store.add('a', [{ ...plain, id, unique: { key: 'k', until: 'started' } }])
+      await exchange({ take })
+    }
+    await exchange({ writes: [...'abc'].map((id) => ({ id, move: end(600_000) })) })
+    await store.admin.trim('a', 'completed', 0)
+    expect(await keys()).toEqual([expect.stringMatching(/:name$/)])
+  })
+
+  test('an expired job is kept for a minute, also after the name has stopped keeping them', async () => {
+    const { admin, store, add, exchange, keys } = await open()
+    await store.admin.keepExpired('a')
+    const [name] = await keys()
+    const key = (part: string) => name.replace(/name$/, part)
+    await add('', 1, () => ({ customer: 'c' }))
+    const { nextInMs } = await exchange({ writes: [{ id: '0', move: end(0) }], tends: true })
+    expect(nextInMs).toBe(60_000)
+    expect(await admin.pttl(key('expired:completed'))).toBeGreaterThan(60_000)
+    await admin.hset(name, 'linger', 1)
+    await exchange({ tends: true })
+    expect(await store.get('a', ['0'], true)).toHaveLength(1)
+
+    // A server's clock cannot be set, so the job is made a minute older.
+    await store.admin.keepExpired('a')
+    const row = JSON.parse(await admin.hget(key('job:0'), 'r'))
+    await admin.hset(key('job:0'), 'r', JSON.stringify(row.with(10, `${row[10] - 60_000}`)))
+    await admin.zincrby(key('due:ended'), -60_000, '0')
+    await exchange({ tends: true })
+    expect(await keys()).toEqual([name])
+  })
+
+  test('expired announcements are deleted in passing', async () => {
+    const { admin, store } = await open()
+    await store.admin.announce('gone', 'text', 1)
+    await expect.poll(() => store.admin.announcements()).toEqual([])
+    await store.admin.announce('other', '', 0)
+    expect(await admin.keys('*announcement*')).toEqual([])
+  })
+
   test('a long output takes one command to append, and is freed in the background', async () => {
     const { store, add, exchange, commandsOf, keys } = await open()
     await add('', 1, () => ({ customer: 'c' }))
@@ -145,6 +194,27 @@ engineSuiteWith(describe, { controlled: true })('redis', 'output and tags in Red
     expect(await admin.zcard(index)).toBe(15)
     expect((await list({ customer: 'new' })).jobs).toHaveLength(5)
     expect((await list({ customer: 'here' })).jobs).toHaveLength(10)
+  })
+
+  test('a full server lets workers announce themselves, reschedule, keep and trim jobs', async () => {
+    const { admin, store, add, exchange } = await open()
+    await add('', 3)
+    await admin.config('SET', 'maxmemory', 1)
+    try {
+      await store.admin.announce('worker', 'text', 60_000)
+      await store.admin.keepExpired('a')
+      const move = { to: 'reschedule', priority: 1, input: 'new', meta: '{}' }
+      await exchange({ writes: [{ id: '2', from: ['delayed', 'waiting'], move }] })
+      expect((await exchange({ take })).taken[0]).toMatchObject({ id: '2', input: 'new' })
+      expect(await store.admin.leases('a', true)).toHaveLength(3)
+      await exchange({ writes: [...'012'].map((id) => ({ id, move: end(600_000) })) })
+      await store.admin.trim('a', 'completed', 1)
+      expect((await store.counts('a')).statuses.completed).toBe(1)
+      expect(await store.get('a', [...'012'], true)).toHaveLength(3)
+      expect(await store.admin.announcements()).toMatchObject([{ value: 'text' }])
+    } finally {
+      await admin.config('SET', 'maxmemory', 0)
+    }
   })
 
   test('a full server stores the output and tags of old work, and lists them', async () => {
