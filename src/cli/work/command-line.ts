@@ -3,9 +3,11 @@
  */
 import type { WorkAction } from '../../console/work/contract.ts'
 import { type Command, command, type Operand } from '../command-line/command.ts'
-import { flag, optional, withDefault } from '../command-line/option.ts'
+import { flag, type OptionTable, optional, required, withDefault } from '../command-line/option.ts'
 import { text, wholeNumber } from '../command-line/value-kinds.ts'
 import { storeForms, storeNotes, storeOptions } from '../store/store-options.ts'
+import { consumeCommand } from './consume-command-line.ts'
+import { json, tags } from './value-kinds.ts'
 
 const common = {
   store: optional(text('URL'), storeForms),
@@ -20,21 +22,23 @@ const filter = {
   ),
   until: optional(text('TIME', 50), 'only up to this time'),
   text: optional(text('TEXT', 512), 'only entries whose id, summary or error contains this'),
+  tags: optional(tags, 'only jobs or runs that have all of these tags'),
 }
 const kind: Operand = {
   name: 'KIND',
   about: 'job, workflow, schedule, message, saga, webhook or outbox',
 }
 const name: Operand = { name: 'NAME', about: 'the name of the job, queue, saga, …' }
+const reason = required(text('TEXT', 500), 'why, for the history and the log of actions')
 const load = () => import('./work.ts')
 
-const onEntries = (action: WorkAction, about: string): Command =>
+const onEntries = (action: WorkAction, about: string, more: OptionTable = {}): Command =>
   command({
     name: `work ${action}`,
     about,
     notes: `It acts on the ids, or on all entries that match --status. ${storeNotes}`,
     operands: [kind, name, { name: 'ID', about: 'up to 1,000 ids', count: 'any' }],
-    options: { ...common, ...filter },
+    options: { ...common, ...filter, ...more },
     run: async (values, [kind = '', name = '', ...ids]) =>
       (await load()).act({ ...values, action, kind, name, ids }),
   })
@@ -78,6 +82,20 @@ export const workCommands: readonly Command[] = [
   onEntries('retry', 'Retries failed jobs, runs and sagas, and redrives dead letters.'),
   onEntries('cancel', 'Cancels work that has not ended.'),
   onEntries('discard', 'Deletes ended work and dead letters.'),
+  onEntries('run-now', 'Starts delayed jobs and runs, or one run of a schedule, now.'),
+  onEntries('run-again', 'Begins a copy of ended jobs and runs, under a new id.'),
+  onEntries('reschedule', 'Changes the time or priority of delayed and waiting jobs.', {
+    at: optional(text('TIME', 50), 'when it is due: 2027-01-15T08:00Z, or in 90m, 12h or 7d'),
+    priority: optional(wholeNumber(0, 1_000), 'its priority; higher starts first'),
+  }),
+  onEntries('signal', 'Sends a signal to runs of a workflow.', {
+    signal: required(text('NAME', 200), 'the name of the signal'),
+    payload: optional(json, 'its payload, which no schema checks'),
+  }),
+  onEntries('skip', 'Lets parked runs go on past the step that has failed.'),
+  onEntries('roll-back', 'Compensates parked runs.', { reason }),
+  onEntries('force', 'Fails parked runs, without further compensation.', { reason }),
   onName('pause', 'Pauses a name for all processes.'),
   onName('resume', 'Resumes a paused name.'),
+  consumeCommand,
 ]

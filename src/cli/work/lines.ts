@@ -19,8 +19,11 @@ const indented = (text: string): string => text.replace(/^/gm, '  ')
 /** Ids and errors come from users, and must not steer the terminal. */
 export const harmless = (text: string): string => text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd')
 
-export function entryLine({ kind, name, id, status, atMs, summary, error }: WorkEntry): string {
-  return joined(kind, name, id, status, time(atMs), error ?? summary).replaceAll('\n', ' ')
+export function entryLine(entry: WorkEntry): string {
+  const { kind, name, id, status, atMs, tags = {}, summary, error } = entry
+  const pairs = Object.entries(tags).map((pair) => pair.join('='))
+  const line = joined(kind, name, id, status, time(atMs), pairs.join(), error ?? summary)
+  return line.replaceAll('\n', ' ')
 }
 
 const valueText = (value: WorkValue): string =>
@@ -53,5 +56,5 @@ export function detailText(detail: WorkDetail): string {
     ]),
     ...logs.map(({ atMs, text }) => joined('log', time(atMs), text)),
   ]
-  return [entryLine(detail), ...lines.map(indented)].join('\n')
+  return [entryLine({ ...detail, tags: undefined }), ...lines.map(indented)].join('\n')
 }

@@ -7,6 +7,7 @@ import { type StoredWork, storedWork } from '../../console/work/stored-work.ts'
 import { storeOf } from '../../console/work/stores.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
+import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { instantOf } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
@@ -23,6 +24,16 @@ interface NameRequest
     Partial<Record<'status' | 'since' | 'until' | 'text', string | undefined>> {
   readonly kind: string
   readonly name: string
+  readonly tags?: JobTags | undefined
+}
+
+interface ActRequest
+  extends NameRequest,
+    Partial<Record<'at' | 'signal' | 'reason', string | undefined>> {
+  readonly action: WorkAction
+  readonly ids?: readonly string[]
+  readonly priority?: number | undefined
+  readonly payload?: unknown
 }
 
 async function withWork(
@@ -44,18 +55,21 @@ function remark(text: string, exitCode: number): number {
 
 const unitsMs = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
-function timeOf(flag: string, text: string | undefined): number | undefined {
+/** @param direction -1 if a duration lies in the past. */
+function timeOf(flag: string, text: string | undefined, direction = -1): number | undefined {
   if (text === undefined) return undefined
   const [, count, unit] = /^(\d{1,4})([smhd])$/.exec(text) ?? []
-  const atMs = count ? Date.now() - Number(count) * unitsMs[unit as 's'] : instantOf(text)
+  const atMs = count
+    ? Date.now() + direction * Number(count) * unitsMs[unit as 's']
+    : instantOf(text)
   if (atMs !== undefined) return Math.max(0, atMs)
   throw new InvalidArgumentError(
     `${flag} is ${shownValue(text)}; expected a time with its zone, such as 2027-01-15T08:00Z, or 90m, 12h or 7d`,
   )
 }
 
-function filterOf({ since, until, text }: NameRequest, status: string): WorkFilter {
-  return { status, text, fromMs: timeOf('--since', since), toMs: timeOf('--until', until) }
+function filterOf({ since, until, text, tags }: NameRequest, status: string): WorkFilter {
+  return { status, text, tags, fromMs: timeOf('--since', since), toMs: timeOf('--until', until) }
 }
 
 const elsewhere = 'for work on another engine, add --queues, --jobs or --database'
@@ -130,21 +144,24 @@ export function show(request: Request, id: string): Promise<number> {
   })
 }
 
-export function act(
-  request: NameRequest & { readonly action: WorkAction; readonly ids?: readonly string[] },
-): Promise<number> {
-  const { action, name, ids, status, since, until, text } = request
-  if (ids !== undefined && (ids.length > 0 ? (status ?? since ?? until ?? text) : !status)) {
+export function act(request: ActRequest): Promise<number> {
+  const { action, name, ids, status, since, until, text, tags, reason, priority } = request
+  if (
+    ids !== undefined &&
+    (ids.length > 0 ? (status ?? since ?? until ?? text ?? tags) : !status)
+  ) {
     throw new InvalidArgumentError(`${action} takes either ids, or --status with other filters`)
   }
   const target = ids?.length ? { ids } : status ? { filter: filterOf(request, status) } : {}
+  const signal = request.signal ? { name: request.signal, payload: request.payload } : undefined
+  const details = { reason, signal, priority, dueAtMs: timeOf('--at', request.at, 1) }
   const user = `${process.env.USER ?? process.env.USERNAME ?? 'unknown'} (command line)`
   return withWork(request, async (work, node) => {
     const { kind } = await known(work, node, request)
     const total = { applied: 0, skipped: 0 }
     for (let after: string | undefined; ; ) {
       const acted = await work
-        .act({ kind, name, action, ...target, after }, user)
+        .act({ kind, name, action, ...target, ...details, after }, user)
         .catch((error) => {
           if (total.applied > 0)
             remark(`${action}: ${total.applied} applied before this failure`, 0)

@@ -5,6 +5,7 @@
  * The user's data stands only in a `WorkValue` or in `logs`, which is how viewers are kept from it.
  */
 import type { CommandFailure } from '../../observability/publications.ts'
+import type { JobTags } from '../../ports/jobs/stored-job.ts'
 
 export type WorkKind = 'job' | 'workflow' | 'schedule' | 'message' | 'saga' | 'webhook' | 'outbox'
 
@@ -17,6 +18,7 @@ export type WorkAction =
   | 'pause'
   | 'resume'
   | 'run-now'
+  | 'reschedule'
   | 'run-again'
   | 'skip'
   | 'roll-back'
@@ -62,6 +64,8 @@ export interface WorkFilter {
   readonly toMs?: number | undefined
   /** Only entries whose id, summary or error contains this text, in any case. `storedWork` applies it, not the source. */
   readonly text?: string | undefined
+  /** Only jobs or runs that have all of these. Other kinds refuse it. */
+  readonly tags?: JobTags | undefined
 }
 
 export interface WorkQuery extends WorkFilter {
@@ -88,6 +92,7 @@ export interface WorkEntry {
   /** When it runs next. */
   readonly dueAtMs?: number | undefined
   readonly attempts?: number | undefined
+  readonly tags?: JobTags | undefined
   /** One line without user data, such as the current step. */
   readonly summary?: string | undefined
   /** The last error, in one line. */
@@ -177,6 +182,9 @@ export interface WorkTarget {
   readonly reason?: string | undefined
   /** For `run-again` of one id: replaces its input. */
   readonly input?: unknown
+  /** For `reschedule`: at least one of the two. */
+  readonly dueAtMs?: number | undefined
+  readonly priority?: number | undefined
   /** For `signal`. */
   readonly signal?: { readonly name: string; readonly payload?: unknown } | undefined
 }

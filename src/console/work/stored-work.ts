@@ -3,6 +3,7 @@
  * may come from a request as they are, and logs every action.
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { requireTags } from '../../jobs/core/options.ts'
 import { type CommandFailure, commandFailure } from '../../observability/publications.ts'
 import {
   requireGiven,
@@ -68,6 +69,7 @@ const actions = [
   'pause',
   'resume',
   'run-now',
+  'reschedule',
   'run-again',
   'skip',
   'roll-back',
@@ -100,7 +102,7 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
     async list(kind, name, query) {
       const source = await sourceOf(kind)
       requireKey('name', name)
-      requireFilter(source, query)
+      requireFilter(kind, source, query)
       requireInteger('limit', query.limit, 1, 1_000)
       if (query.after !== undefined) requireText('after', query.after, cursorLengthMax)
       return query.text === undefined ? source.list(name, query) : search(source, name, query)
@@ -168,7 +170,7 @@ function resultOf({ applied, skipped, failure }: WorkActed): ActionResult {
 }
 
 function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
-  const { action, ids, filter, after, signal, reason, input } = request
+  const { kind, action, ids, filter, after, signal, reason, input, dueAtMs, priority } = request
   if (input !== undefined && (action !== 'run-again' || ids?.length !== 1))
     throw new InvalidArgumentError('the action has an input; expected run-again and one id')
   const needsReason = action === 'roll-back' || action === 'force'
@@ -177,7 +179,7 @@ function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
     throw new InvalidArgumentError('the action has ids and a filter; expected one of them')
   if (ids !== undefined) requireList('ids', ids, 1_000)
   for (const id of ids ?? []) requireKey('id', id)
-  if (filter !== undefined) requireFilter(source, filter)
+  if (filter !== undefined) requireFilter(kind, source, filter)
   if (after !== undefined) requireText('after', after, cursorLengthMax)
   if (action === 'signal') requireKey('name of the signal', signal?.name as string)
   return {
@@ -190,14 +192,16 @@ function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
       fromMs: filter.fromMs,
       toMs: filter.toMs,
       text: filter.text,
+      tags: filter.tags,
     },
+    ...(action === 'reschedule' && { dueAtMs, priority }),
     signal: action === 'signal' ? signal : undefined,
   }
 }
 
-function requireFilter({ statuses }: WorkSource, filter: WorkFilter): void {
+function requireFilter(kind: WorkKind, { statuses }: WorkSource, filter: WorkFilter): void {
   requireGiven('filter', filter)
-  const { status, fromMs, toMs, text } = filter
+  const { status, fromMs, toMs, text, tags } = filter
   requireOneOf(
     'status',
     status,
@@ -206,6 +210,12 @@ function requireFilter({ statuses }: WorkSource, filter: WorkFilter): void {
   if (fromMs !== undefined) requireInteger('fromMs', fromMs, 0, Number.MAX_SAFE_INTEGER)
   if (toMs !== undefined) requireInteger('toMs', toMs, 0, Number.MAX_SAFE_INTEGER)
   if (text !== undefined) requireKey('text', text)
+  if (tags === undefined) return
+  if (kind !== 'job' && kind !== 'workflow')
+    throw new InvalidArgumentError(`the kind ${kind} has no tags; expected job or workflow`)
+  requireTags('tags', tags)
+  if (Object.keys(tags).length === 0)
+    throw new InvalidArgumentError('tags is empty; expected at least one pair')
 }
 
 function requireKey(subject: string, value: string): void {

@@ -148,6 +148,7 @@ export const actionWords: Readonly<Record<WorkAction, ActionWords>> = {
   },
   resume: { verb: 'Resume', done: 'Resumed', effect: 'Work starts again.', isImmediate: true },
   'run-now': { verb: 'Run now', done: 'Started', effect: 'It runs now, ahead of its time.' },
+  reschedule: { verb: 'Reschedule', done: 'Rescheduled', effect: 'Its time or priority changes.' },
   'run-again': {
     verb: 'Run again',
     done: 'Began a copy of',

@@ -15,9 +15,9 @@ import {
 } from '../../../jobs/workflow/client/commands.ts'
 import { messageEntry, offerSignal } from '../../../jobs/workflow/client/messages.ts'
 import { nameLengthMax } from '../../../jobs/workflow/replay/call-plans.ts'
-import { requireOneOf, requireText } from '../../../ports/arguments.ts'
+import { requireInteger, requireOneOf, requireText } from '../../../ports/arguments.ts'
 import type { JobKind } from '../../../ports/jobs/job-store.ts'
-import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { applyEach } from '../batches.ts'
 import type { WorkAction, WorkStatus, WorkTarget } from '../contract.ts'
@@ -67,6 +67,10 @@ const commands: Readonly<Record<JobKind, typeof shared>> = {
   job: {
     ...shared,
     retry: (core, { id }) => retryJob(core, id),
+    async reschedule(core, { id }, { dueAtMs: atMs, priority }) {
+      const move = { to: 'reschedule', atMs, priority } as const
+      return (await core.write({ id, from: ['delayed', 'waiting'], move })).outcome === 'applied'
+    },
     cancel: async (core, { id }) =>
       (await core.cancel(id, ['delayed', 'waiting', 'running'])).outcome === 'applied',
   },
@@ -90,8 +94,16 @@ export function requireAction(kind: JobKind, action: WorkAction, target: WorkTar
   requireOneOf(`action on a ${kind}`, action, [...Object.keys(commands[kind]), 'pause', 'resume'])
   if (action === 'signal')
     requireText('name of the signal', target.signal?.name as string, nameLengthMax)
+  if (action === 'reschedule') requireChange(target)
   if ((action === 'pause' || action === 'resume') && (target.ids ?? target.filter) !== undefined)
     throw new InvalidArgumentError(`${action} applies to a whole name; expected no ids or filter`)
+}
+
+function requireChange({ dueAtMs, priority }: WorkTarget): void {
+  if (dueAtMs === undefined && priority === undefined)
+    throw new InvalidArgumentError('reschedule changes nothing; expected a time or a priority')
+  if (dueAtMs !== undefined) requireInteger('the time', dueAtMs, 0, neverMs - 1)
+  if (priority !== undefined) requireInteger('priority', priority, 0, 1_000)
 }
 
 interface Order {

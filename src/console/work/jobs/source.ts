@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { cursorOf, positionOf } from '../../../jobs/core/listing.ts'
-import { isImpossibleId } from '../../../jobs/core/options.ts'
+import { isImpossibleId, requireTagSupport } from '../../../jobs/core/options.ts'
 import { jobValues } from '../../../jobs/core/values.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
@@ -99,11 +99,13 @@ async function stored(store: JobStore, name: string, ids: readonly string[]) {
 }
 
 async function pageOf(reading: Reading, query: WorkQuery, withErrors: boolean) {
-  const { status, fromMs = 0, toMs = neverMs, after, limit } = query
+  const { status, fromMs = 0, toMs = neverMs, after, limit, tags } = query
+  requireTagSupport(reading.store, reading.name, tags)
   const { jobs, next } = await reading.store.list(reading.name, {
     status: status as StoredStatus,
     fromMs: Math.min(fromMs, neverMs),
     toMs: Math.min(toMs, neverMs),
+    tags,
     isNewestFirst: true,
     after: after === undefined ? undefined : positionOf(after),
     limit: Math.min(limit, rowsMax),

@@ -30,6 +30,7 @@ export function entryOf({ kind, name, values }: Reading, job: StoredJob): WorkEn
     ...{ kind, name, id, status, atMs: changedAtMs },
     dueAtMs: state === 'delayed' && dueAtMs < neverMs ? dueAtMs : undefined,
     attempts: kind === 'job' ? attempt : undefined,
+    tags: job.tags,
     summary: group === '' ? undefined : `group ${group}`,
   }
   try {
@@ -81,6 +82,7 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
     state === 'ended' && { label: 'Kept until', atMs: dueAtMs },
     kind === 'job' && { label: 'Attempts', text: String(job.attempt) },
     group !== '' && { label: 'Group', text: group },
+    ...Object.entries(job.tags ?? {}).map(([name, text]) => ({ label: `Tag ${name}`, text })),
     priority !== 0 && { label: 'Priority', text: String(priority) },
     (kind === 'workflow' || version !== undefined) && {
       label: 'Version',

@@ -1,0 +1,36 @@
+/**
+ * The values that only the options of `holdfast work …` take.
+ */
+import type { JobTags } from '../../ports/jobs/stored-job.ts'
+import type { ValueKind } from '../command-line/option.ts'
+
+/** It accumulates, because a condition that is dropped would widen an action. */
+export const tags: ValueKind<JobTags> = {
+  placeholder: 'NAME=VALUE,…',
+  expected: 'NAME=VALUE, or several of different names with commas between them',
+  accumulates: true,
+  parse(given) {
+    // A comma belongs to the value unless another pair follows it.
+    const pairs = given.split(/,(?=[^,=]+=)/).map((pair) => /^([^=]+)=(.+)$/s.exec(pair)?.slice(1))
+    const found = Object.fromEntries(pairs.filter((pair) => pair !== undefined))
+    return Object.keys(found).length === pairs.length ? found : undefined
+  },
+}
+
+export const json: ValueKind<unknown> = {
+  placeholder: 'JSON',
+  expected: 'JSON',
+  parse(given) {
+    try {
+      return JSON.parse(given)
+    } catch {
+      return undefined
+    }
+  },
+}
+
+export const jsonObject: ValueKind<object> = {
+  placeholder: 'JSON',
+  expected: 'a JSON object',
+  parse: (given) => (given.trimStart().startsWith('{') ? (json.parse(given) as object) : undefined),
+}
