@@ -1,7 +1,12 @@
+export type { BegunInTransaction } from './core/begin-in.ts'
 export type {
+  AttemptOptions,
   BeginOptions,
+  Begun,
   ByStatus,
   Debounce,
+  JobBeginOptions,
+  JobChange,
   JobEnd,
   JobError,
   JobLimits,
@@ -13,23 +18,34 @@ export type {
   JobUpdate,
   Listed,
   ListOptions,
+  LiveWorker,
+  Unique,
   UnreadableValues,
+  WatchAllOptions,
 } from './core/contract.ts'
 export type { Beginning } from './core/producer.ts'
+export type { JobWorker } from './core/worker/worker.ts'
 export type {
+  AttemptEvent,
+  BackoffFunction,
+  CancelOptions,
+  FailedAttemptEvent,
   FoundJob,
   Job,
   JobAttempt,
   JobConsumeOptions,
   JobContext,
+  JobEvents,
   JobHandler,
   JobLogLine,
   JobOptions,
+  RescheduleOptions,
   RunLater,
 } from './job/contract.ts'
 export { job } from './job/job.ts'
 export type {
   FoundSchedule,
+  ScheduledJobOptions,
   ScheduleEntry,
   Schedules,
   SchedulesOptions,

@@ -43,19 +43,23 @@ export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEve
   }
 }
 
+/** What users of jobs, here or in other libraries, expect to hear. */
+const ofJobs =
+  /^(started|completed|attemptFailed|failed|leaseLost|active|stalled|progress|error|(job|workflow)[A-Z:]\w*)$/
+
 /** Applications emit events of their own, so only a name that resembles one of ours is a likely mistake. */
-function checkEventName(context: MisuseContext, name: string): void {
+function checkEventName({ observer, strict }: MisuseContext, name: string): void {
   if (Object.hasOwn(emitted, name)) return
-  const isLogged = describeEvent(name) !== undefined
   const meant = nearest(name, Object.keys(emitted))
-  if (!isLogged && meant === undefined) return
+  const isLogged = describeEvent(name) !== undefined
+  const isMistake = isLogged || meant !== undefined
+  if (!isMistake && !ofJobs.test(name)) return
   const advice = isLogged
     ? 'it goes only to observers, so pass one in holdfast({ observe })'
-    : `did you mean "${meant}"?`
-  reportMisuse(context, {
-    event: 'listenerUnused',
-    key: name,
-    message: `Holdfast does not emit "${name}" to node.on(); ${advice}`,
-    fields: { name },
-  })
+    : meant === undefined
+      ? 'for the events of a job, call on() of that job'
+      : `did you mean "${meant}"?`
+  const message = `Holdfast does not emit "${name}" to node.on(); ${advice}`
+  const misuse = { event: 'listenerUnused', key: name, message, fields: { name } }
+  reportMisuse({ observer, strict: strict === true && isMistake }, misuse)
 }

@@ -79,13 +79,15 @@ describe('begin and beginAll:', () => {
     )
   }
 
-  test('beginAll takes up to 10,000', async ({ node }) => {
+  test('beginAll takes up to 1,000,000', async ({ node }) => {
     const mail = job(node, 'mail')
     const items = range(10_001).map((input) => ({ input }))
-    await expect(mail.beginAll(items)).rejects.toMatchObject({ code: 'invalid-argument' })
+    await expect(mail.beginAll(Array(1_000_001).fill({ input: 0 }))).rejects.toMatchObject({
+      code: 'invalid-argument',
+    })
     expect(await mail.beginAll([])).toEqual([])
-    expect(await mail.beginAll(items.slice(1))).toHaveLength(10_000)
-    expect(await mail.stats()).toMatchObject({ waiting: 10_000 })
+    expect(await mail.beginAll(items)).toHaveLength(10_001)
+    expect(await mail.stats()).toMatchObject({ waiting: 10_001 })
   })
 })
 

@@ -6,7 +6,7 @@ import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { requireTagSupport } from './options.ts'
+import { requireSupport } from './options.ts'
 import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 import { type StoreClient, storeClientOf } from './store/store-client.ts'
 
@@ -14,6 +14,8 @@ export interface Batches {
   add(job: NewJob): Promise<AddResult>
   write(write: JobWrite): Promise<WriteResult>
   get(id: string): Promise<StoredJob | undefined>
+  /** Also finds a job whose retention is over, if the store still has it. */
+  getExpired(id: string): Promise<StoredJob | undefined>
 }
 
 export function batchesOf(
@@ -44,23 +46,27 @@ export function batchesOf(
     )
   }
 
-  return {
-    add: (job) =>
-      withClient(({ add }, store) => {
-        requireTagSupport(store, name, job.tags)
-        return add({ name, job })
-      }),
-    write: (write) => withClient(({ writes }) => writes.send({ name, write })),
-    get: turnBatch({
+  const lookups = (includesExpired: boolean): Batches['get'] =>
+    turnBatch({
       defer: node.runtime.timers.defer,
       inFlightMax: 2,
       sizeMax: 200,
       weight: { of: () => 1 / page.current, max: 1 },
       async ask(ids) {
-        const jobs = await page.read((await open()).get(name, [...new Set(ids)]), lengthsOfJobs)
-        const byId = new Map(jobs.map((job) => [job.id, job]))
+        const reading = (await open()).get(name, [...new Set(ids)], includesExpired)
+        const byId = new Map((await page.read(reading, lengthsOfJobs)).map((job) => [job.id, job]))
         return ids.map((id) => byId.get(id))
       },
-    }),
+    })
+
+  return {
+    add: (job) =>
+      withClient(({ add }, store) => {
+        requireSupport(store, name, job)
+        return add({ name, job })
+      }),
+    write: (write) => withClient(({ writes }) => writes.send({ name, write })),
+    get: lookups(false),
+    getExpired: lookups(true),
   }
 }

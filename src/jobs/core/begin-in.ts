@@ -15,9 +15,15 @@ import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { JobCore } from './core-contract.ts'
-import { requireTagSupport } from './options.ts'
+import { requireSupport } from './options.ts'
 import { newAliasId, separateDatabase } from './outbox/aliases.ts'
-import { inletOf, outboxName, type Relayed, taggedInletOf } from './outbox/inlet.ts'
+import { extendedInletOf, inletOf, outboxName, type Relayed } from './outbox/inlet.ts'
+
+export interface BegunInTransaction {
+  readonly id: string
+  /** As in `begin`. It is `undefined` if the job goes through the outbox with an `id`, `unique` or `debounce`, because only the relay finds out. */
+  readonly isNew: boolean | undefined
+}
 
 export interface Joining {
   /** Starts the relay, if jobs and transactions are in different places. Call it from the feature's `start`. */
@@ -30,7 +36,7 @@ export interface Joining {
     tx: Tx,
     job: NewJob | Promise<NewJob>,
     hasOwnId: boolean,
-  ): Joined<Tx, { readonly id: string }>
+  ): Joined<Tx, BegunInTransaction>
 }
 
 interface Route {
@@ -59,15 +65,15 @@ export function joining(core: JobCore): Joining {
   ): unknown {
     const { dialect, sync } = statementRunner(tx)
     const { addIn } = store
-    requireTagSupport(store, name, job.tags)
+    requireSupport(store, name, job)
     if (addIn !== undefined && store.database?.dialect === dialect && apart?.dialect !== dialect) {
       return join(
         tx,
-        function* (): TransactionPart<{ readonly id: string }> {
-          const { id } = core.begun(job, yield* addIn(name, job))
-          core.expect(id)
+        function* (): TransactionPart<BegunInTransaction> {
+          const begun = core.begun(job, yield* addIn(name, job))
+          core.expect(begun.id)
           wakes.written()
-          return { id }
+          return begun
         },
         node.databaseSchema,
       )
@@ -79,14 +85,16 @@ export function joining(core: JobCore): Joining {
     }
     const [id, sent] = sendThroughOutbox(core, tx, job, hasOwnId)
     core.expect(id)
-    return sync ? { id } : Promise.resolve(sent).then(() => ({ id }))
+    const mayJoin = hasOwnId || (job.debounce ?? job.unique) !== undefined
+    const begun = { id, isNew: mayJoin ? undefined : true }
+    return sync ? begun : Promise.resolve(sent).then(() => begun)
   }
 
   return {
     async start() {
       if ((await route()).apart === undefined) return
       inletOf(node)
-      taggedInletOf(node)
+      extendedInletOf(node)
       await (relayOf(node) as Outbox & Part).start?.()
     },
     beginIn(tx, job, hasOwnId) {
@@ -117,12 +125,15 @@ function sendThroughOutbox(
   const { node, name, kind } = core.options
   const { clock, cryptography } = node.runtime
   const relayed: Relayed = { name, kind, job, atMs: Math.round(clock.wallMs()) }
-  const inlet = job.tags === undefined ? inletOf(node) : taggedInletOf(node)
-  if (job.debounce === undefined) return [job.id, relayOf(node).send(tx, inlet, relayed)]
+  const inlet = (job.tags ?? job.unique) === undefined ? inletOf(node) : extendedInletOf(node)
+  const keyed = job.debounce ?? job.unique
+  if (keyed === undefined) return [job.id, relayOf(node).send(tx, inlet, relayed)]
   const delivery = newAliasId(node)
   const id = hasOwnId ? job.id : delivery
-  // Repeats of one key leave in order, also after a failure, so that the last input wins.
-  const key = cryptography.hmac(hashKey, `${name}\0${job.debounce.key}`)
-  const debounced: Relayed = { ...relayed, job: { ...job, id }, delivery }
-  return [id, relayOf(node).send(tx, inlet, debounced, { key })]
+  // The ciphertext of a unique job is bound to its id.
+  const input = job.unique ? core.values.input(id, core.values.readInput(job)) : job.input
+  // Repeats of one key leave in order, also after a failure, so that the right input wins.
+  const key = cryptography.hmac(hashKey, `${name}\0${keyed.key}`)
+  const aliased: Relayed = { ...relayed, job: { ...job, id, input }, delivery }
+  return [id, relayOf(node).send(tx, inlet, aliased, { key })]
 }

@@ -5,6 +5,7 @@ import type { ErrorDescription } from '../../errors/describe-error.ts'
 import type { Outcome } from '../../errors.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { Waiting } from '../../ports/node.ts'
+import type { Backoff } from '../../resilience/backoff.ts'
 import type { Rate } from '../../resilience/limiter/rate.ts'
 
 export type { JobTags }
@@ -47,6 +48,22 @@ export interface SharedOptions extends JobLimits {
    * @defaultValue one day, and 14 days for one that has failed
    */
   readonly retainMs?: number
+  /**
+   * The same for one that has failed.
+   * @defaultValue `retainMs` if you give that, otherwise 14 days
+   */
+  readonly retainFailedMs?: number
+  /**
+   * The most that are kept of each of `completed`, `failed` and `cancelled`. The oldest are deleted first, a moment after another has
+   * ended. 0 to 10_000_000.
+   * @defaultValue no limit
+   */
+  readonly retainedMax?: number
+  /**
+   * The same for those that have failed.
+   * @defaultValue `retainedMax`
+   */
+  readonly retainedFailedMax?: number
   /** The same limits for each group. Those without a group form one group. */
   readonly groups?: JobLimits
 }
@@ -61,6 +78,17 @@ export interface Debounce {
    * @defaultValue no limit
    */
   readonly delayMaxMs?: number
+}
+
+export interface Unique {
+  /** 1 to 200 characters. */
+  readonly key: string
+  /**
+   * Until when a repeat joins. Choose `started` if the handler reads the present state of something, so that a change during its
+   * run is not missed.
+   * @defaultValue 'ended'
+   */
+  readonly until?: 'started' | 'ended'
 }
 
 export interface BeginOptions {
@@ -82,6 +110,10 @@ export interface BeginOptions {
    * @defaultValue 0
    */
   readonly delayMs?: number
+  /** Starts no earlier than this time, in milliseconds since 1970. A time in the past means now. Not together with `delayMs`. */
+  readonly dueAtMs?: number
+  /** While the last job of this key has not ended or started, a repeat joins it, and its input and options are dropped. Not together with `debounce`. */
+  readonly unique?: Unique
   /** While a job of this key is delayed, a repeat replaces its input and tags, and restarts the delay. Not together with `delayMs`. */
   readonly debounce?: Debounce
   /**
@@ -89,6 +121,24 @@ export interface BeginOptions {
    * They are stored in the clear, also with encryption.
    */
   readonly tags?: JobTags
+}
+
+/** They are stored with the job, and override the options of `consume`. */
+export interface AttemptOptions {
+  /** Attempts before the job fails, including the first and those that end in a crash. 1 to 1_000_000. */
+  readonly attemptsMax?: number
+  /** Exponential backoff between attempts. */
+  readonly backoff?: Backoff
+  /** Timeout of one attempt. 1 to 3_153_600_000_000. */
+  readonly timeoutMs?: number
+}
+
+export interface JobBeginOptions extends BeginOptions, AttemptOptions {}
+
+export interface Begun {
+  readonly id: string
+  /** `false` if the call has joined an existing job, by `id`, `unique` or `debounce`. */
+  readonly isNew: boolean
 }
 
 export interface JobToBegin<Input> extends BeginOptions {
@@ -113,8 +163,11 @@ export interface ListOptions<Status> extends Waiting {
   readonly limit?: number
 }
 
-/** What `list` and `find` tell about a job or workflow. Times are milliseconds since 1970, by the store's clock. */
-export interface JobSummary<Input, Result, Status = JobStatus> {
+/**
+ * What `list` and `find` tell about a job or workflow. Times are milliseconds since 1970, by the store's clock. `attemptsMax`,
+ * `backoff` and `timeoutMs` are present if they are stored with it.
+ */
+export interface JobSummary<Input, Result, Status = JobStatus> extends AttemptOptions {
   readonly id: string
   readonly status: Status
   /** As it was passed to `begin`. */
@@ -125,6 +178,8 @@ export interface JobSummary<Input, Result, Status = JobStatus> {
   readonly tags?: JobTags
   /** The attempt that is running or ran last. 0 before the first. */
   readonly attempt: number
+  /** The process of that attempt, unless the job was cancelled. */
+  readonly process?: string
   readonly progress?: unknown
   /** When the status is `completed`. */
   readonly result?: Result
@@ -169,6 +224,34 @@ export interface JobUpdate<Result, Status = JobStatus> {
   readonly progress?: unknown
   readonly result?: Result
   readonly error?: JobError
+}
+
+export interface WatchAllOptions extends Waiting {
+  /**
+   * The `cursor` of the last change that you have handled.
+   * @defaultValue from now on
+   */
+  readonly after?: string | null | undefined
+}
+
+/** What `watchAll` yields: the progress of a running job, or a job that has ended. */
+export type JobChange<Input, Result> =
+  | (JobUpdate<Result, 'running'> & { readonly id: string; readonly cursor: string })
+  | (Listed<JobSummary<Input, Result>> & JobEnd<Result>)
+
+/** A worker that has sent a heartbeat within its `ttlMs`, and within 30 seconds. */
+export interface LiveWorker {
+  readonly id: string
+  /** The option `process` of its node. */
+  readonly process: string
+  readonly machine: string
+  /** The option `release` of its node. */
+  readonly release?: string
+  readonly concurrency: number
+  /** How many jobs it holds, and their ids. */
+  readonly inFlight: number
+  readonly jobIds: readonly string[]
+  readonly startedAtMs: number
 }
 
 /** The number in each status, and the load on the workers. The figures may be a second old. */

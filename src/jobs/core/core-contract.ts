@@ -7,18 +7,21 @@ import type { JournalEntry, StoredJob, StoredStatus } from '../../ports/jobs/sto
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import type { Subscribers } from '../../runtime/notifier.ts'
 import type {
-  BeginOptions,
+  Begun,
+  JobBeginOptions,
   JobEnd,
   JobStats,
   JobSummary,
   JobUpdate,
   Listed,
   ListOptions,
+  LiveWorker,
   SharedOptions,
 } from './contract.ts'
 import type { Report } from './parents.ts'
+import type { Retention } from './retention.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
-import type { Seen, Waiters } from './waiters.ts'
+import type { Seen, Waiters } from './waiting/waiters.ts'
 
 export interface CoreOptions extends SharedOptions {
   readonly node: HoldfastNode
@@ -32,15 +35,11 @@ export interface CoreOptions extends SharedOptions {
 export interface BeginExtras {
   readonly version?: number | undefined
   readonly parent?: JobParent | undefined
+  /** Of a run. */
   readonly timeoutMs?: number | undefined
   readonly forkOf?: string | undefined
   /** The first entry of the journal, from `values.entry`. It is dropped if the id exists. */
   readonly entry?: ((id: string) => JournalEntry) | undefined
-}
-
-export interface Begun {
-  readonly id: string
-  readonly isNew: boolean
 }
 
 export interface JobCore {
@@ -55,6 +54,9 @@ export interface JobCore {
     /** Hints from this process, which reach its workers sooner than those of the store. */
     readonly localHints: Subscribers<'ready' | 'interrupted'>
     readonly report: Report
+    readonly retention: Retention
+    /** Aborts when the feature has stopped. */
+    readonly closed: AbortSignal
     current(): JobStore | undefined
   }
 
@@ -62,7 +64,7 @@ export interface JobCore {
    * Checks the options and encodes the input, within the call.
    * @throws {InvalidArgumentError} an option is out of range, or the input cannot be stored.
    */
-  prepare(input: unknown, options: BeginOptions, extras?: BeginExtras): NewJob
+  prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob
   /** Calls of one turn travel together. @throws {KeyReusedError} the id exists with another input. */
   add(job: NewJob): Promise<Begun>
   /** What the store's answer means for a job that was added in another way. @throws as `add` does. */
@@ -86,6 +88,7 @@ export interface JobCore {
     options?: ListOptions<StoredStatus>,
   ): AsyncIterable<Listed<JobSummary<unknown, unknown, StoredStatus>>>
   stats(): Promise<JobStats<StoredStatus>>
+  workers(): Promise<LiveWorker[]>
   pause(isPaused: boolean): Promise<void>
 
   /** @throws {InvalidArgumentError} there is no such job. */
@@ -129,6 +132,8 @@ export interface ClaimWriteResult {
 export interface Claim {
   readonly job: StoredJob
   readonly meta: JobMeta
+  /** The job's own limit, or else that of its worker. */
+  readonly attemptsMax: number | undefined
   /** Why the work must stop: the lease was lost, the job was cancelled, or the drain time of a shutdown is over. */
   readonly stopped: Error | undefined
   /** Aborts with `stopped`. It is created when it is first read. */
@@ -150,6 +155,8 @@ export interface Claim {
    * @param requeue it goes behind the other jobs of its group and priority.
    */
   release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult>
+  /** Lowers `job.attempt` by one. The caller writes the new count. */
+  refundAttempt(): void
   /** Gives back a job that was not started. It costs no attempt, and does not count against a rate limit. */
   putBack(inMs: number, requeue?: boolean): Promise<void>
   /** Ends the job, and tells its parent. @param end from `values.end`. */
@@ -167,10 +174,11 @@ export interface WorkerOptions {
   /** The last attempt counts only once the worker has confirmed that it starts. */
   readonly attemptsMax?: number | undefined
   /**
-   * If the job may be what crashes its workers: for how long no other such job starts in this process, unless it ends sooner.
-   * Otherwise 0. It is asked from the second attempt on.
+   * Runs before `work` if the job may have run before, and may end the job.
+   * @returns if the job may be what crashes its workers: for how long no other such job starts in this process, unless it ends
+   * sooner. Otherwise 0.
    */
-  isolationMs(claim: Claim): number | Promise<number>
+  beforeRetry(claim: Claim): number | Promise<number>
   /** Runs before the first job is taken, and after the last has been given back. */
   readonly open?: (() => Promise<void>) | undefined
   close?(): Promise<void>
@@ -180,7 +188,7 @@ export interface WorkerOptions {
 export interface Target {
   readonly core: JobCore
   /** Validates the input, and prepares it as `begin` does. */
-  prepare(input: unknown, options: BeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
+  prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */
   cancel(id: string): Promise<boolean>
   /** Of a workflow. */

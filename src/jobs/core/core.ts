@@ -11,7 +11,6 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { creationContext } from '../../observability/tracing/propagation.ts'
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../ports/jobs/stored-job.ts'
@@ -19,24 +18,20 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { batchesOf } from './batches.ts'
-import type { BeginOptions, JobStats } from './contract.ts'
-import type { BeginExtras, Begun, CoreOptions, JobCore } from './core-contract.ts'
+import type { Begun, JobStats } from './contract.ts'
+import type { CoreOptions, JobCore } from './core-contract.ts'
 import { listedOf, merged, pagesOf, summaryOf } from './listing.ts'
-import {
-  checkBeginOptions,
-  copyOfTags,
-  durationMaxMs,
-  longRetainMsOf,
-  requireKey,
-  retainMsOf,
-} from './options.ts'
+import { adminOf, requireKey, retainMsOf } from './options.ts'
 import { resolveAlias } from './outbox/aliases.ts'
 import { reporter } from './parents.ts'
+import { prepareJob } from './prepare.ts'
+import { retentionOf } from './retention.ts'
 import { sameValue } from './same-value.ts'
 import { type PageSize, pageSize } from './store/page-size.ts'
-import { type JobMeta, type JobValues, jobValues } from './values.ts'
-import { waitersOf } from './waiters.ts'
-import { changes, run, type WaitingPlan, wait, watch } from './waiting.ts'
+import { type JobValues, jobValues } from './values.ts'
+import { waitersOf } from './waiting/waiters.ts'
+import { changes, run, type WaitingPlan, wait, watch } from './waiting/waiting.ts'
+import { liveWorkers } from './worker/presence.ts'
 
 const ofJobs = ['delayed', 'waiting', 'running', 'completed', 'failed', 'cancelled'] as const
 export const statusesOf: Readonly<Record<JobKind, readonly StoredStatus[]>> = {
@@ -60,6 +55,7 @@ export function jobCore(options: CoreOptions): JobCore {
   const waiters = waitersOf(node, name, subject, closed.signal)
   const localHints = subscribers<'ready' | 'interrupted'>()
   const report = reporter(node, name, opened, { values, write: batches.write })
+  const retention = retentionOf(options, opened)
   const expectedSince = new Map<string, number>()
   const journalPage = pageSize(journalPageMax)
   const outputPage = pageSize(1_000)
@@ -73,7 +69,7 @@ export function jobCore(options: CoreOptions): JobCore {
     if (added.outcome === 'exists') requireSameInput(subject, values, job, added)
     if (added.outcome === 'added') observer.count(`${kind}sBegun`, labels)
     return {
-      id: added.outcome === 'debounced' ? added.id : job.id,
+      id: 'id' in added ? added.id : job.id,
       isNew: added.outcome === 'added',
     }
   }
@@ -82,7 +78,9 @@ export function jobCore(options: CoreOptions): JobCore {
     requireOpen(one.id)
     const written = await batches.write(one)
     if (written.outcome !== 'applied') return written
-    localHints.notify(written.state === 'waiting' ? 'ready' : 'interrupted')
+    const isQueued = written.state === 'waiting' || one.move?.to === 'reschedule'
+    localHints.notify(isQueued ? 'ready' : 'interrupted')
+    if (one.move?.to === 'end') retention.trimSoon(one.move.status)
     waiters.pollSoon()
     return written
   }
@@ -92,8 +90,15 @@ export function jobCore(options: CoreOptions): JobCore {
     subject,
     values,
     open,
-    internals: { waiters, localHints, report, current: () => opened.current },
-    prepare: (input, begin, extras) => prepared(core, input, begin, extras),
+    internals: {
+      waiters,
+      localHints,
+      report,
+      retention,
+      closed: closed.signal,
+      current: () => opened.current,
+    },
+    prepare: (input, begin, extras) => prepareJob(core, input, begin, extras),
     begun,
     async add(job) {
       if (closed.signal.aborted) throw closed.signal.reason
@@ -138,12 +143,13 @@ export function jobCore(options: CoreOptions): JobCore {
     },
     summaryOf: (job) => summaryOf(values, job),
     async *list(page = {}) {
-      const pages = pagesOf(node, subject, statusesOf[kind], page)
+      const pages = pagesOf(node, `list() of ${subject}`, statusesOf[kind], page)
       for await (const job of merged(await open(), name, pages, page)) {
         yield listedOf(values, job)
       }
     },
     stats: async () => statsOf(await open(), name, kind),
+    workers: async () => liveWorkers(node, adminOf(await open(), `workers() of ${subject}`), name),
     async pause(isPaused) {
       await (await open()).pause(name, isPaused)
       observer.event(isPaused ? 'jobsPaused' : 'jobsResumed', { kind, name })
@@ -153,17 +159,26 @@ export function jobCore(options: CoreOptions): JobCore {
     run: (job, waiting) => run(plan, job, waiting),
     watch: (id, waiting) => watch(plan, id, waiting),
     changes: (id, waiting) => changes(plan, id, waiting),
-    close: async (reason) => closed.abort(reason),
+    async close(reason) {
+      closed.abort(reason)
+      await retention.close()
+    },
   }
   const isExpected = (id: string): boolean =>
     runtime.clock.monotonicMs() - (expectedSince.get(id) ?? Number.NEGATIVE_INFINITY) <
     expected.forMs
+  const isInstant = options.retainMs === 0 || options.retainFailedMs === 0
   const plan: WaitingPlan = {
     ...core,
     waiters,
     timers: runtime.timers,
     closed: closed.signal,
     isExpected,
+    keepExpired: retention.keepExpired,
+    getExpired: batches.getExpired,
+    // A job that expires with its end may do so between `begin` and `wait`.
+    get: async (id) =>
+      (await core.get(id)) ?? (isInstant && !isExpected(id) ? batches.getExpired(id) : undefined),
     resolveAlias: (id) => resolveAlias(core, id),
   }
   return core
@@ -181,8 +196,16 @@ async function published(options: CoreOptions, closed: AbortSignal): Promise<Job
   return store
 }
 
-async function declared({ node, name, kind }: CoreOptions): Promise<JobStore> {
+async function declared({
+  node,
+  name,
+  kind,
+  retainedMax,
+  retainedFailedMax,
+}: CoreOptions): Promise<JobStore> {
   const store = await node.port('jobs')
+  if ((retainedMax ?? retainedFailedMax) !== undefined)
+    adminOf(store, `retainedMax of ${kind} "${name}"`)
   const stored = await store.declare(name, kind).catch((error: unknown) => {
     if (outcomeOf(error) !== 'unknown') throw error
     // Declaring is idempotent, and nothing of the caller's was sent.
@@ -194,53 +217,6 @@ async function declared({ node, name, kind }: CoreOptions): Promise<JobStore> {
   throw new InvalidArgumentError(
     `"${name}" is stored as the name of a ${stored}; expected another name for this ${kind}, because jobs and workflows share their names`,
   )
-}
-
-function prepared(
-  core: JobCore,
-  input: unknown,
-  options: BeginOptions,
-  extras: BeginExtras = {},
-): NewJob {
-  const { node, name, kind } = core.options
-  checkBeginOptions(node, core.subject, options)
-  const {
-    id = node.runtime.random.id('job'),
-    group = '',
-    priority = 0,
-    delayMs = 0,
-    debounce,
-  } = options
-  const { version = 1, parent, timeoutMs, forkOf } = extras
-  const isRun = kind === 'workflow'
-  const dueInMs = debounce?.delayMs ?? delayMs
-  const stored = core.values.input(debounce === undefined ? id : undefined, input)
-  const trace = creationContext(node.observer, name, id)
-  const meta = JSON.stringify({
-    traceparent: trace?.traceparent,
-    tracestate: trace?.tracestate,
-    version: timeoutMs === undefined ? (version === 1 ? undefined : version) : -version,
-    isStrict: isRun || undefined,
-    timeoutMs,
-    deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + dueInMs + timeoutMs,
-    salt: isRun ? node.runtime.runSalt?.() : undefined,
-    forkOf,
-    parent,
-    isDebounced: debounce && true,
-    retainMs: longRetainMsOf(core.options),
-  } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
-  return {
-    id,
-    input: stored,
-    meta,
-    group,
-    priority,
-    delayMs: dueInMs,
-    hasParent: parent !== undefined,
-    debounce: debounce && { key: debounce.key, delayMaxMs: debounce.delayMaxMs ?? durationMaxMs },
-    entry: extras.entry?.(id),
-    tags: copyOfTags(options.tags),
-  }
 }
 
 function requireSameInput(

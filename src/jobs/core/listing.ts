@@ -23,6 +23,8 @@ import {
 } from './options.ts'
 import { lengthsOfJobs, pageSize } from './store/page-size.ts'
 import { type JobValues, jobErrorOf, metaOf } from './values.ts'
+import { attemptOf } from './worker/attempt-count.ts'
+import { processOf } from './worker/lease-names.ts'
 
 const names = optionNames<ListOptions<unknown>>(
   {
@@ -50,15 +52,15 @@ export function positionOf(cursor: string): JobPosition {
   )
 }
 
-/** @param known the statuses of this kind. @throws {InvalidArgumentError} */
+/** @param subject `list() of job "export"`. @param known the statuses of this kind. @throws {InvalidArgumentError} */
 export function pagesOf(
   context: MisuseContext,
   subject: string,
   known: readonly StoredStatus[],
   options: ListOptions<StoredStatus>,
 ): readonly JobPage[] {
-  requireOptions(`options of list() of ${subject}`, options)
-  checkOptionNames(context, `list() of ${subject}`, options, names)
+  requireOptions(`options of ${subject}`, options)
+  checkOptionNames(context, subject, options, names)
   const {
     status = known,
     group,
@@ -72,7 +74,7 @@ export function pagesOf(
   const statuses = new Set<StoredStatus>(Array.isArray(status) ? status : [status])
   for (const one of statuses) requireOneOf('status', one, known)
   if (group !== undefined) requireKey('group', group)
-  if (tags !== undefined) requireTags(`tags of list() of ${subject}`, tags)
+  if (tags !== undefined) requireTags(`tags of ${subject}`, tags)
   requireInteger('fromMs', fromMs, 0, neverMs)
   requireInteger('toMs', toMs, 0, neverMs)
   requireOneOf('order', order, ['newest', 'oldest'])
@@ -191,19 +193,12 @@ export function summaryOf(
   values: Readers,
   job: StoredJob,
 ): JobSummary<unknown, unknown, StoredStatus> {
-  const {
-    id,
-    state,
-    status,
-    group,
-    priority,
-    attempt,
-    progress,
-    createdAtMs,
-    startedAtMs,
-    dueAtMs,
-  } = job
-  const { parent } = metaOf(job.meta)
+  const { id, state, status, group, priority, progress, createdAtMs, startedAtMs, dueAtMs } = job
+  const { parent, attemptsMax, backoff, timeoutMs } = metaOf(job.meta)
+  const attempt = attemptOf(job.attempt)
+  // A cancellation ends a lease without a receipt.
+  const process =
+    attempt === 0 || status === 'cancelled' ? undefined : processOf(job.lease ?? job.receipt)
   return {
     id,
     status,
@@ -212,6 +207,10 @@ export function summaryOf(
     priority,
     ...(job.tags !== undefined && { tags: { ...job.tags } }),
     attempt,
+    ...(process !== undefined && { process }),
+    ...(attemptsMax !== undefined && { attemptsMax }),
+    ...(backoff !== undefined && { backoff }),
+    ...(timeoutMs !== undefined && { timeoutMs }),
     ...(progress !== undefined && { progress: values.readProgress(id, progress) }),
     ...(hasEnded(status) && { ...values.readEnd(job), endedAtMs: job.changedAtMs }),
     createdAtMs,

@@ -5,22 +5,29 @@ import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireGiven,
   requireInteger,
+  requireOneOf,
   requireOptions,
   requireText,
   requireWellFormed,
   shownValue,
 } from '../../ports/arguments.ts'
-import type { JobStore } from '../../ports/jobs/job-store.ts'
+import type { JobAdmin } from '../../ports/jobs/job-admin.ts'
+import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
-import {
-  checkOptionNames,
-  type OptionNames,
-  optionNames,
-} from '../../ports/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { type Backoff, checkJitter } from '../../resilience/backoff.ts'
 import { requireRate } from '../../resilience/limiter/rate.ts'
-import type { BeginOptions, Debounce, JobEnd, JobLimits, SharedOptions } from './contract.ts'
+import type {
+  AttemptOptions,
+  BeginOptions,
+  Debounce,
+  JobEnd,
+  JobLimits,
+  SharedOptions,
+  Unique,
+} from './contract.ts'
 
 const dayMs = 86_400_000
 /** 100 years. */
@@ -29,6 +36,9 @@ export const durationMaxMs = 3_153_600_000_000
 /** Spread them into `optionNames`. */
 export const sharedOptionNames = {
   retainMs: true,
+  retainFailedMs: true,
+  retainedMax: true,
+  retainedFailedMax: true,
   permits: true,
   rate: true,
   groups: true,
@@ -36,38 +46,49 @@ export const sharedOptionNames = {
 export const sharedAliases = {
   limiter: 'rate',
   removeOnComplete: 'retainMs',
-  removeOnFail: 'retainMs',
+  removeOnFail: 'retainFailedMs',
   globalConcurrency: 'permits',
 } as const
 
-const ofBegin = {
+export const beginNames = {
   id: true,
   priority: true,
   group: true,
   delayMs: true,
+  dueAtMs: true,
+  unique: true,
   debounce: true,
   tags: true,
 } as const
-const beginAliases = {
+export const beginAliases = {
   jobId: 'id',
   workflowId: 'id',
   workflowID: 'id',
   idempotencyKey: 'id',
   key: 'group',
   delay: 'delayMs',
-  deduplication: 'debounce',
+  runAt: 'dueAtMs',
+  startAfter: 'dueAtMs',
+  deduplication: 'unique',
+  singletonKey: 'unique',
+  jobKey: 'unique',
   labels: 'tags',
   searchAttributes: 'tags',
 } as const
-export const beginOptionNames: OptionNames = optionNames<BeginOptions>(ofBegin, beginAliases)
-export const runOptionNames: OptionNames = optionNames<BeginOptions & { signal: unknown }>(
-  { ...ofBegin, signal: true },
-  beginAliases,
+export const attemptNames = { attemptsMax: true, backoff: true, timeoutMs: true } as const
+export const attemptAliases = {
+  attempts: 'attemptsMax',
+  retries: 'attemptsMax',
+  retryLimit: 'attemptsMax',
+  retryDelay: 'backoff',
+  expireInSeconds: 'timeoutMs',
+} as const
+
+const backoffNames = optionNames<Backoff>(
+  { baseMs: true, capMs: true, jitter: true },
+  { delay: 'baseMs', maxDelay: 'capMs' },
 )
-export const beginAllNames: OptionNames = optionNames<BeginOptions & { input: unknown }>(
-  { ...ofBegin, input: true },
-  { ...beginAliases, data: 'input', payload: 'input' },
-)
+const uniqueNames = optionNames<Unique>({ key: true, until: true }, { id: 'key' })
 const limitNames = optionNames<JobLimits>(
   { permits: true, rate: true },
   { concurrency: 'permits', limit: 'rate' },
@@ -83,8 +104,17 @@ export function checkSharedOptions(
   subject: string,
   options: SharedOptions,
 ): void {
-  const { retainMs = 0, groups } = options
+  const {
+    retainMs = 0,
+    retainFailedMs = 0,
+    retainedMax = 0,
+    retainedFailedMax = 0,
+    groups,
+  } = options
   requireInteger(`retainMs of ${subject}`, retainMs, 0, durationMaxMs)
+  requireInteger(`retainFailedMs of ${subject}`, retainFailedMs, 0, durationMaxMs)
+  requireInteger(`retainedMax of ${subject}`, retainedMax, 0, 10_000_000)
+  requireInteger(`retainedFailedMax of ${subject}`, retainedFailedMax, 0, 10_000_000)
   checkLimits(context, subject, options)
   if (groups === undefined) return
   requireOptions(`groups of ${subject}`, groups)
@@ -103,8 +133,9 @@ function checkLimits(
   reportKeptOptions(context, rate)
 }
 
-export function retainMsOf({ retainMs }: SharedOptions, status: JobEnd<unknown>['status']): number {
-  return retainMs ?? (status === 'failed' ? 14 * dayMs : dayMs)
+export function retainMsOf(options: SharedOptions, status: JobEnd<unknown>['status']): number {
+  const { retainMs, retainFailedMs } = options
+  return status === 'failed' ? (retainFailedMs ?? retainMs ?? 14 * dayMs) : (retainMs ?? dayMs)
 }
 
 /** A process without the definition, such as a console, must not end a job with a shorter retention than its own. */
@@ -179,18 +210,55 @@ export function requireTagSupport(store: JobStore, name: string, tags: JobTags |
   )
 }
 
+/** @param use `workers() of job "export"`. @throws {CapabilityMissingError} */
+export function adminOf({ admin }: JobStore, use: string): JobAdmin {
+  if (admin !== undefined) return admin
+  throw new CapabilityMissingError(
+    `${use} needs a newer driver for the port jobs; update that driver`,
+  )
+}
+
+/** @throws {CapabilityMissingError} the store would ignore an option of this job. */
+export function requireSupport(store: JobStore, name: string, job: NewJob): void {
+  requireTagSupport(store, name, job.tags)
+  if (job.unique !== undefined) adminOf(store, `the option unique of "${name}"`)
+}
+
+/** The last time that a `Date` shows with four digits. A later one is probably in microseconds. */
+const timeMaxMs = 253_402_300_799_999
+
+/** For `begin` and `reschedule`. @throws {InvalidArgumentError} */
+export function checkTiming(
+  subject: string,
+  { priority, delayMs, dueAtMs }: Pick<BeginOptions, 'priority' | 'delayMs' | 'dueAtMs'>,
+): void {
+  if (priority !== undefined) requireInteger(`priority of ${subject}`, priority, 0, 1_000)
+  if (delayMs !== undefined) requireInteger(`delayMs of ${subject}`, delayMs, 0, durationMaxMs)
+  if (dueAtMs === undefined) return
+  requireInteger(`dueAtMs of ${subject}`, dueAtMs, 0, timeMaxMs)
+  if (delayMs !== undefined) throw bothError(subject, 'delayMs and dueAtMs')
+}
+
+const bothError = (subject: string, names: string, reason = ''): Error =>
+  new InvalidArgumentError(`${subject} got both ${names}; expected only one${reason}`)
+
 /** Checks the values; the caller checks the names. @throws {InvalidArgumentError} */
 export function checkBeginOptions(
   context: MisuseContext,
   subject: string,
   options: BeginOptions,
 ): void {
-  const { id, priority, group, delayMs, debounce, tags } = options
+  const { id, group, delayMs, dueAtMs, debounce, unique, tags } = options
   if (id !== undefined) requireKey(`id of ${subject}`, id)
   if (group !== undefined) requireKey(`group of ${subject}`, group)
-  if (priority !== undefined) requireInteger(`priority of ${subject}`, priority, 0, 1_000)
-  if (delayMs !== undefined) requireInteger(`delayMs of ${subject}`, delayMs, 0, durationMaxMs)
+  checkTiming(subject, options)
   if (tags !== undefined) requireTags(`tags of ${subject}`, tags)
+  if (unique !== undefined) {
+    requireGiven(`unique of ${subject}`, unique)
+    checkOptionNames(context, `unique of ${subject}`, unique, uniqueNames)
+    requireKey(`unique.key of ${subject}`, unique.key)
+    requireOneOf(`unique.until of ${subject}`, unique.until ?? 'ended', ['ended', 'started'])
+  }
   if (debounce === undefined) return
   requireGiven(`debounce of ${subject}`, debounce)
   checkOptionNames(context, `debounce of ${subject}`, debounce, debounceNames)
@@ -198,8 +266,35 @@ export function checkBeginOptions(
   requireInteger(`debounce.delayMs of ${subject}`, debounce.delayMs, 1, durationMaxMs)
   const { delayMaxMs = durationMaxMs } = debounce
   requireInteger(`debounce.delayMaxMs of ${subject}`, delayMaxMs, debounce.delayMs, durationMaxMs)
-  if (delayMs === undefined) return
-  throw new InvalidArgumentError(
-    `${subject} got both delayMs and debounce; expected only one, because debounce has a delay of its own`,
-  )
+  if (unique !== undefined) throw bothError(subject, 'unique and debounce')
+  if ((delayMs ?? dueAtMs) === undefined) return
+  const other = delayMs === undefined ? 'dueAtMs' : 'delayMs'
+  throw bothError(subject, `${other} and debounce`, ', because debounce has a delay of its own')
+}
+
+/** For `begin` and `consume`. @throws {InvalidArgumentError} */
+export function checkAttemptOptions(
+  context: MisuseContext,
+  subject: string,
+  {
+    attemptsMax,
+    backoff,
+    timeoutMs,
+  }: { readonly [Name in keyof AttemptOptions]: AttemptOptions[Name] | undefined },
+): void {
+  if (attemptsMax !== undefined)
+    requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 1_000_000)
+  if (timeoutMs !== undefined)
+    requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, durationMaxMs)
+  if (backoff === undefined) return
+  if (typeof backoff === 'function') {
+    throw new InvalidArgumentError(
+      `backoff of ${subject} is a function, which cannot be stored; expected { baseMs, capMs }, or pass the function to consume()`,
+    )
+  }
+  requireGiven(`backoff of ${subject}`, backoff)
+  checkOptionNames(context, `backoff of ${subject}`, backoff, backoffNames)
+  requireInteger(`backoff.baseMs of ${subject}`, backoff.baseMs, 0, durationMaxMs)
+  requireInteger(`backoff.capMs of ${subject}`, backoff.capMs, backoff.baseMs, durationMaxMs)
+  checkJitter(context, `backoff of ${subject}`, backoff)
 }

@@ -5,48 +5,52 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { requireGiven, requireList, requireOptions } from '../../ports/arguments.ts'
-import type { NewJob } from '../../ports/jobs/job-store.ts'
+import type { JobKind, NewJob } from '../../ports/jobs/job-store.ts'
 import type { Waiting } from '../../ports/node.ts'
-import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
+import {
+  checkOptionNames,
+  type OptionNames,
+  optionNames,
+} from '../../ports/options/option-names.ts'
 import { parseSoon, type Schema } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { isSynchronous, joining } from './begin-in.ts'
-import type { BeginOptions, JobEnd, JobToBegin } from './contract.ts'
+import { type BegunInTransaction, isSynchronous, joining } from './begin-in.ts'
+import type { BeginOptions, Begun, JobBeginOptions, JobEnd } from './contract.ts'
 import type { BeginExtras, JobCore, Target } from './core-contract.ts'
-import { beginAllNames, beginOptionNames, runOptionNames } from './options.ts'
+import { attemptAliases, attemptNames, beginAliases, beginNames } from './options.ts'
 
 /** The ways to begin a job or workflow. */
-export interface Beginning<Input, Result> {
+export interface Beginning<Input, Result, Options = BeginOptions> {
   /**
    * Stores it and returns at once; a worker in any process runs it. After `outcome-unknown` it may be stored: begin it again
    * with the same `id`, which is also in `details.id`.
-   * @returns its id. With `debounce`, that of the delayed one whose input was replaced.
+   * @returns its id. With `unique` or `debounce`, that of the one that it has joined.
    * @throws {KeyReusedError} the `id` is taken by one with another input.
    */
-  begin(input: Input, options?: BeginOptions): Promise<{ readonly id: string }>
+  begin(input: Input, options?: Options): Promise<Begun>
   /**
-   * Stores 1 to 10_000 in order, with few round trips. All inputs and options are checked first. It is not atomic: if only some
+   * Stores up to 1_000_000 in order, with few round trips. All inputs and options are checked first. It is not atomic: if only some
    * are stored, the error is `outcome-unknown`, and `details.indexes` and `details.ids` name the others.
    */
-  beginAll(jobs: readonly JobToBegin<Input>[]): Promise<readonly { readonly id: string }[]>
+  beginAll(jobs: readonly (Options & { readonly input: Input })[]): Promise<readonly Begun[]>
   /**
    * Stores it in your transaction, so that it exists if and only if you commit. If jobs are on another engine than the node's
-   * `database`, it goes through an outbox, and `find` sees it a moment after the commit. With `debounce`, the id may then be
-   * an alias of the job that took the input.
+   * `database`, it goes through an outbox, and `find` sees it a moment after the commit. With `unique` or `debounce`, the id may then be
+   * an alias of the job that it has joined.
    */
   beginIn<Tx extends Transaction>(
     tx: Tx,
     input: Input,
-    options?: BeginOptions,
-  ): Joined<Tx, { readonly id: string }>
+    options?: Options,
+  ): Joined<Tx, BegunInTransaction>
   /** `begin`, and then `wait`. A failure of the work is a result, not a rejection. `signal` ends only the wait. */
-  run(input: Input, options?: BeginOptions & Waiting): Promise<JobEnd<Result>>
+  run(input: Input, options?: Options & Waiting): Promise<JobEnd<Result>>
 }
 
 export interface Producer extends Pick<Target, 'prepare'> {
   /** Spread them into the feature. */
-  readonly methods: Beginning<unknown, unknown>
+  readonly methods: Beginning<unknown, unknown, JobBeginOptions>
   /** Opens the store, and starts the outbox if one is needed. Call it from the feature's `start`. */
   start(): Promise<void>
 }
@@ -55,10 +59,21 @@ interface ProducerOptions extends Pick<BeginExtras, 'version' | 'timeoutMs'> {
   readonly schema?: Schema<unknown> | undefined
 }
 
+function namesOf(kind: JobKind, own: object = {}, ownAliases: object = {}): OptionNames {
+  const [names, aliases] = kind === 'job' ? [attemptNames, attemptAliases] : [{}, {}]
+  return optionNames<Record<string, true>>(
+    { ...beginNames, ...names, ...own },
+    { ...beginAliases, ...aliases, ...ownAliases },
+  )
+}
+
 export function producer(core: JobCore, { schema, version, timeoutMs }: ProducerOptions): Producer {
   const { subject, values } = core
-  const { node } = core.options
+  const { node, kind } = core.options
   const joined = joining(core)
+  const beginOptionNames = namesOf(kind)
+  const runOptionNames = namesOf(kind, { signal: true })
+  const beginAllNames = namesOf(kind, { input: true }, { data: 'input', payload: 'input' })
 
   /** The schema sees what a worker will see, and a copy, so that it cannot change the caller's value. */
   function checked(input: unknown, options: BeginOptions, extras = {}): readonly [NewJob, unknown] {
@@ -77,15 +92,15 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
     (method) => `${method}() of ${subject}`,
   ) as [string, string, string, string]
 
-  const methods: Beginning<unknown, unknown> = {
+  const methods: Beginning<unknown, unknown, JobBeginOptions> = {
     async begin(input, options = {}) {
       named(ofBegin, options, beginOptionNames)
       const job = prepare(input, options)
-      return { id: (await core.add(job instanceof Promise ? await job : job)).id }
+      return core.add(job instanceof Promise ? await job : job)
     },
     async beginAll(jobs) {
       if (Array.isArray(jobs) && jobs.length === 0) return []
-      requireList(`jobs of ${ofAll}`, jobs, 10_000)
+      requireList(`jobs of ${ofAll}`, jobs, 1_000_000)
       const prepared = jobs.map((one) => {
         requireGiven(`a job of ${ofAll}`, one)
         named(ofAll, one, beginAllNames)
@@ -97,7 +112,7 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
       return addAll(core, isReady ? (prepared as NewJob[]) : await Promise.all(prepared))
     },
     beginIn(tx, input, options = {}) {
-      const write = (): Joined<typeof tx, { readonly id: string }> => {
+      const write = (): Joined<typeof tx, BegunInTransaction> => {
         named(ofIn, options, beginOptionNames)
         const hasOwnId = options.id !== undefined
         if (!isSynchronous(tx)) return joined.beginIn(tx, prepare(input, options), hasOwnId)
@@ -116,19 +131,14 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
   return { methods, prepare, start: joined.start }
 }
 
-async function addAll(
-  core: JobCore,
-  jobs: readonly NewJob[],
-): Promise<readonly { readonly id: string }[]> {
+async function addAll(core: JobCore, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
   const results = await Promise.allSettled(jobs.map(core.add))
   const failed = results.flatMap((result, index) =>
     result.status === 'rejected' ? [{ index, error: result.reason }] : [],
   )
   const [first] = failed
   if (first === undefined)
-    return results.map((result) => ({
-      id: (result as PromiseFulfilledResult<{ id: string }>).value.id,
-    }))
+    return results.map((result) => (result as PromiseFulfilledResult<Begun>).value)
   if (failed.length === jobs.length && failed.every(({ error }) => outcomeOf(error) !== 'unknown'))
     throw first.error
   const details = {

@@ -92,7 +92,7 @@ test('tagged jobs wait in the outbox for a destination that release 0.3 does not
   })
   expect(targets.map(({ target }) => target)).toEqual([
     'job-inlet/holdfast-jobs',
-    'job-inlet/holdfast-jobs-with-tags',
+    'job-inlet/holdfast-jobs-2',
   ])
 })
 

@@ -9,20 +9,19 @@ import { InvalidArgumentError, isHoldfastError, isRefusal, type Outcome } from '
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { Encryption } from '../../ports/data/encryption.ts'
 import type { JournalEntry, StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { JobEnd, JobError } from './contract.ts'
+import type { AttemptOptions, JobEnd, JobError } from './contract.ts'
 
 /** Of an input, a result or a journal entry, in characters of its encoding. */
 export const valueLengthMax = 1_048_576
 export const progressLengthMax = 16_384
 
 /** Stored in the clear. */
-export interface JobMeta extends TraceHeaders {
-  /** Absent: 1. Read it with `versionOf`: it is negative for a run that release 0.3 must leave alone, as it does with unknown versions. */
+export interface JobMeta extends TraceHeaders, AttemptOptions {
+  /** Absent: 1. Read it with `versionOf`: it is negative for a job or run that release 0.3 must leave alone, as it does with unknown versions. */
   readonly version?: number
   /** Of a run. Absent if release 0.3 began it. */
   readonly isStrict?: true
-  /** Of a run with `timeoutMs`. */
-  readonly timeoutMs?: number
+  /** Of a run with `timeoutMs`, which limits the whole run. */
   readonly deadlineAtMs?: number
   /** See `Runtime.runSalt`. */
   readonly salt?: string
@@ -33,7 +32,9 @@ export interface JobMeta extends TraceHeaders {
   readonly isDebounced?: true
   /** The option `retainMs`, if it is longer than a day. */
   readonly retainMs?: number
-  /** The message of the outbox that last set the input of a debounced job. */
+  /** Of a run: the option of that name. */
+  readonly retainFailedMs?: number
+  /** The message of the outbox that last set the input of a debounced or unique job. */
   readonly delivery?: string
 }
 

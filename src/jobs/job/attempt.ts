@@ -3,63 +3,49 @@
  */
 
 import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
-import { errorFields, errorMessage } from '../../errors/describe-error.ts'
-import { retryAfterMsOf } from '../../errors/retry-after.ts'
-import {
-  DeadlineExceededError,
-  isHoldfastError,
-  isRefusal,
-  type Outcome,
-  outcomeOf,
-  SchemaMismatchError,
-} from '../../errors.ts'
+import { DeadlineExceededError, isRefusal, type Outcome, outcomeOf } from '../../errors.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
 import { parseSoon } from '../../ports/schema.ts'
-import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
-import { type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
-import type { JobError } from '../core/contract.ts'
+import { spreadMs } from '../../runtime/backoff.ts'
+import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
 import { storableRefusal } from '../core/store/refusal.ts'
-import { jobErrorOf, type StoredEnd } from '../core/values.ts'
+import type { StoredEnd } from '../core/values.ts'
+import { type AttemptPlan, inputOf } from './attempt-plan.ts'
 import { AttemptContext, laterMsOf } from './context.ts'
-import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
-import { crashError, entriesMax, type JobEntry } from './history.ts'
+import type { JobHandler } from './contract.ts'
+import { eventOf } from './events.ts'
+import { type Failure, fail, failWithoutAttempt } from './failure.ts'
 import { StopListener } from './stop-request.ts'
-import type { HandlerThreads } from './threads.ts'
 
-export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsMax' | 'backoff'>> {
-  readonly core: JobCore
-  readonly definition: JobOptions<unknown>
-  readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
-  readonly handler: JobHandler<unknown, unknown> | HandlerThreads
-  readonly timeoutMs: number | undefined
-  readonly timeouts: Deadlines
-}
-
-/** `final`: another attempt would not do better, and this is the outcome of the job. */
 type Answer =
-  | { readonly end: StoredEnd }
+  | { readonly end: StoredEnd; readonly result: unknown }
   | { readonly laterMs: number }
-  | { readonly error: unknown; readonly final?: Outcome | undefined }
+  | Failure
 
 /** A job that this process cannot read waits for one that can: half as long as it is old. */
 const unreadableMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
 export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
-  const { core, attemptsMax } = plan
+  const { core, events } = plan
   const { node, name } = core.options
   const { runtime, observer } = node
-  const { job } = claim
+  const { job, attemptsMax = plan.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
-  if (job.attempt > attemptsMax) return failWithoutAttempt(core, claim)
+  if (job.attempt > attemptsMax) return failWithoutAttempt(plan, claim)
   const read = inputOf(plan, claim)
   if ('lacks' in read) return leaveToOthers(core, claim, read.lacks)
+  const context = new AttemptContext(core, claim, attemptsMax)
   if (job.attempt === 1)
-    observer.measure('jobWaitedMs', Math.max(0, startedAtMs - job.createdAtMs), { name })
+    observer.measure('jobWaitedMs', Math.max(0, startedAtMs - context.dueAtMs), { name })
 
-  const context = new AttemptContext(core, claim)
-  const stop = new StopListener(core, claim, context)
+  // Each event gets a copy of the input, because a listener or the handler may change its own.
+  const event = () => eventOf(plan, claim, inputOf(plan, claim))
+  const stop = new StopListener(core, claim, context, (error) =>
+    events.emit('leaseLost', () => ({ ...event(), error })),
+  )
+  if ('input' in read) events.emit('started', event)
   runtime.probe.note('jobAttempt', {
     job: name,
     id: job.id,
@@ -74,8 +60,10 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
     await claim.release(answer.laterMs, { attempt: job.attempt - 1 }, true)
   else {
     try {
-      if ('end' in answer) await claim.end(answer.end)
-      else if (!claim.isGone) await fail(plan, claim, answer, startedAtMs)
+      if ('end' in answer) {
+        await claim.end(answer.end)
+        events.emit('completed', () => ({ ...event(), result: answer.result }))
+      } else if (!claim.isGone) await fail(plan, claim, answer, startedAtMs)
     } catch (error) {
       if (!isRefusedValue(error)) throw error
       const [what, final] =
@@ -86,37 +74,18 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'stored' })
 }
 
-function inputOf(
-  { core, definition, upgrades }: AttemptPlan,
-  { job, meta }: Claim,
-): { input: unknown } | { lacks: string } | { error: unknown; final: Outcome } {
-  const { version = 1 } = meta
-  const upgrade =
-    version === (definition.version ?? 1) ? (input: unknown) => input : upgrades.get(version)
-  if (upgrade === undefined) return { lacks: `this process does not know version ${version}` }
-  try {
-    return { input: upgrade(core.values.readInput(job)) }
-  } catch (cause) {
-    if (outcomeOf(cause) === 'not-applied') return { lacks: errorMessage(cause) }
-    const message = `input of ${core.subject} cannot be read: ${errorMessage(cause)}`
-    return {
-      error: isHoldfastError(cause) ? cause : new SchemaMismatchError(message, { cause }),
-      final: 'invalid',
-    }
-  }
-}
-
 function answerOf(
   plan: AttemptPlan,
   claim: Claim,
   context: AttemptContext,
   input: unknown,
 ): Promise<Answer> {
+  const { timeoutMs = plan.timeoutMs } = claim.meta
   const run = (handler: JobHandler<unknown, unknown>): Promise<Answer> =>
-    withTimeout(plan, context, called(plan, handler, claim, context, input))
+    withTimeout(plan, timeoutMs, context, called(plan, handler, claim, context, input))
   return typeof plan.handler === 'function'
     ? run(plan.handler)
-    : plan.handler.withHandler(context, plan.timeoutMs, run)
+    : plan.handler.withHandler(context, timeoutMs, run)
 }
 
 /** Never rejects. */
@@ -145,7 +114,7 @@ function called(
       final = 'unknown'
       const checked = parseSoon(definition.resultSchema, returned, `result of ${core.subject}`)
       const result = checked instanceof Promise ? await checked : checked
-      return { end: core.values.end(id, { status: 'completed', result }) }
+      return { end: core.values.end(id, { status: 'completed', result }), result }
     } catch (error) {
       const laterMs = laterMsOf(error)
       if (laterMs === undefined) throw error
@@ -163,11 +132,11 @@ function called(
 }
 
 function withTimeout(
-  plan: AttemptPlan,
+  { core, timeouts }: AttemptPlan,
+  timeoutMs: number | undefined,
   context: AttemptContext,
   call: Promise<Answer>,
 ): Promise<Answer> {
-  const { core, timeoutMs, timeouts } = plan
   if (timeoutMs === undefined) return call
   return new Promise((resolve) => {
     const deadline = deadlineOf(core.options.node.runtime.clock.monotonicMs() + timeoutMs, () => {
@@ -186,71 +155,6 @@ function withTimeout(
     })
   })
 }
-
-async function fail(
-  { core, attemptsMax, backoff }: AttemptPlan,
-  claim: Claim,
-  { error: thrown, final }: Extract<Answer, { error: unknown }>,
-  startedAtMs: number,
-): Promise<void> {
-  const { node, name } = core.options
-  const { id, attempt } = claim.job
-  const error = jobErrorOf(thrown, final)
-  const failed: JobEntry = {
-    type: 'failed',
-    attempt,
-    startedAtMs,
-    endedAtMs: Math.round(node.runtime.clock.wallMs()),
-    error,
-  }
-  const entries = claim.entries < entriesMax ? [core.values.entry(id, 'an error', failed)] : []
-  const told = { name, id, attempt, attemptsMax, ...errorFields(thrown) }
-  if (final !== undefined || attempt >= attemptsMax) {
-    const ofJob = ofWholeJob(error, attempt)
-    await claim.end(core.values.end(id, { status: 'failed', error: ofJob }), { entries })
-    node.observer.event('jobGivenUp', { ...told, ending: isRefusal(thrown) ? 'refused' : 'failed' })
-    return node.emit('jobFailed', { name, id, reason: error.message })
-  }
-  const ownMs = backoffMs(
-    { jitter: 'equal', ...backoff },
-    node.runtime.random,
-    'job-retry',
-    attempt,
-  )
-  const retryMs = Math.round(Math.max(ownMs, retryAfterMsOf(thrown)))
-  node.observer.event('jobAttemptFailed', { ...told, retryMs })
-  node.observer.count('jobsRetried', { name })
-  await claim.release(retryMs, { entries })
-}
-
-/** No attempt is left: the last one crashed, or `attemptsMax` was lowered after it had failed. */
-async function failWithoutAttempt(core: JobCore, claim: Claim): Promise<void> {
-  const { node, name } = core.options
-  const { id } = claim.job
-  const attempt = claim.job.attempt - 1
-  const error = (await storedErrorOf(core, id, attempt)) ?? crashError
-  await claim.end(core.values.end(id, { status: 'failed', error }), { attempt })
-  node.observer.event('jobGivenUp', { name, id, attempt, error: error.message })
-  node.emit('jobFailed', { name, id, reason: error.message })
-}
-
-async function storedErrorOf(core: JobCore, id: string, attempt: number) {
-  const journal = await core.journal(id)
-  try {
-    const last = journal
-      .map((entry) => core.values.readEntry(id, entry) as JobEntry)
-      .findLast(({ type }) => type !== 'log' && type !== 'stop')
-    if (last?.type !== 'failed' || last.attempt !== attempt) return undefined
-    return ofWholeJob(last.error, attempt)
-  } catch {
-    // The job must still end. `find` reports the entry that cannot be read.
-    return undefined
-  }
-}
-
-/** An outcome speaks of its own attempt; an earlier one may have taken effect. */
-const ofWholeJob = (error: JobError, attempt: number): JobError =>
-  attempt > 1 && error.outcome === 'not-applied' ? { ...error, outcome: 'unknown' } : error
 
 async function leaveToOthers(core: JobCore, claim: Claim, reason: string): Promise<void> {
   const { node, name } = core.options

@@ -3,43 +3,40 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireOptions, requireWork } from '../../ports/arguments.ts'
+import { requireInteger, requireOptions, requireWork } from '../../ports/arguments.ts'
 import type { Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { upgradesOf } from '../../ports/values/upgrades.ts'
-import { type Backoff, checkJitter, requireBackoff } from '../../resilience/backoff.ts'
 import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { JobCore } from '../core/core-contract.ts'
-import { durationMaxMs } from '../core/options.ts'
-import { jobWorker } from '../core/worker/worker.ts'
-import { type AttemptPlan, attempt } from './attempt.ts'
+import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/options.ts'
+import { type JobWorker, jobWorker } from '../core/worker/worker.ts'
+import { attempt } from './attempt.ts'
+import type { AttemptPlan, JobEmitter } from './attempt-plan.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
-import { isolationMsOf } from './crashes.ts'
+import { beforeRetry } from './crashes.ts'
+import { defaultBackoff } from './failure.ts'
 import { handlerThreads } from './threads.ts'
 
 const names = optionNames<JobConsumeOptions>(
-  { concurrency: true, attemptsMax: true, backoff: true, timeoutMs: true, ttlMs: true },
+  { concurrency: true, ...attemptNames, crashesMax: true, ttlMs: true },
   {
-    attempts: 'attemptsMax',
-    retries: 'attemptsMax',
-    retryLimit: 'attemptsMax',
-    retryDelay: 'backoff',
+    ...attemptAliases,
     lockDuration: 'ttlMs',
     holdMaxMs: 'timeoutMs',
+    maxStalledCount: 'crashesMax',
+    backoffStrategy: 'backoff',
   },
-)
-const backoffNames = optionNames<Backoff>(
-  { baseMs: true, capMs: true, jitter: true },
-  { delay: 'baseMs', maxDelay: 'capMs' },
 )
 
 /** @throws {InvalidArgumentError} */
 export function jobConsumer(
   core: JobCore,
   definition: JobOptions<unknown>,
+  events: JobEmitter,
   given: JobHandler<unknown, unknown> | URL,
   options: JobConsumeOptions = {},
-): Part {
+): Part & JobWorker {
   const { subject } = core
   const { node } = core.options
   const { clock, timers } = node.runtime
@@ -54,16 +51,12 @@ export function jobConsumer(
   requireOptions(`options of consume() of ${subject}`, options)
   checkOptionNames(node, `consume() of ${subject}`, options, names)
   const { concurrency = 1, attemptsMax = 10, ttlMs = 30_000, timeoutMs } = options
-  const { backoff = { baseMs: 200, capMs: 60_000 } } = options
+  const { backoff = defaultBackoff, crashesMax } = options
   requireInteger(`concurrency of ${subject}`, concurrency, 1, 10_000)
-  requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 1_000_000)
   requireInteger(`ttlMs of ${subject}`, ttlMs, 100, 86_400_000)
-  if (timeoutMs !== undefined)
-    requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, durationMaxMs)
-  requireGiven(`backoff of ${subject}`, backoff)
-  checkOptionNames(node, `backoff of ${subject}`, backoff, backoffNames)
-  requireBackoff(backoff)
-  checkJitter(node, `backoff of ${subject}`, backoff)
+  if (crashesMax !== undefined) requireInteger(`crashesMax of ${subject}`, crashesMax, 0, 1_000)
+  const shape = typeof backoff === 'function' ? undefined : backoff
+  checkAttemptOptions(node, subject, { attemptsMax, timeoutMs, backoff: shape })
 
   const threads = isModule ? handlerThreads(node, core.options.name, given as URL) : undefined
   const handler = threads ?? (given as JobHandler<unknown, unknown>)
@@ -74,6 +67,8 @@ export function jobConsumer(
     definition,
     upgrades,
     handler,
+    events,
+    crashesMax,
     attemptsMax,
     backoff,
     timeoutMs,
@@ -84,7 +79,7 @@ export function jobConsumer(
     ttlMs,
     attemptsMax,
     work: (claim) => attempt(plan, claim),
-    isolationMs: ({ job }) => isolationMsOf(core, job, attemptsMax),
+    beforeRetry: (claim) => beforeRetry(plan, claim),
     open: threads?.check,
     async close() {
       timeouts.close()

@@ -36,6 +36,9 @@ export class AttemptContext implements JobContext {
   readonly group: string | undefined
   readonly tags: JobTags
   readonly attempt: number
+  readonly attemptsMax: number
+  readonly createdAtMs: number
+  readonly dueAtMs: number
   readonly runLater: JobContext['runLater'] = runLater
   readonly #core: JobCore
   readonly #claim: Claim
@@ -45,15 +48,23 @@ export class AttemptContext implements JobContext {
   #hasDroppedProgress = false
   #lines: number
 
-  constructor(core: JobCore, claim: Claim) {
-    const { id, group, tags = noTags, attempt, entries } = claim.job
+  constructor(core: JobCore, claim: Claim, attemptsMax: number) {
+    const { id, group, tags = noTags, attempt, entries, createdAtMs, readyAtMs } = claim.job
     this.id = id
     this.group = group === '' ? undefined : group
     this.tags = tags
     this.attempt = attempt
+    this.attemptsMax = attemptsMax
+    this.createdAtMs = createdAtMs
+    this.dueAtMs = readyAtMs ?? createdAtMs
     this.#core = core
     this.#claim = claim
     this.#lines = entries
+  }
+
+  get lastProgress(): unknown {
+    const { progress } = this.#claim.job
+    return progress === undefined ? undefined : this.#core.values.readProgress(this.id, progress)
   }
 
   get signal(): AbortSignal {

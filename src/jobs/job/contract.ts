@@ -2,11 +2,13 @@
  * The public types of `job()`.
  */
 import type { Refusal } from '../../errors.ts'
-import type { Running, Waiting } from '../../ports/node.ts'
+import type { Waiting } from '../../ports/node.ts'
 import type { Schema, Versioned } from '../../ports/schema.ts'
 import type { Backoff } from '../../resilience/backoff.ts'
 import type {
   ByStatus,
+  JobBeginOptions,
+  JobChange,
   JobEnd,
   JobError,
   JobStats,
@@ -16,9 +18,12 @@ import type {
   JobUpdate,
   Listed,
   ListOptions,
+  LiveWorker,
   SharedOptions,
+  WatchAllOptions,
 } from '../core/contract.ts'
 import type { Beginning } from '../core/producer.ts'
+import type { JobWorker } from '../core/worker/worker.ts'
 
 export interface JobOptions<Payload, Result = unknown, Input = Payload>
   extends SharedOptions,
@@ -27,7 +32,39 @@ export interface JobOptions<Payload, Result = unknown, Input = Payload>
   readonly resultSchema?: Schema<Result>
 }
 
-export interface JobConsumeOptions {
+/** What every event of a job has. */
+export interface AttemptEvent<Input> {
+  readonly id: string
+  /** As it was passed to `begin`. It is `undefined` if it cannot be read. */
+  readonly input: Input
+  readonly group: string | undefined
+  readonly tags: JobTags
+  readonly attempt: number
+  readonly attemptsMax: number
+  readonly createdAtMs: number
+}
+
+export interface FailedAttemptEvent<Input> extends AttemptEvent<Input> {
+  /** What the handler threw, or its refusal. After a crash it is a `LeaseLostError`. */
+  readonly error: Error
+}
+
+/** All but `started` and `leaseLost` come after the store has recorded the fact. */
+export interface JobEvents<Input, Result> {
+  readonly started: AttemptEvent<Input>
+  readonly completed: AttemptEvent<Input> & { readonly result: Result }
+  /** Every attempt that fails, also the last. A crash is reported by the worker that takes the job over, without `retryMs`. */
+  readonly attemptFailed: FailedAttemptEvent<Input> & { readonly retryMs?: number }
+  /** The job has failed, and is not retried. */
+  readonly failed: FailedAttemptEvent<Input>
+  /** This worker has missed its heartbeat, so another may run the job. */
+  readonly leaseLost: FailedAttemptEvent<Input>
+}
+
+/** Gives the milliseconds until the next attempt. */
+export type BackoffFunction<Input = unknown> = (failed: FailedAttemptEvent<Input>) => number
+
+export interface JobConsumeOptions<Input = unknown> {
   /**
    * The most jobs that this worker runs at the same time. 1 to 10_000.
    * @defaultValue 1
@@ -39,11 +76,16 @@ export interface JobConsumeOptions {
    */
   readonly attemptsMax?: number
   /**
-   * Exponential backoff between attempts: the delay doubles from `baseMs` up to `capMs`, with `equal` jitter unless you name
+   * The delay between attempts: a function, or one that doubles from `baseMs` up to `capMs`, with `equal` jitter unless you name
    * another. A Holdfast error with `details.retryAfterMs` extends it.
    * @defaultValue `{ baseMs: 200, capMs: 60_000 }`
    */
-  readonly backoff?: Backoff
+  readonly backoff?: Backoff | BackoffFunction<Input>
+  /**
+   * If you give it, so many crashes of a job cost no attempt, and the next one fails the job. 0 to 1_000.
+   * @defaultValue a crash counts as an attempt
+   */
+  readonly crashesMax?: number
   /**
    * Timeout of one attempt. After it the attempt has failed, its signal aborts, and the worker takes another job. A worker
    * thread is terminated; loading its module does not count. 1 to 3_153_600_000_000.
@@ -73,6 +115,14 @@ export interface JobContext {
   readonly tags: JobTags
   /** Starts at 1. An attempt that crashes its process counts. */
   readonly attempt: number
+  /** The job's own, or else that of `consume`. */
+  readonly attemptsMax: number
+  /** Times are milliseconds since 1970, by the store's clock. */
+  readonly createdAtMs: number
+  /** Since when this attempt has been due: the end of the job's delay or backoff, or else when it was begun. */
+  readonly dueAtMs: number
+  /** The last `progress` of an earlier attempt, from which this one can go on. `retry` clears it. */
+  readonly lastProgress: unknown
   /** Aborts when the job is cancelled, the attempt times out, the lease is lost, or a shutdown has used up its drain time. */
   readonly signal: AbortSignal
   /**
@@ -96,6 +146,8 @@ export type JobHandler<Payload, Result> = (
 export interface JobAttempt {
   /** Starts at 1 again after `retry`. */
   readonly attempt: number
+  /** The process that ran it. */
+  readonly process?: string
   /** The times are absent for an attempt whose worker crashed. */
   readonly startedAtMs?: number
   readonly endedAtMs?: number
@@ -114,14 +166,39 @@ export interface FoundJob<Input, Result> extends JobSummary<Input, Result> {
   readonly logs: readonly JobLogLine[]
 }
 
+/** What you leave out stays as it is. */
+export interface RescheduleOptions<Input>
+  extends Pick<JobBeginOptions, 'delayMs' | 'dueAtMs' | 'priority'> {
+  readonly input?: Input
+}
+
+export interface CancelOptions {
+  /**
+   * Cancels the job only if it has one of these.
+   * @defaultValue all three
+   */
+  readonly status?: UnendedStatus | readonly UnendedStatus[]
+}
+
+type UnendedStatus = 'delayed' | 'waiting' | 'running'
+
 /** `Payload` is what handlers get; `Input` is what `begin` takes. */
-export interface Job<Payload, Result = unknown, Input = Payload> extends Beginning<Input, Result> {
+export interface Job<Payload, Result = unknown, Input = Payload>
+  extends Beginning<Input, Result, JobBeginOptions> {
   readonly name: string
   /**
    * Adds a worker that runs from `node.start()` until it is stopped. All workers of a name share its jobs.
    * @param handler A function, or the URL of a module whose default export is one. That runs in a worker thread.
    */
-  consume(handler: JobHandler<Payload, Result> | URL, options?: JobConsumeOptions): Running
+  consume(handler: JobHandler<Payload, Result> | URL, options?: JobConsumeOptions<Input>): JobWorker
+  /**
+   * Calls the listener for what the workers of this process do. What it throws is logged, and does not affect the job.
+   * @returns removes the listener.
+   */
+  on<Name extends keyof JobEvents<Input, Result>>(
+    name: Name,
+    listener: (event: JobEvents<Input, Result>[Name]) => unknown,
+  ): () => void
   /** @returns `undefined` if it was never begun or is no longer retained. */
   find(id: string): Promise<(FoundJob<Input, Result> & ByStatus<Result, JobStatus>) | undefined>
   /**
@@ -131,14 +208,26 @@ export interface Job<Payload, Result = unknown, Input = Payload> extends Beginni
   wait(id: string, options?: Waiting): Promise<JobEnd<Result>>
   /** Yields the present status and progress, then each change, until the job has ended or `signal` aborts. What did not last may be skipped. */
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<Result>>
+  /**
+   * Yields each job of this name that ends, in whichever process, at least once, and the progress of those that run. It reads the
+   * retained jobs, so it skips an end that has expired, or was retried or discarded, before it got there.
+   */
+  watchAll(options?: WatchAllOptions): AsyncIterable<JobChange<Input, Result>>
   /** Lists jobs by the time at which they got their status. One whose status changes meanwhile may be missed or listed twice. */
   list(options?: ListOptions<JobStatus>): AsyncIterable<Listed<JobSummary<Input, Result>>>
   stats(): Promise<JobStats>
+  /** The live workers of this name in all processes, oldest first. */
+  workers(): Promise<LiveWorker[]>
   /**
    * Ends the job as `cancelled`. If it is running, its `signal` aborts, and its result is dropped.
    * @returns whether it is now cancelled: `false` if it is unknown, or has completed or failed.
    */
-  cancel(id: string): Promise<boolean>
+  cancel(id: string, options?: CancelOptions): Promise<boolean>
+  /**
+   * Changes the due time, priority or input of a job, atomically.
+   * @returns `false` unless it is `delayed` or `waiting`.
+   */
+  reschedule(id: string, changes: RescheduleOptions<Input>): Promise<boolean>
   /**
    * Runs a failed or cancelled job again, with a new count of attempts.
    * @returns `false` if it is unknown or has another status.
@@ -149,6 +238,19 @@ export interface Job<Payload, Result = unknown, Input = Payload> extends Beginni
    * @returns `false` if it is unknown or has not ended.
    */
   discard(id: string): Promise<boolean>
+  /**
+   * `cancel` for each job that `list` would give. Like the next three, it works in batches and is not atomic.
+   * @returns how many it has changed.
+   * @throws {OutcomeUnknownError} it has stopped part of the way, and `details.count` is the count until then.
+   */
+  cancelAll(filter?: ListOptions<JobStatus>): Promise<number>
+  /** `retry` for each failed job that `list` would give, and for cancelled ones if `status` names them. */
+  retryAll(filter?: ListOptions<JobStatus>): Promise<number>
+  discardAll(filter?: ListOptions<JobStatus>): Promise<number>
+  rescheduleAll(
+    filter: ListOptions<JobStatus>,
+    changes: Omit<RescheduleOptions<Input>, 'input'>,
+  ): Promise<number>
   /** Stops all processes from starting jobs of this name, also after a restart. Running jobs finish, and new ones can be begun. */
   pause(): Promise<void>
   resume(): Promise<void>

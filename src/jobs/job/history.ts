@@ -3,13 +3,23 @@
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { JobError } from '../core/contract.ts'
+import { attemptOf } from '../core/worker/attempt-count.ts'
 import type { JobAttempt, JobLogLine } from './contract.ts'
 
-/** Stored. `retried` holds the number of attempts before an operator's `retry`. For `stop`, see `stop-request.ts`. */
+/**
+ * Stored. `retried` holds the number of attempts before an operator's `retry`. `lost` is a crash, which with `isFree` has cost no
+ * attempt. For `stop`, see `stop-request.ts`.
+ */
 export type JobEntry =
   | ({ readonly type: 'failed' } & JobAttempt)
   | ({ readonly type: 'log' } & JobLogLine)
   | { readonly type: 'retried'; readonly attempts: number }
+  | {
+      readonly type: 'lost'
+      readonly attempt: number
+      readonly process: string | undefined
+      readonly isFree: boolean
+    }
   | { readonly type: 'stop'; readonly attempt: number }
 
 export const logLinesMax = 1_000
@@ -47,6 +57,11 @@ export function historyOf(
       crashedUpTo(entry.attempt - 1)
       attempts.push(attempt)
       last = entry.attempt
+    } else if (entry.type === 'lost') {
+      const { attempt, process, isFree } = entry
+      crashedUpTo(attempt - 1)
+      attempts.push({ attempt, ...(process !== undefined && { process }), error: crashError })
+      if (!isFree) last = attempt
     }
   }
   if (entries.length < entriesMax) crashedUpTo(attemptsOver(job))
@@ -55,4 +70,5 @@ export function historyOf(
 
 /** The last attempt of a job that is running, completed or cancelled has not failed. */
 export const attemptsOver = ({ status, attempt }: StoredJob): number =>
-  status === 'running' || status === 'completed' || status === 'cancelled' ? attempt - 1 : attempt
+  attemptOf(attempt) -
+  (status === 'running' || status === 'completed' || status === 'cancelled' ? 1 : 0)

@@ -22,9 +22,11 @@ import {
 import { followingAliases } from '../core/outbox/aliases.ts'
 import { producer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
-import { retryJob } from './commands.ts'
+import { watchAll } from '../core/waiting/watch-all.ts'
+import { bulkMethods, cancelJob, rescheduleJob, retryJob } from './commands.ts'
 import { jobConsumer } from './consumer.ts'
 import type { FoundJob, Job, JobOptions } from './contract.ts'
+import { jobEmitter } from './events.ts'
 import { historyOf, type JobEntry } from './history.ts'
 
 const names = optionNames<JobOptions<unknown>>(
@@ -76,13 +78,10 @@ function jobPart(
   const core = jobCore({ ...options, node, name, kind: 'job' })
   const life = lifecycle(core.subject, { close: core.close })
   const { methods, prepare, start } = producer(core, options)
+  const events = jobEmitter(core)
+  const cancel: Job<unknown>['cancel'] = (id, given) => cancelJob(core, id, given)
   let consumers = 0
   let upgrades: ReturnType<typeof upgradesOf> | undefined
-
-  async function cancel(id: string): Promise<boolean> {
-    const written = await core.cancel(id, ['delayed', 'waiting', 'running'])
-    return written.outcome !== 'absent' && written.status === 'cancelled'
-  }
 
   function upgrade(input: unknown, version: number): unknown {
     if (version === (options.version ?? 1)) return input
@@ -98,18 +97,25 @@ function jobPart(
     name,
     ...methods,
     consume(handler, consumeOptions) {
-      const consumer = jobConsumer(core, options, handler, consumeOptions)
+      const consumer = jobConsumer(core, options, events, handler, consumeOptions)
       consumers += 1
       return node.part('job worker', `${name} ${consumers}`, {}, () => consumer)
     },
+    on: events.on,
     find: followingAliases(core, (id) => find(core, id)) as Job<unknown>['find'],
     wait: core.wait,
     watch: core.watch as Job<unknown>['watch'],
     list: core.list as Job<unknown>['list'],
+    watchAll: (watching) => watchAll(core, watching),
     stats: core.stats,
+    workers: core.workers,
     cancel: followingAliases(core, cancel),
     retry: followingAliases(core, (id) => retryJob(core, id)),
     discard: followingAliases(core, core.discard),
+    reschedule: followingAliases(core, (id, changes) =>
+      rescheduleJob({ core, prepare }, id, changes),
+    ),
+    ...bulkMethods(core),
     pause: () => core.pause(true),
     resume: () => core.pause(false),
     ...life.running,

@@ -5,7 +5,7 @@
  * The request is a journal entry whose key names the lease. So it is stored once, and does not apply to a later attempt or to an
  * operator's `retry`. A worker of 0.3 ignores it.
  */
-import { CancelledError } from '../../errors.ts'
+import { CancelledError, LeaseLostError } from '../../errors.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
@@ -33,8 +33,15 @@ export class StopListener {
   /** How many entries that are not its log lines were found to be no stop request. */
   #others = 0
   #isReading = false
+  #onLeaseLost: ((error: Error) => void) | undefined
 
-  constructor(core: JobCore, claim: Claim, context: AttemptContext) {
+  constructor(
+    core: JobCore,
+    claim: Claim,
+    context: AttemptContext,
+    onLeaseLost: (error: Error) => void,
+  ) {
+    this.#onLeaseLost = onLeaseLost
     this.#core = core
     this.#claim = claim
     this.#context = context
@@ -46,6 +53,9 @@ export class StopListener {
     const { stopped } = this.#claim
     if (stopped !== undefined) AttemptContext.end(this.#context, stopped)
     else if (this.#foreignEntries() > this.#others) this.#read()
+    if (!(stopped instanceof LeaseLostError)) return
+    this.#onLeaseLost?.(stopped)
+    this.#onLeaseLost = undefined
   }
 
   /** The handler's own log lines cause no read. */

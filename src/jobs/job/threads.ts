@@ -35,12 +35,10 @@ const limits = { delayMaxMs: durationMaxMs, progressLengthMax }
 /** The data of a context. Its type requires every member that `JobContext` gains. */
 type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'runLater'>
 
-const fieldsOf = ({ id, group, tags, attempt }: JobContext): ContextFields => ({
-  id,
-  group,
-  tags,
-  attempt,
-})
+function fieldsOf(context: JobContext): ContextFields {
+  const { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress } = context
+  return { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress }
+}
 
 export function handlerThreads(node: HoldfastNode, name: string, module: URL): HandlerThreads {
   const pool = threadPool(node, name, module)

@@ -14,7 +14,7 @@ import { durationMaxMs } from '../core/options.ts'
 import { decodeValue } from '../core/values.ts'
 import { overlapWait } from './overlap.ts'
 import type { RunnerPlan } from './plan.ts'
-import { dueMsOf, parsedSchedule, type StoredSchedule } from './stored-schedule.ts'
+import { dueMsOf, jobOptionsOf, parsedSchedule, type StoredSchedule } from './stored-schedule.ts'
 
 /** What to store. Without `dueInMs` the record stays on hold, because its job is pending. */
 interface Decision {
@@ -129,13 +129,9 @@ async function begin(
   key: string,
   schedule: StoredSchedule,
 ): Promise<void> {
-  const { lastId: id = '', group, priority, version } = schedule
+  const { lastId: id = '', version } = schedule
   const { core } = target
-  const options = {
-    id,
-    ...(group !== undefined && { group }),
-    ...(priority !== undefined && { priority }),
-  }
+  const options = { id, ...jobOptionsOf(schedule) }
   try {
     const input = decodeValue(schedule.input)
     // A job's worker upgrades an old input. A workflow begins on its present version.

@@ -2,7 +2,7 @@
  * The public types of `schedules()`.
  */
 import type { Page } from '../../ports/node.ts'
-import type { BeginOptions } from '../core/contract.ts'
+import type { JobBeginOptions } from '../core/contract.ts'
 
 export interface SchedulesOptions<Input> {
   /** The job or workflow that each due time begins. */
@@ -36,12 +36,18 @@ export type ScheduleTiming =
       readonly timeZone?: undefined
     }
 
+/** As in `begin`. The last three are only for jobs. */
+export type ScheduledJobOptions = Pick<
+  JobBeginOptions,
+  'group' | 'priority' | 'tags' | 'attemptsMax' | 'backoff' | 'timeoutMs'
+>
+
 export type ScheduleEntry<Input> = ScheduleTiming &
-  Pick<BeginOptions, 'group' | 'priority'> &
+  ScheduledJobOptions &
   (undefined extends Input ? { readonly input?: Input } : { readonly input: Input })
 
 export type FoundSchedule<Input> = ScheduleTiming &
-  Pick<BeginOptions, 'group' | 'priority'> & {
+  ScheduledJobOptions & {
     readonly key: string
     /** In the job's present `version`. Reading it throws if this process has no `upgrade` for the stored one. */
     readonly input: Input

@@ -7,22 +7,21 @@ import type { StoredRecord } from '../../ports/record-store.ts'
 import { decodeValue } from '../core/values.ts'
 import type { FoundSchedule } from './contract.ts'
 import type { RunnerPlan } from './plan.ts'
-import { parsedSchedule } from './stored-schedule.ts'
+import { jobOptionsOf, parsedSchedule } from './stored-schedule.ts'
 
 export function shown(
   { node, subject, target, timesOf }: RunnerPlan,
   { key, value }: StoredRecord,
 ): FoundSchedule<unknown> {
   const schedule = parsedSchedule(subject, value)
-  const { timing, version = 1, group, priority, throughMs, lastId, isPaused } = schedule
+  const { timing, version = 1, throughMs, lastId, isPaused } = schedule
   const cursorMs = cursorOf(schedule, node.runtime.clock.wallMs())
   const nextMs = isPaused ? undefined : timesOf(timing, throughMs - 1).next(cursorMs)
   const found = {
     key,
     ...('everyMs' in timing ? { everyMs: timing.everyMs } : timing),
     input: decodeValue(schedule.input),
-    ...(group !== undefined && { group }),
-    ...(priority !== undefined && { priority }),
+    ...jobOptionsOf(schedule),
     next: nextMs === undefined ? undefined : new Date(nextMs),
     ...(lastId !== undefined && { lastId }),
     ...(isPaused && { isPaused }),

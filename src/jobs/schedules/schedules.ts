@@ -21,9 +21,9 @@ import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { durationMaxMs, requireKey } from '../core/options.ts'
+import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core/options.ts'
 import { targetOf } from '../core/targets.ts'
-import { encodeValue, metaOf } from '../core/values.ts'
+import { encodeValue, metaOf, versionOf } from '../core/values.ts'
 import { dueIn } from './advance.ts'
 import type { ScheduleEntry, Schedules, SchedulesOptions } from './contract.ts'
 import { inheritedJob, rememberLastJob } from './deleted.ts'
@@ -34,6 +34,7 @@ import { runSchedules } from './runner.ts'
 import {
   cachedTimes,
   isSameTiming,
+  jobOptionsOf,
   parsedSchedule,
   type StoredSchedule,
   type StoredSet,
@@ -46,8 +47,24 @@ const names = optionNames<SchedulesOptions<unknown>>(
   { job: 'to', workflow: 'to' },
 )
 const entryNames = optionNames<ScheduleEntry<unknown>>(
-  { cron: true, timeZone: true, everyMs: true, input: true, group: true, priority: true },
-  { pattern: 'cron', tz: 'timeZone', every: 'everyMs', data: 'input', args: 'input' },
+  {
+    cron: true,
+    timeZone: true,
+    everyMs: true,
+    input: true,
+    group: true,
+    priority: true,
+    tags: true,
+    ...attemptNames,
+  },
+  {
+    ...attemptAliases,
+    pattern: 'cron',
+    tz: 'timeZone',
+    every: 'everyMs',
+    data: 'input',
+    args: 'input',
+  },
 )
 const inputLengthMax = 131_072
 const conflictsMax = 100
@@ -195,7 +212,7 @@ async function wantedOf(
 ): Promise<StoredSchedule> {
   requireGiven(`a schedule of ${subject}`, entry)
   checkOptionNames(node, `set() of ${subject}`, entry, entryNames)
-  const { cron, timeZone, everyMs, group, priority } = entry
+  const { cron, timeZone, everyMs } = entry
   const nowMs = Math.floor(node.runtime.clock.wallMs())
   if ((cron === undefined) === (everyMs === undefined)) {
     throw new InvalidArgumentError(
@@ -213,12 +230,23 @@ async function wantedOf(
   const timing: Timing = everyMs === undefined ? { cron, timeZone } : { everyMs, fromMs: nowMs }
   timesOf(timing, nowMs)
   const input = encodeValue(`input of ${subject}`, entry.input, inputLengthMax)
-  const options = {
-    ...(group !== undefined && { group }),
-    ...(priority !== undefined && { priority }),
+  const options = jobOptionsOf(entry)
+  const ofAttempts = Object.keys(attemptNames).find((name) => name in options)
+  if (ofAttempts !== undefined && target.core.options.kind === 'workflow') {
+    throw new InvalidArgumentError(
+      `a schedule of ${subject} has ${ofAttempts}, but it begins a workflow; set that on the workflow or its steps`,
+    )
   }
-  const { version } = metaOf((await target.prepare(entry.input, options)).meta)
-  return { format: 1, timing, input, version, group, priority, throughMs: nowMs }
+  const version = versionOf(metaOf((await target.prepare(entry.input, options)).meta))
+  const format = ofAttempts === undefined && options.tags === undefined ? 1 : 2
+  return {
+    format,
+    timing,
+    input,
+    version: version === 1 ? undefined : version,
+    ...options,
+    throughMs: nowMs,
+  }
 }
 
 /** @returns `undefined` on a conflict. */

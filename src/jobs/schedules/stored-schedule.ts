@@ -6,21 +6,21 @@ import type { Position } from '../../compute/schedule/clock-gaps.ts'
 import { type DueTimes, dueTimes } from '../../compute/schedule/due-times.ts'
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { JobKind } from '../../ports/jobs/job-store.ts'
+import type { ScheduledJobOptions } from './contract.ts'
 
 export type Timing =
   | { readonly cron: string; readonly timeZone: string }
   /** Due at `fromMs` plus each multiple of `everyMs`. */
   | { readonly everyMs: number; readonly fromMs: number }
 
-export interface StoredSchedule extends Position {
-  readonly format: 1
+export interface StoredSchedule extends Position, ScheduledJobOptions {
+  /** 2 if it has options that release 0.3 would drop. */
+  readonly format: 1 | 2
   readonly timing: Timing
   /** In the lossless encoding. */
   readonly input: string
   /** Of the job's input. */
   readonly version?: number | undefined
-  readonly group?: string | undefined
-  readonly priority?: number | undefined
   /** The id of the job that was begun last. */
   readonly lastId?: string | undefined
   /** That job is decided on, and may not be stored yet. */
@@ -53,11 +53,19 @@ export function parsedSchedule(subject: string, text: string): StoredSchedule {
   } catch (cause) {
     throw new CorruptDataError(corrupt, { cause })
   }
-  if (stored?.format === 1 && stored.timing && Number.isFinite(stored.throughMs)) return stored
-  if (!(Number(stored?.format) > 1)) throw new CorruptDataError(corrupt)
+  const isKnown = stored?.format === 1 || stored?.format === 2
+  if (isKnown && stored?.timing && Number.isFinite(stored.throughMs)) return stored
+  if (!(Number(stored?.format) > 2)) throw new CorruptDataError(corrupt)
   throw new FormatTooNewError(
     `a schedule of ${subject} was written by a newer version of Holdfast; upgrade this process`,
   )
+}
+
+/** Those that are given. */
+export function jobOptionsOf(options: ScheduledJobOptions): ScheduledJobOptions {
+  const { group, priority, tags, attemptsMax, backoff, timeoutMs } = options
+  const all = Object.entries({ group, priority, tags, attemptsMax, backoff, timeoutMs })
+  return Object.fromEntries(all.filter(([, value]) => value !== undefined))
 }
 
 /** The id of a scheduled job ends with its due time. */

@@ -14,6 +14,7 @@ import type {
   JobUpdate,
   Listed,
   ListOptions,
+  LiveWorker,
   SharedOptions,
 } from '../core/contract.ts'
 import type { Beginning } from '../core/producer.ts'
@@ -71,7 +72,7 @@ export interface SignalOptions {
 
 export interface SignalOrBeginOptions
   extends SignalOptions,
-    Pick<BeginOptions, 'priority' | 'group' | 'delayMs'> {}
+    Pick<BeginOptions, 'priority' | 'group' | 'delayMs' | 'dueAtMs' | 'tags'> {}
 
 export interface AskOptions extends Waiting {
   /**
@@ -236,6 +237,8 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<Result, WorkflowStatus>>
   list(options?: ListOptions<WorkflowStatus>): AsyncIterable<Listed<WorkflowSummary<Input, Result>>>
   stats(): Promise<JobStats<WorkflowStatus>>
+  /** The processes that execute its runs, oldest first. */
+  workers(): Promise<LiveWorker[]>
 
   /**
    * Stores a signal for a run. Signals of one name are read in FIFO order.
@@ -314,6 +317,15 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   force(id: string, reason: string): Promise<boolean>
   /** Deletes a run that has ended, which frees its id. Returns `false` if it is unknown or has not ended. */
   discard(id: string): Promise<boolean>
+  /**
+   * `cancel` for each run that `list` would give. Like the next two, it works in batches and is not atomic.
+   * @returns how many it has changed.
+   * @throws {OutcomeUnknownError} it has stopped part of the way, and `details.count` is the count until then.
+   */
+  cancelAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
+  /** `retry` for each parked run that `list` would give. */
+  retryAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
+  discardAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
 
   /** No process starts or resumes a run until `resume`, also after restarts. Runs that are executing go on until they wait. */
   pause(): Promise<void>

@@ -153,6 +153,9 @@ export function workflow(
     requests,
     timeoutMs,
     retainMs,
+    retainFailedMs,
+    retainedMax,
+    retainedFailedMax,
     permits,
     rate,
     groups,
@@ -172,7 +175,17 @@ export function workflow(
     run: run as Definition['run'],
     requireDeclared,
   }
-  const shared = { retainMs, permits, rate, groups, concurrency, ttlMs }
+  const shared = {
+    retainMs,
+    retainFailedMs,
+    retainedMax,
+    retainedFailedMax,
+    permits,
+    rate,
+    groups,
+    concurrency,
+    ttlMs,
+  }
   const { core, definitions } = versionsOf(node, name, shared, definition)
   const own = { schema, signals, requests, timeoutMs, function: run }
   return node.part('workflow version', `${name} ${version}`, own, () => {
@@ -184,7 +197,7 @@ export function workflow(
 }
 
 type Shared = {
-  readonly [Name in 'retainMs' | 'permits' | 'rate' | 'groups']: WorkflowOptions[Name]
+  readonly [Name in keyof typeof sharedOptionNames]: WorkflowOptions[Name]
 } & {
   readonly concurrency: number
   readonly ttlMs: number
@@ -207,7 +220,7 @@ function versionsOf(
     const runner = concurrency === 0 ? undefined : runnerOf(core, definitions)
     if (runner !== undefined) {
       node.part('workflow worker', name, {}, () =>
-        jobWorker(core, { concurrency, ttlMs, work: runner.work, isolationMs: runner.isolationMs }),
+        jobWorker(core, { concurrency, ttlMs, work: runner.work, beforeRetry: runner.beforeRetry }),
       )
     }
     const { running } = lifecycle(core.subject, {

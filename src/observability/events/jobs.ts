@@ -28,6 +28,15 @@ export const jobs: Section = {
   jobHandlerAbandoned: warn(
     '{kind} {name}: the work on {id} has ignored its aborted signal for {afterMs}; its slot goes to the next job',
   ),
+  jobBackoffFailed: warn(
+    'job {name}: the backoff function has failed for {id}[: {error}]; the default backoff applies',
+  ),
+  jobRetentionFailed: warn(
+    '{kind} {name}: could not update the retention of ended jobs[: {error}]; retrying later',
+  ),
+  jobWorkersNotAnnounced: warn(
+    'the workers of this process could not be announced[: {error}], so workers() does not list them',
+  ),
   jobSequenceAdvanced: warn(
     'the sequence of jobs in Postgres was behind their table, as after a move by logical replication, and has been advanced',
   ),

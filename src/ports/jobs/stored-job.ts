@@ -18,6 +18,7 @@ export type JobState = 'delayed' | 'waiting' | 'running' | 'reporting' | 'ended'
 export const neverMs = 9_000_000_000_000_000
 
 export type EndStatus = 'completed' | 'failed' | 'cancelled'
+export const endStatuses: readonly EndStatus[] = ['completed', 'failed', 'cancelled']
 
 /**
  * What users see, and what `list` and `counts` go by. It follows the state until the job ends, unless it is pinned: a

@@ -34,6 +34,50 @@ async function startOrder({ mail, expect }: Way, count: number): Promise<string[
 }
 
 const cases: Record<string, (way: Way) => Promise<void>> = {
+  async 'a repeat of a unique key joins the job, whatever its input'(way) {
+    const { mail, add, expect, isRelayed } = way
+    const unique = { key: 'k' }
+    const begun = await add([
+      { input: 1, unique },
+      { input: 2, unique },
+      { input: 3, unique: { key: 'other' } },
+    ])
+    expect(begun.map(({ isNew }) => isNew)).toEqual(
+      isRelayed ? [undefined, undefined, undefined] : [true, false, true],
+    )
+    await expect.poll(async () => (await mail.find(begun[1].id))?.id).toBe(begun[0].id)
+    await expect.poll(async () => (await mail.stats()).waiting).toBe(2)
+    mail.consume((input) => input)
+    expect(await mail.wait(begun[1].id)).toEqual({ status: 'completed', result: 1 })
+    const [later] = await add([{ input: 4, unique }])
+    expect(await mail.wait(later.id)).toEqual({ status: 'completed', result: 4 })
+  },
+
+  async 'dueAtMs is stored exactly, and a time in the past means now'({ mail, add, expect }) {
+    const dueAtMs = Date.now() + dayMs
+    await add([
+      { id: 'later', input: 0, dueAtMs },
+      { id: 'past', input: 0, dueAtMs: 1 },
+    ])
+    expect(await mail.find('later')).toMatchObject({ status: 'delayed', dueAtMs })
+    expect(await mail.find('past')).toMatchObject({ status: 'waiting' })
+    expect((await mail.stats()).oldestMs).toBeLessThan(60_000)
+  },
+
+  async 'the attempts of a job override those of its worker'({ mail, add, expect }) {
+    const backoff = { baseMs: 0, capMs: 0 }
+    await add(
+      [1, 4].map((attemptsMax) => ({ id: `${attemptsMax}`, input: 0, attemptsMax, backoff })),
+    )
+    mail.consume(fail, { attemptsMax: 2, backoff: () => dayMs })
+    for (const attempt of [1, 4]) {
+      await mail.wait(`${attempt}`)
+      const found = await mail.find(`${attempt}`)
+      expect(found).toMatchObject({ status: 'failed', attempt, attemptsMax: attempt, backoff })
+      expect(found.attempts.map((one) => one.attempt)).toEqual(range(attempt).map((at) => at + 1))
+    }
+  },
+
   async 'a higher priority runs first, equal ones in FIFO order, and the default is 0'(way) {
     const { mail, add, expect } = way
     // Neither the order of the ids nor its reverse is the right one.

@@ -118,14 +118,17 @@ interface Order {
 export async function applyAction(order: Order, jobs: readonly StoredJob[]): Promise<number> {
   const { node, kind, name, action, target } = order
   const command = commands[kind][action] as Command
-  const cores = new Map<number | undefined, JobCore>()
+  const cores = new Map<string, JobCore>()
 
   function coreOf(job: StoredJob): JobCore {
-    const { retainMs } = metaOf(job.meta)
-    const options = { node, name, kind, isPublished: false }
-    const core =
-      cores.get(retainMs) ?? jobCore(retainMs === undefined ? options : { ...options, retainMs })
-    cores.set(retainMs, core)
+    const { retainMs, retainFailedMs } = metaOf(job.meta)
+    const retention = {
+      ...(retainMs !== undefined && { retainMs }),
+      ...(retainFailedMs !== undefined && { retainFailedMs }),
+    }
+    const key = JSON.stringify(retention)
+    const core = cores.get(key) ?? jobCore({ node, name, kind, isPublished: false, ...retention })
+    cores.set(key, core)
     return core
   }
 

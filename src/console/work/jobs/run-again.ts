@@ -21,13 +21,24 @@ export async function runAgain(
   job: StoredJob,
   target: WorkTarget,
 ): Promise<boolean> {
-  const { id, status, group, priority, meta } = job
+  const { id, status, group, priority, tags, meta } = job
   if (!hasEnded(status)) return false
   let input = core.values.readInput(job)
   // Plain JSON may have `$` fields of its own.
   const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(plainJson(input))
   if (target.input !== undefined) input = isPlain() ? target.input : revived(target.input)
-  const options = { id: idAgain(core.options.node, id), priority, ...(group !== '' && { group }) }
-  const extras = { version: versionOf(metaOf(meta)), timeoutMs: metaOf(meta).timeoutMs }
+  const { node, kind } = core.options
+  const stored = metaOf(meta)
+  const { attemptsMax, backoff, timeoutMs } = stored
+  const options = {
+    id: idAgain(node, id),
+    priority,
+    ...(group !== '' && { group }),
+    ...(tags && { tags }),
+    ...(attemptsMax && { attemptsMax }),
+    ...(backoff && { backoff }),
+    ...(timeoutMs && kind === 'job' && { timeoutMs }),
+  }
+  const extras = { version: versionOf(stored), timeoutMs }
   return (await core.add(core.prepare(input, options, extras))).isNew
 }

@@ -4,6 +4,7 @@
 import { errorMessage, textOf } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../../jobs/core/contract.ts'
 import { type JobValues, metaOf, versionOf } from '../../../jobs/core/values.ts'
+import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
 import type { JobEntry } from '../../../jobs/job/history.ts'
 import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
@@ -80,7 +81,7 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
     state === 'delayed' && dueAtMs < neverMs && { label: 'Next run', atMs: dueAtMs },
     state === 'running' && { label: 'Lease until', atMs: dueAtMs },
     state === 'ended' && { label: 'Kept until', atMs: dueAtMs },
-    kind === 'job' && { label: 'Attempts', text: String(job.attempt) },
+    kind === 'job' && { label: 'Attempts', text: String(attemptOf(job.attempt)) },
     group !== '' && { label: 'Group', text: group },
     ...Object.entries(job.tags ?? {}).map(([name, text]) => ({ label: `Tag ${name}`, text })),
     priority !== 0 && { label: 'Priority', text: String(priority) },

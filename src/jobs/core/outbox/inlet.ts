@@ -15,8 +15,8 @@ import { type AliasWriter, aliasWriter, canStoreAliases } from './aliases.ts'
 
 /** Stored: the name of the outbox, and of the part that takes its messages. */
 export const outboxName = 'holdfast-jobs'
-/** Stored: the name of the part that takes jobs with tags. */
-const taggedName = 'holdfast-jobs-with-tags'
+/** Stored: the name of the part that takes jobs with tags or a unique key. */
+const extendedName = 'holdfast-jobs-2'
 
 /** Stored in the outbox. */
 export interface Relayed {
@@ -24,7 +24,7 @@ export interface Relayed {
   readonly kind: JobKind
   readonly job: NewJob
   readonly atMs: number
-  /** Of a debounced job: unique to this message, unlike an id that the caller chose. Release 0.3 does not write it. */
+  /** Of a debounced or unique job: unique to this message, unlike an id that the caller chose. Release 0.3 does not write it. */
   readonly delivery?: string
 }
 
@@ -49,22 +49,23 @@ export function inletOf(node: HoldfastNode): Inlet {
         const { name, kind, job, atMs } = relayed
         const core = cores.get(name) ?? jobCore({ node, name, kind })
         cores.set(name, core)
-        if (job.debounce !== undefined) return addDebounced(core, aliases, relayed)
+        if (job.debounce !== undefined) return addKeyed(core, aliases, relayed)
         // A delay counts from `beginIn`. That of a debounced job starts again with each repeat anyway.
         const ageMs = Math.max(0, Math.round(node.runtime.clock.wallMs()) - atMs)
-        return core.add({ ...job, delayMs: Math.max(0, job.delayMs - ageMs) })
+        const due = { ...job, delayMs: Math.max(0, job.delayMs - ageMs) }
+        return job.unique ? addKeyed(core, aliases, { ...relayed, job: due }) : core.add(due)
       },
     })
   })
 }
 
-/** A relay of release 0.3 would drop tags. It does not know this destination, so it leaves these jobs to a newer process. */
-export function taggedInletOf(node: HoldfastNode): Inlet {
+/** A relay of release 0.3 would drop tags and unique keys. It does not know this destination, so it leaves these jobs to a newer process. */
+export function extendedInletOf(node: HoldfastNode): Inlet {
   const { send } = inletOf(node)
-  return node.part('job-inlet', taggedName, {}, () =>
+  return node.part('job-inlet', extendedName, {}, () =>
     asDestination(node, {
-      name: taggedName,
-      ...lifecycle('the relay of jobs with tags', { close() {} }).running,
+      name: extendedName,
+      ...lifecycle('the relay of jobs with tags or keys', { close() {} }).running,
       send,
     }),
   )
@@ -79,10 +80,10 @@ function asDestination(node: HoldfastNode, inlet: Inlet): Inlet {
 }
 
 /**
- * The store does not recognize a repeated debounced job: it would get an old input back, or run again. So the alias of the
+ * The store does not recognize a repeated job that has joined another: it would get an old input back, or run again. So the alias of the
  * delivery is also its receipt. It is reserved before the job is added, and completed afterwards.
  */
-async function addDebounced(
+async function addKeyed(
   core: JobCore,
   aliases: AliasWriter,
   { name, job, atMs, delivery }: Relayed,

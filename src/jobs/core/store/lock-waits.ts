@@ -168,7 +168,7 @@ function retrier<Item, Result>(
 
 function lockTimeoutError({ name, id }: { name: string; id: string }): UnavailableError {
   return new UnavailableError(
-    `"${id}" of "${name}" has waited ${lockWaitMaxMs / 1_000} s for a lock in the database; end the transaction that has begun or changed a job with this id or debounce key`,
+    `"${id}" of "${name}" has waited ${lockWaitMaxMs / 1_000} s for a lock in the database; end the transaction that has begun or changed a job with this id or key`,
     { details: { id } },
   )
 }

@@ -79,15 +79,17 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
   const adds = (): IsolatedBatch<NamedJob, AddResult> =>
     isolatedBatch<NamedJob, AddResult>(node, {
       sizeMax: 500,
-      keyOf: ({ name, job: { id, debounce } }) =>
-        debounce === undefined ? `${name}\0i${id}` : `${name}\0d${debounce.key}`,
+      keyOf({ name, job: { id, debounce, unique } }) {
+        if (unique !== undefined) return `${name}\0u${unique.key}`
+        return debounce === undefined ? `${name}\0i${id}` : `${name}\0d${debounce.key}`
+      },
       areKeysUnique: true,
       lengthOf: ({ job }) =>
         job.input.length + (job.entry?.value.length ?? 0) + lengthOfTags(job.tags),
       describe: ({ name, job }) => ({ name, id: job.id }),
       send: (jobs, options) =>
-        jobs.some(({ job }) => job.debounce !== undefined)
-          ? addWithDebounce(batch, jobs, options)
+        jobs.some(({ job }) => (job.debounce ?? job.unique) !== undefined)
+          ? addWithKeys(batch, jobs, options)
           : batch.add(jobs, options),
     })
   // A store that is full refuses new work, but accepts the children that old work needs in order to end.
@@ -140,10 +142,10 @@ async function sendWrites(
 }
 
 /**
- * A debounced job is batched by its key, so two things can happen that a store does not expect. Its id may repeat in the batch,
+ * A debounced or unique job is batched by its key, so two things can happen that a store does not expect. Its id may repeat in the batch,
  * and the repeat is then sent afterwards. And a later job may name the id of the job whose input it replaces.
  */
-async function addWithDebounce(
+async function addWithKeys(
   batch: JobBatchStore,
   jobs: readonly NamedJob[],
   options: BatchOptions,

@@ -7,6 +7,7 @@ import type { BatchExchangeResult, JobStore } from '../../../ports/jobs/job-stor
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { CoreOptions, WorkerOptions } from '../core-contract.ts'
 import { hintBackoff } from './hint-backoff.ts'
+import { leaseNames } from './lease-names.ts'
 import { blockedPollMs, type LeaseTerms, limitPlanner } from './limit-planner.ts'
 import { isLimited } from './limits.ts'
 
@@ -45,10 +46,11 @@ export function fetchPlanner(
   options: CoreOptions,
   worker: WorkerOptions,
   store: Pick<JobStore, 'pollMs'>,
+  workerId: string,
 ): FetchPlanner {
   const { runtime } = options.node
   const { clock } = runtime
-  const nextLease = leaseTerms(options, worker)
+  const nextLease = leaseTerms(options, worker, workerId)
   const limits = isLimited(options) ? limitPlanner(options, nextLease) : undefined
   const hints = hintBackoff(runtime)
   let after = ''
@@ -141,10 +143,10 @@ export function fetchPlanner(
 function leaseTerms(
   { node, kind }: CoreOptions,
   { ttlMs, attemptsMax }: WorkerOptions,
+  workerId: string,
 ): () => LeaseTerms {
-  const prefix = node.runtime.random.id('job-lease').slice(0, 20)
+  const nextLease = leaseNames(node.runtime, workerId)
   const pins = kind === 'workflow'
   const countedAttemptsMax = attemptsMax === undefined ? undefined : attemptsMax - 1
-  let count = 0
-  return () => ({ lease: `${prefix}.${(count++).toString(36)}`, ttlMs, pins, countedAttemptsMax })
+  return () => ({ lease: nextLease(), ttlMs, pins, countedAttemptsMax })
 }

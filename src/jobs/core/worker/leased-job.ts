@@ -10,6 +10,8 @@ import { retainMsOf } from '../options.ts'
 import { requestLengthMax } from '../store/lock-waits.ts'
 import { lengthOfWrite } from '../store/store-client.ts'
 import { type JobMeta, metaOf, type StoredEnd } from '../values.ts'
+import { attemptOfTaken, ownAttemptsMax, storedAttempt } from './attempt-count.ts'
+import { receiptOf } from './lease-names.ts'
 
 interface Pending {
   readonly write: ClaimWrite & Pick<JobWrite, 'move'>
@@ -30,7 +32,8 @@ export interface LeaseHolder {
 }
 
 export class LeasedJob implements Claim {
-  readonly job: StoredJob
+  job: StoredJob
+  readonly attemptsMax: number | undefined
   stopped: Error | undefined
   isDraining = false
   entries: number
@@ -46,10 +49,16 @@ export class LeasedJob implements Claim {
   #abort: AbortController | undefined
   #listener: (() => void) | undefined
   readonly #holder: LeaseHolder
+  readonly #ownAttemptsMax: number | undefined
 
-  constructor(holder: LeaseHolder, job: StoredJob) {
+  /** @param attemptsMax of the worker. */
+  constructor(holder: LeaseHolder, job: StoredJob, attemptsMax: number | undefined) {
+    const own = ownAttemptsMax(job)
+    const attempt = attemptOfTaken(job.attempt, own)
     this.#holder = holder
-    this.job = job
+    this.#ownAttemptsMax = own
+    this.attemptsMax = own ?? attemptsMax
+    this.job = attempt === job.attempt ? job : { ...job, attempt }
     this.entries = job.entries
     this.#progress = job.progress
   }
@@ -88,6 +97,10 @@ export class LeasedJob implements Claim {
   release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult> {
     const move = { to: 'release', inMs: Math.max(0, Math.ceil(inMs)), requeue } as const
     return this.write({ move, ...write })
+  }
+
+  refundAttempt(): void {
+    this.job = { ...this.job, attempt: this.job.attempt - 1 }
   }
 
   async putBack(inMs: number, requeue?: boolean): Promise<void> {
@@ -145,7 +158,7 @@ export class LeasedJob implements Claim {
     const { seen, clears, keepsLater, entries, output, tags, progress, attempt, status, move } =
       writes.reduce(merged)
     this.#serial += 1
-    const receipt = `${lease}.${this.#serial}`
+    const receipt = receiptOf(lease, this.#serial)
     const write = {
       id,
       lease,
@@ -157,12 +170,18 @@ export class LeasedJob implements Claim {
       output,
       tags,
       progress,
-      attempt,
+      attempt:
+        attempt === undefined && move === undefined ? undefined : this.#storedAttempt(attempt),
       status,
       move,
     }
     this.#sent = { write, parts }
     return this.#sent.write
+  }
+
+  #storedAttempt(attempt: number | undefined): number | undefined {
+    const own = this.#ownAttemptsMax
+    return own === undefined ? attempt : storedAttempt(attempt ?? this.job.attempt, own)
   }
 
   /** @param result of what `nextWrite` gave. */
@@ -226,8 +245,10 @@ export class LeasedJob implements Claim {
     const result = move?.to === 'end' ? move.result : undefined
     internals.waiters.publish({ id, status, attempt, progress: this.#progress, result })
     if (move === undefined) return
-    if (move.to === 'end')
+    if (move.to === 'end') {
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
+      internals.retention.trimSoon(move.status)
+    }
     const late = this.#pending
     this.#leave()
     for (const { reject } of late) reject(this.stopped ?? this.#lostError('it has been given back'))

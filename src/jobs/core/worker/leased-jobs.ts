@@ -82,14 +82,14 @@ export class LeasedJobs implements LeaseHolder {
 
   /** @param sentAtMs when the take was sent. */
   add(stored: StoredJob, sentAtMs: number): void {
-    const job = new LeasedJob(this, stored)
+    const job = new LeasedJob(this, stored, this.#options.attemptsMax)
     const { waiters } = this.core.internals
     this.#leased.set(job, waiters.hold(stored.id))
     this.#usingSlot.add(job)
     this.#working.add(job)
     this.#heartbeats.add(job, sentAtMs)
     this.starting += 1
-    waiters.publish(stored)
+    waiters.publish(job.job)
     handlerTurnsOf(this.core.options.node.runtime)(() => void this.#run(job))
   }
 
@@ -254,11 +254,11 @@ export class LeasedJobs implements LeaseHolder {
 
   async #run(job: LeasedJob): Promise<void> {
     const { node, kind, name } = this.core.options
-    const { id, attempt } = job.job
+    const { id } = job.job
     let started: { end(): void } | undefined
     let delayMs = 0
     try {
-      const isOrdinary = attempt === 1 && attempt !== this.#options.attemptsMax
+      const isOrdinary = !this.#mayHaveRun(job) && !this.#mustConfirm(job)
       try {
         started = isOrdinary ? notIsolated : await this.#prepare(job)
       } finally {
@@ -279,24 +279,37 @@ export class LeasedJobs implements LeaseHolder {
     started?.end()
     this.#working.delete(job)
     if (job.isGone) this.#usingSlot.delete(job)
-    else this.#release(job, delayMs, started === undefined ? attempt - 1 : attempt)
+    else this.#release(job, delayMs, job.job.attempt - (started === undefined ? 1 : 0))
     this.#context.onChange()
   }
 
-  /** Before a retry or a last attempt. @returns what to call after the work, or `undefined` if the job was put back. */
+  /** A job's crash that cost no attempt has left an entry. */
+  #mayHaveRun({ job }: LeasedJob): boolean {
+    return job.attempt > 1 || (job.entries > 0 && this.core.options.kind === 'job')
+  }
+
+  /** Whether the attempt counts only by a write of the worker: the take has not counted it, or it is the job's last. */
+  #mustConfirm({ job: { attempt }, attemptsMax = Infinity }: LeasedJob): boolean {
+    return (
+      attempt <= attemptsMax &&
+      attempt >= Math.min(attemptsMax, this.#options.attemptsMax ?? Infinity)
+    )
+  }
+
+  /** Before a retry or a last attempt. @returns what to call after the work, or `undefined` if the job was put back or has ended. */
   async #prepare(job: LeasedJob): Promise<{ end(): void } | undefined> {
     const { runtime } = this.core.options.node
-    const { attempt } = job.job
-    const isolationMs = attempt === 1 ? 0 : await this.#options.isolationMs(job)
+    const isolationMs = this.#mayHaveRun(job) ? await this.#options.beforeRetry(job) : 0
+    if (job.isGone) return undefined
     const turn = isolationMs === 0 ? notIsolated : isolationTurn(runtime, isolationMs)
     if ('retryInMs' in turn) {
       await job.putBack(turn.retryInMs)
       return undefined
     }
-    if (turn === notIsolated && attempt !== this.#options.attemptsMax) return turn
+    if (turn === notIsolated && !this.#mustConfirm(job)) return turn
     try {
       // The jobs that were put back are stored with this write, so a crash of this one costs them nothing.
-      await job.write({ attempt })
+      await job.write({ attempt: job.job.attempt })
     } catch (error) {
       turn.end()
       throw error

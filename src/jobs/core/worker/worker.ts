@@ -4,8 +4,10 @@
  */
 import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
 import { outcomeOf } from '../../../errors.ts'
+import { requireInteger } from '../../../ports/arguments.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import type { Part } from '../../../ports/node.ts'
+import { endStatuses } from '../../../ports/jobs/stored-job.ts'
+import type { Part, Running } from '../../../ports/node.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
@@ -15,11 +17,23 @@ import type { JobCore, WorkerOptions } from '../core-contract.ts'
 import { storeClientOf } from '../store/store-client.ts'
 import { dispatcherOf } from './dispatcher.ts'
 import { type FetchRequest, fetchPlanner, retryMaxMs } from './fetch-planner.ts'
+import { newWorkerId } from './lease-names.ts'
 import { LeasedJobs, type OutgoingWrites } from './leased-jobs.ts'
 import { jobsOfLostTake } from './lost-take.ts'
+import { type Presence, presenceOf } from './presence.ts'
+
+/** What `consume` returns. */
+export interface JobWorker extends Running {
+  /**
+   * Changes `concurrency`, 0 to 10_000. Jobs that run are not interrupted, so a lower value takes effect as they end. With 0 this
+   * worker starts none.
+   */
+  resize(concurrency: number): void
+}
 
 interface RunningWorker {
   readonly leased: LeasedJobs
+  onResized(): void
   /** Takes no more jobs. Resolves when it holds none, and has no request in flight. */
   drain(): Promise<void>
   close(reason: Error): void
@@ -27,13 +41,22 @@ interface RunningWorker {
 
 /** How long the last writes may take when the worker stops. What they miss is taken over after `ttlMs`. */
 const lastWritesMs = 2_000
+/** How long a start or stop waits until `workers()` shows it. */
+const announceMs = 500
 
-export function jobWorker(core: JobCore, options: WorkerOptions): Part {
+export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWorker {
   const { node, name, kind } = core.options
-  const { timers } = node.runtime
-  const { concurrency } = options
+  const { timers, clock } = node.runtime
   const task = `the worker of ${core.subject}`
+  const worker = {
+    id: '',
+    name,
+    concurrency: options.concurrency,
+    ttlMs: options.ttlMs,
+    startedAtMs: 0,
+  }
   let running: RunningWorker | undefined
+  let presence: Presence | undefined
   let unpublish: (() => void) | undefined
   const life = lifecycle(task, {
     async drain(drainMs, reason) {
@@ -46,7 +69,11 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part {
     async close(reason) {
       running?.close(reason)
       unpublish?.()
-      await options.close?.()
+      const withdrawn = presence?.delete(worker.id)
+      await Promise.all([
+        withdrawn && settledWithin(timers, announceMs, withdrawn),
+        options.close?.(),
+      ])
     },
   })
 
@@ -57,30 +84,54 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part {
       const [store] = await Promise.all([core.open(), options.open?.()])
       await withoutContext(timers, async () => {
         if (life.stopping.aborted || running !== undefined) return
-        running = runWorker(core, options, store, { task, signal: life.signal })
+        worker.id = newWorkerId(node.runtime)
+        worker.startedAtMs = Math.floor(clock.wallMs())
+        running = runWorker(core, options, store, { task, signal: life.signal, worker })
         const { leased } = running
-        const snapshot = () => ({ kind, name, inFlight: leased.slotsInUse, concurrency })
+        const snapshot = () => ({
+          kind,
+          name,
+          inFlight: leased.slotsInUse,
+          concurrency: worker.concurrency,
+        })
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
         // `increase()` does not see the first increment of a new series, which may be a rare job's only failure.
         node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
+        // `retainedMax` may have been lowered.
+        for (const status of endStatuses) core.internals.retention.trimSoon(status)
+        presence = store.admin && presenceOf(node, store.admin)
+        if (presence) await settledWithin(timers, announceMs, presence.set(worker))
       })
     },
+    resize(concurrency) {
+      requireInteger(`concurrency of ${core.subject}`, concurrency, 0, 10_000)
+      worker.concurrency = concurrency
+      if (life.stopping.aborted) return
+      running?.onResized()
+      void presence?.set(worker)
+    },
   }
+}
+
+interface WorkerIdentity {
+  readonly task: string
+  readonly signal: AbortSignal
+  readonly worker: { readonly id: string; readonly concurrency: number }
 }
 
 function runWorker(
   core: JobCore,
   options: WorkerOptions,
   store: JobStore,
-  { task, signal }: { readonly task: string; readonly signal: AbortSignal },
+  { task, signal, worker }: WorkerIdentity,
 ): RunningWorker {
   const { node, name, kind } = core.options
   const { runtime } = node
-  const { concurrency, ttlMs } = options
+  const { ttlMs } = options
   const client = storeClientOf(node, store, name)
   const health = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
-  const planner = fetchPlanner(core.options, options, store)
+  const planner = fetchPlanner(core.options, options, store, worker.id)
   const leased = new LeasedJobs(core, options, {
     ...{ store, client, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
@@ -127,11 +178,16 @@ function runWorker(
     dueAtMs() {
       if (leased.hasWrites) return retryAtMs
       if (onDrained !== undefined || isRecovering) return Number.POSITIVE_INFINITY
-      return Math.max(retryAtMs, planner.dueAtMs(mayFetch() ? concurrency - leased.slotsInUse : 0))
+      return Math.max(
+        retryAtMs,
+        planner.dueAtMs(mayFetch() ? worker.concurrency - leased.slotsInUse : 0),
+      )
     },
     nextRequest(nowMs) {
       const outgoing = leased.outgoing(nowMs)
-      const freeSlots = mayFetch() ? concurrency - leased.slotsInUse + outgoing.freedSlots : 0
+      const freeSlots = mayFetch()
+        ? worker.concurrency - leased.slotsInUse + outgoing.freedSlots
+        : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
       sent = { outgoing, fetch }
       isInFlight = true
@@ -177,6 +233,7 @@ function runWorker(
 
   return {
     leased,
+    onResized: onLocalReady,
     drain: () =>
       new Promise((resolve) => {
         onDrained = resolve

@@ -3,6 +3,7 @@
  * run; only its worker calls user code. None of them needs the workflow function, so a console can offer them.
  */
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { BulkCommand } from '../../core/bulk.ts'
 import type { JobError } from '../../core/contract.ts'
 import type { JobCore } from '../../core/core-contract.ts'
 import { retainMsOf } from '../../core/options.ts'
@@ -37,6 +38,34 @@ export async function cancelRun(core: JobCore, id: string): Promise<boolean> {
   if (after.stop !== undefined) return after.stop.error === undefined
   const hasExpired = after.length === 0
   return hasExpired
+}
+
+export function cancelling(core: JobCore): BulkCommand {
+  // A run that has started keeps its status until a worker has seen the cancel, so it can be listed twice.
+  const started = new Set<string>()
+  return {
+    method: 'cancelAll',
+    statuses: receptive,
+    followsMoves: true,
+    async apply({ id }, from) {
+      if (started.has(id)) return false
+      if (await cancelUnstarted(core, id, from)) return true
+      if (from.every((status) => unstarted.includes(status))) return false
+      started.add(id)
+      return cancelRun(core, id)
+    },
+  }
+}
+
+async function cancelUnstarted(
+  core: JobCore,
+  id: string,
+  from: readonly StoredStatus[],
+): Promise<boolean> {
+  const statuses = unstarted.filter((status) => from.includes(status))
+  if (statuses.length === 0 || (await core.cancel(id, statuses)).outcome !== 'applied') return false
+  reportEnd(core.options.node, { workflow: core.options.name, id }, 'cancelled')
+  return true
 }
 
 /** @param act writes if the journal is still `seen` long, or gives `undefined` to refuse. */

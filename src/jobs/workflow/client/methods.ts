@@ -14,6 +14,8 @@ import {
   optionNames,
 } from '../../../ports/options/option-names.ts'
 import { parseSoon } from '../../../ports/schema.ts'
+import { applyToAll, discarding } from '../../core/bulk.ts'
+import type { BeginOptions } from '../../core/contract.ts'
 import type { JobCore } from '../../core/core-contract.ts'
 import { requireKey } from '../../core/options.ts'
 import { followingAliases } from '../../core/outbox/aliases.ts'
@@ -32,7 +34,7 @@ import type { Definition } from '../definition.ts'
 import { exportRuns } from '../export.ts'
 import { checkedSignal, nameLengthMax } from '../replay/call-plans.ts'
 import { callsMax } from '../replay/replay.ts'
-import { cancelRun, forceRun, retryRun, rollBackRun, skipStep } from './commands.ts'
+import { cancelling, cancelRun, forceRun, retryRun, rollBackRun, skipStep } from './commands.ts'
 import { forkRun } from './fork.ts'
 import { type Message, messageEntry, sendSignal, signalOrBegin } from './messages.ts'
 import { requester } from './requests.ts'
@@ -44,7 +46,7 @@ const streamNames = optionNames<StreamOptions>({ after: true, signal: true }, { 
 const forkNames = optionNames<ForkOptions>({ before: true, number: true, id: true })
 const signalNames = optionNames<SignalOptions>({ id: true }, { idempotencyKey: 'id' })
 const signalOrBeginNames = optionNames<SignalOrBeginOptions>(
-  { id: true, priority: true, group: true, delayMs: true },
+  { id: true, priority: true, group: true, delayMs: true, dueAtMs: true, tags: true },
   { idempotencyKey: 'id', signalId: 'id' },
 )
 
@@ -53,6 +55,12 @@ const after = <Value, Next>(
   value: Value | Promise<Value>,
   next: (value: Value) => Next,
 ): Next | Promise<Next> => (value instanceof Promise ? value.then(next) : next(value))
+
+/** Without `unique`, by which the signal could be dropped with its run. */
+function beginOptionsOf(id: string, options: SignalOrBeginOptions): BeginOptions {
+  const { unique: _, ...others }: BeginOptions = options
+  return { ...others, id }
+}
 
 export function methodsOf(
   core: JobCore,
@@ -108,6 +116,7 @@ export function methodsOf(
     watch: (id, options) => core.watch(id, options),
     list: (options) => core.list(options),
     stats: () => core.stats(),
+    workers: () => core.workers(),
     async signal(id, signal, ...[payload, options]) {
       const own = checked('signal', options, signalNames).id
       const entry = entryOf(id, { kind: 'signal', name: signal, payload, id: own })
@@ -117,7 +126,7 @@ export function methodsOf(
       const options = checked('signalOrBegin', given, signalOrBeginNames)
       const message = { kind: 'signal', name: signal, payload, id: options.id } as const
       const isNew = await after(entryOf(id, message), (entry) =>
-        after(prepare(input, { ...options, id }, { entry: () => entry }), (job) =>
+        after(prepare(input, beginOptionsOf(id, options), { entry: () => entry }), (job) =>
           signalOrBegin(core, job, entry),
         ),
       )
@@ -156,6 +165,14 @@ export function methodsOf(
     rollBack: async (id, reason) => rollBackRun(core, idOf(id), reasonOf(reason)),
     force: async (id, reason) => forceRun(core, idOf(id), reasonOf(reason)),
     discard: (id) => core.discard(id),
+    cancelAll: (filter) => applyToAll(core, filter, cancelling(core)),
+    retryAll: (filter) =>
+      applyToAll(core, filter, {
+        method: 'retryAll',
+        statuses: ['parked'],
+        apply: ({ id }) => retryRun(core, id),
+      }),
+    discardAll: (filter) => applyToAll(core, filter, discarding(core)),
     pause: () => core.pause(true),
     resume: () => core.pause(false),
   }

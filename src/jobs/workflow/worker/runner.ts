@@ -21,7 +21,7 @@ import { Segment } from './segment.ts'
 
 export interface Runner {
   work(claim: Claim): Promise<void>
-  isolationMs(claim: Claim): number
+  beforeRetry(claim: Claim): number
   close(): void
 }
 
@@ -128,7 +128,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
         await passOn(claim, 'unreadable', error.hadStarted, report)
       }
     },
-    isolationMs: ({ job: { attempt } }) =>
+    beforeRetry: ({ job: { attempt } }) =>
       attempt > crashesBeforeIsolation ? isolationAfter(attempt - crashesBeforeIsolation + 1) : 0,
     close() {
       deadlines.close()

@@ -1,17 +1,18 @@
 /**
  * `wait`, `run` and `watch`.
  */
-import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { requireOptions } from '../../ports/arguments.ts'
-import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
-import { hasEnded, type StoredStatus } from '../../ports/jobs/stored-job.ts'
-import type { Waiting } from '../../ports/node.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import type { JobEnd, JobUpdate } from './contract.ts'
-import type { JobCore } from './core-contract.ts'
+import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
+import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
+import { requireOptions } from '../../../ports/arguments.ts'
+import type { JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
+import { hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { Waiting } from '../../../ports/node.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import type { JobEnd, JobUpdate } from '../contract.ts'
+import type { JobCore } from '../core-contract.ts'
+import { attemptOf } from '../worker/attempt-count.ts'
 import type { Observation, Seen, Waiters } from './waiters.ts'
 
 export interface WaitingPlan extends Pick<JobCore, 'subject' | 'values' | 'open' | 'add' | 'get'> {
@@ -21,6 +22,8 @@ export interface WaitingPlan extends Pick<JobCore, 'subject' | 'values' | 'open'
   readonly closed: AbortSignal
   /** Whether this process has just begun the job in a transaction, so that the store may not show it yet. */
   isExpected(id: string): boolean
+  keepExpired(store: JobStore): () => void
+  getExpired: JobCore['get']
   /** For an id that the store lacks. */
   resolveAlias(id: string): Promise<string | undefined>
 }
@@ -49,13 +52,20 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
       change.notify()
     },
   }
+  let storedId = id
+  const release = plan.keepExpired(store)
   let unobserve = plan.waiters.observe(store, id, observation)
   closed.addEventListener('abort', change.notify, { once: true })
 
   /** @throws if the job is not on its way, and the id is no alias. */
   async function onMiss(): Promise<void> {
     isMissing = false
-    if (wasSeen || isResolved) throw absent(subject, id, wasSeen)
+    if (wasSeen || isResolved) {
+      const expired = await plan.getExpired(storedId)
+      if (expired !== undefined) return observation.seen(expired)
+      if (latest === undefined) throw absent(subject, id, wasSeen)
+      return
+    }
     const to = await plan.resolveAlias(id).catch((error: unknown) => {
       // The next poll asks again.
       if (outcomeOf(error) === 'invalid' || !plan.isExpected(id)) throw error
@@ -67,6 +77,7 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
       return
     }
     isResolved = true
+    storedId = to
     unobserve()
     unobserve = plan.waiters.observe(store, to, observation)
     const stored = await plan.get(to)
@@ -89,6 +100,7 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
       }
     },
     stop() {
+      release()
       unobserve()
       closed.removeEventListener('abort', change.notify)
     },
@@ -116,12 +128,13 @@ async function found(
   plan: WaitingPlan,
   id: string,
   options: Waiting | undefined,
+  get = plan.get,
 ): Promise<Watched> {
   requireOptions('options', options)
   if (options?.signal?.aborted) throw cancelled(options.signal)
   const job = watched(plan, await plan.open(), id, options?.signal)
   try {
-    const stored = await plan.get(id)
+    const stored = await get(id)
     // What a worker of this process has told meanwhile may be newer, and it would not be told again.
     if (!job.wasSeen()) job.observation.seen(stored)
     job.observation.isStored = true
@@ -136,8 +149,9 @@ export async function wait(
   plan: WaitingPlan,
   id: string,
   options?: Waiting,
+  get?: JobCore['get'],
 ): Promise<JobEnd<unknown>> {
-  const job = await found(plan, id, options)
+  const job = await found(plan, id, options, get)
   return endOf(plan, job).finally(job.stop)
 }
 
@@ -162,7 +176,8 @@ export async function run(
       own.observation.isStored = true
       plan.waiters.pollSoon()
     }
-    return await (isNew ? endOf(plan, own) : wait(plan, id, options)).catch((error: unknown) => {
+    const ending = isNew ? endOf(plan, own) : wait(plan, id, options, plan.getExpired)
+    return await ending.catch((error: unknown) => {
       throw withUnknownOutcome(error)
     })
   } finally {
@@ -195,9 +210,10 @@ export async function* watch(
 ): AsyncIterable<JobUpdate<unknown, StoredStatus>> {
   let last: Seen | undefined
   for await (const seen of changes(plan, id, options)) {
-    const { status, attempt, progress } = seen
+    const { status, progress } = seen
+    const attempt = attemptOf(seen.attempt)
     const isSame = status === last?.status && attempt === last.attempt && progress === last.progress
-    last = seen
+    last = { ...seen, attempt }
     if (isSame) continue
     yield {
       status,

@@ -2,15 +2,15 @@
  * Callers that wait for jobs or watch them. One loop reads all their jobs together, after a hint of the store or a change in
  * this process, and polls in case a hint is lost. A job that ends in this process needs no read.
  */
-import type { JobStore } from '../../ports/jobs/job-store.ts'
-import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
-import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import { sleep } from '../../runtime/sleep.ts'
-import { lengthsOfJobs, pageSize } from './store/page-size.ts'
+import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
+import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import { lengthsOfJobs, pageSize } from '../store/page-size.ts'
 
 export type Seen = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'>
 

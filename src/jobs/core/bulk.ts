@@ -1,0 +1,122 @@
+/**
+ * `cancelAll`, `retryAll` and `discardAll`: one command for each job that `list` finds, in batches.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
+import { reportMisuse } from '../../ports/options/misuse.ts'
+import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
+import type { ListOptions } from './contract.ts'
+import { statusesOf } from './core.ts'
+import type { JobCore } from './core-contract.ts'
+import { merged, pagesOf } from './listing.ts'
+
+export interface BulkCommand {
+  readonly method: string
+  /** Those to which it can apply. */
+  readonly statuses: readonly StoredStatus[]
+  /** Those to which it applies if the filter names none. Default: `statuses`. */
+  readonly byDefault?: readonly StoredStatus[]
+  /** A job can move from one of the statuses to another while they are read, so those that have moved are read again. */
+  readonly followsMoves?: boolean
+  /** @param from the statuses of the filter. @returns whether it has changed the job. */
+  apply(job: StoredJob, from: readonly StoredStatus[]): Promise<boolean>
+}
+
+type Filter = ListOptions<StoredStatus>
+
+const batchMax = 200
+const passesMax = 10
+
+/** @returns how many jobs it has changed. Jobs that are begun meanwhile are left alone. */
+export async function applyToAll(
+  core: JobCore,
+  filter: Filter | undefined = {},
+  command: BulkCommand,
+): Promise<number> {
+  const { node, name, kind } = core.options
+  const subject = `${command.method}() of ${core.subject}`
+  // Strict, because a misspelled condition would select every job.
+  pagesOf({ observer: node.observer, strict: true }, subject, statusesOf[kind], filter)
+  const status = statusesFor(core, subject, command, filter)
+  const store = await core.open()
+  const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
+  let count = 0
+
+  function list(changes: Filter): AsyncIterable<StoredJob> {
+    const options = { ...filter, status, ...changes }
+    return merged(store, name, pagesOf(node, subject, statusesOf[kind], options), options)
+  }
+
+  async function applyBatch(jobs: readonly StoredJob[]): Promise<void> {
+    if (signal?.aborted) throw cancelled(signal)
+    const results = await Promise.allSettled(jobs.map((job) => command.apply(job, status)))
+    count += results.filter((one) => one.status === 'fulfilled' && one.value).length
+    const errors = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []))
+    if (errors.length > 0) throw errors.find((one) => outcomeOf(one) === 'unknown') ?? errors[0]
+  }
+
+  async function pass(jobs: AsyncIterable<StoredJob>, createdByMs: number): Promise<void> {
+    const batch: StoredJob[] = []
+    for await (const job of jobs) {
+      if (job.createdAtMs <= createdByMs) batch.push(job)
+      if (batch.length === batchMax) await applyBatch(batch.splice(0))
+    }
+    await applyBatch(batch)
+  }
+
+  try {
+    let newestMs: number | undefined
+    const { after: _, ...unpaged } = filter
+    const first = { ...unpaged, status, order: 'newest', limit: 1 } as const
+    for await (const job of merged(store, name, pagesOf(node, subject, status, first), first))
+      newestMs = job.changedAtMs
+    if (newestMs === undefined) return 0
+    await pass(list({ toMs: newestMs }), Number.POSITIVE_INFINITY)
+    if (!command.followsMoves || filter.after !== undefined) return count
+    for (let passes = 1, before = -1; passes < passesMax && count > before; passes += 1) {
+      before = count
+      if (count >= limit) break
+      await pass(list({ fromMs: Math.max(fromMs, newestMs), limit: limit - count }), newestMs)
+    }
+    return count
+  } catch (cause) {
+    if (count === 0 && outcomeOf(cause) !== 'unknown') throw cause
+    const message = `${subject} has changed at least ${count} and then stopped; call it again: ${errorMessage(cause)}`
+    throw new OutcomeUnknownError(message, { cause, details: { count } })
+  }
+}
+
+function statusesFor(
+  core: JobCore,
+  subject: string,
+  { statuses, byDefault = statuses }: BulkCommand,
+  filter: Filter,
+): readonly StoredStatus[] {
+  for (const name of ['status', 'group', 'tags'] as const) {
+    if (!Object.hasOwn(filter, name) || filter[name] !== undefined) continue
+    throw new InvalidArgumentError(
+      `${name} of ${subject} is undefined, which would select all; expected a value, or no such property`,
+    )
+  }
+  const wanted = [filter.status ?? byDefault].flat()
+  const possible = wanted.filter((one) => statuses.includes(one))
+  if (possible.length === 0 && wanted.length > 0) {
+    reportMisuse(core.options.node, {
+      event: 'optionUnknown',
+      key: `${subject} status`,
+      message: `${subject} changes nothing with the status ${wanted.join(', ')}; it applies to ${statuses.join(', ')}`,
+      fields: { subject, option: 'status' },
+    })
+  }
+  return possible
+}
+
+export const discarding = (core: JobCore): BulkCommand => ({
+  method: 'discardAll',
+  statuses: endStatuses,
+  async apply(job, from) {
+    if (job.state === 'reporting') await core.internals.report(job)
+    return (await core.write({ id: job.id, from, move: { to: 'delete' } })).outcome === 'applied'
+  },
+})

@@ -1,0 +1,70 @@
+/**
+ * Turns an input and the options of `begin` into the job that the store adds.
+ */
+import { creationContext } from '../../observability/tracing/propagation.ts'
+import type { NewJob } from '../../ports/jobs/job-store.ts'
+import type { JobBeginOptions } from './contract.ts'
+import type { BeginExtras, JobCore } from './core-contract.ts'
+import {
+  checkAttemptOptions,
+  checkBeginOptions,
+  copyOfTags,
+  durationMaxMs,
+  longRetainMsOf,
+} from './options.ts'
+import type { JobMeta } from './values.ts'
+
+export function prepareJob(
+  core: JobCore,
+  input: unknown,
+  options: JobBeginOptions,
+  extras: BeginExtras = {},
+): NewJob {
+  const { node, name, kind } = core.options
+  const isRun = kind === 'workflow'
+  checkBeginOptions(node, core.subject, options)
+  if (!isRun) checkAttemptOptions(node, core.subject, options)
+  const { id = node.runtime.random.id('job'), group = '', priority = 0 } = options
+  const { dueAtMs, debounce, unique } = options
+  const { version = 1, parent, forkOf } = extras
+  const { attemptsMax, backoff }: JobBeginOptions = isRun ? {} : options
+  const { timeoutMs } = isRun ? extras : options
+  const nowMs = (): number => Math.floor(node.runtime.clock.wallMs())
+  const delayMs =
+    dueAtMs === undefined
+      ? (debounce?.delayMs ?? options.delayMs ?? 0)
+      : Math.max(0, dueAtMs - nowMs())
+  const stored = core.values.input(debounce === undefined ? id : undefined, input)
+  const trace = creationContext(node.observer, name, id)
+  const isFenced = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
+  const meta = JSON.stringify({
+    traceparent: trace?.traceparent,
+    tracestate: trace?.tracestate,
+    version: isFenced ? -version : version === 1 ? undefined : version,
+    isStrict: isRun || undefined,
+    attemptsMax,
+    backoff: backoff && { baseMs: backoff.baseMs, capMs: backoff.capMs, jitter: backoff.jitter },
+    timeoutMs,
+    deadlineAtMs: isRun ? timeoutMs && nowMs() + delayMs + timeoutMs : undefined,
+    salt: isRun ? node.runtime.runSalt?.() : undefined,
+    forkOf,
+    parent,
+    isDebounced: debounce && true,
+    retainMs: longRetainMsOf(core.options),
+    retainFailedMs: isRun ? core.options.retainFailedMs : undefined,
+  } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
+  return {
+    id,
+    input: stored,
+    meta,
+    group,
+    priority,
+    delayMs,
+    dueAtMs,
+    hasParent: parent !== undefined,
+    debounce: debounce && { key: debounce.key, delayMaxMs: debounce.delayMaxMs ?? durationMaxMs },
+    unique: unique && { key: unique.key, until: unique.until ?? 'ended' },
+    entry: extras.entry?.(id),
+    tags: copyOfTags(options.tags),
+  }
+}

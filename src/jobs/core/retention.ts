@@ -1,0 +1,104 @@
+/**
+ * What a process does about the retention of one name: it enforces `retainedMax` after jobs have ended here, and it keeps expired
+ * jobs readable while a caller waits for their ends.
+ */
+import { errorFields } from '../../errors/describe-error.ts'
+import { lingerMs } from '../../ports/jobs/job-admin.ts'
+import type { JobStore } from '../../ports/jobs/job-store.ts'
+import type { EndStatus } from '../../ports/jobs/stored-job.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import type { CoreOptions } from './core-contract.ts'
+
+export interface Retention {
+  /** Deletes the oldest jobs of this status soon, if there are too many. */
+  trimSoon(status: EndStatus): void
+  /** Until the returned function is called, an expired job can be read with `includesExpired`. */
+  keepExpired(store: JobStore): () => void
+  close(): Promise<void>
+}
+
+/** A trim reads past all jobs that it keeps, so the next waits for a multiple of the time that it took. */
+const trimPause = { minMs: 50, factor: 10, afterFailureMs: 5_000 } as const
+const renewEveryMs = lingerMs / 2
+const lastTrimMs = 2_000
+
+export function retentionOf(
+  { node, name, kind, retainedMax, retainedFailedMax = retainedMax }: CoreOptions,
+  open: () => Promise<JobStore>,
+): Retention {
+  const { clock, timers } = node.runtime
+  const background = { background: true }
+  const limitOf = (status: EndStatus): number | undefined =>
+    status === 'failed' ? retainedFailedMax : retainedMax
+  const untrimmed = new Set<EndStatus>()
+  let trimTimer: Timer | undefined
+  let trimming: Promise<void> | undefined
+  let pauseMs: number = trimPause.minMs
+  let readers = 0
+  let renewal: Timer | undefined
+  let isClosed = false
+
+  function report(error: unknown): void {
+    if (!isClosed) node.observer.event('jobRetentionFailed', { kind, name, ...errorFields(error) })
+  }
+
+  async function trim(): Promise<void> {
+    const statuses = [...untrimmed]
+    untrimmed.clear()
+    try {
+      const { admin } = await open()
+      for (const status of statuses) {
+        for (let hasMore = true; hasMore; ) {
+          const beganMs = clock.monotonicMs()
+          hasMore =
+            (await admin?.trim(name, status, limitOf(status) as number)) === true && !isClosed
+          pauseMs = trimPause.minMs + trimPause.factor * (clock.monotonicMs() - beganMs)
+        }
+      }
+    } catch (error) {
+      for (const status of statuses) untrimmed.add(status)
+      pauseMs = trimPause.afterFailureMs
+      report(error)
+    }
+  }
+
+  function planTrim(): void {
+    if (trimTimer !== undefined || untrimmed.size === 0 || isClosed) return
+    const run = (): void => {
+      trimming = trim().then(() => {
+        trimTimer = undefined
+        planTrim()
+      })
+    }
+    trimTimer = timers.schedule(Math.min(pauseMs, trimPause.afterFailureMs), run, background)
+  }
+
+  function renew(store: JobStore): void {
+    renewal = undefined
+    if (readers === 0 || isClosed || store.admin === undefined) return
+    renewal = timers.schedule(renewEveryMs, () => renew(store), background)
+    store.admin.keepExpired(name).catch(report)
+  }
+
+  return {
+    trimSoon(status) {
+      if (limitOf(status) === undefined) return
+      untrimmed.add(status)
+      planTrim()
+    },
+    keepExpired(store) {
+      readers += 1
+      if (renewal === undefined) renew(store)
+      return () => void readers--
+    },
+    async close() {
+      isClosed = true
+      renewal?.cancel()
+      trimTimer?.cancel()
+      if (trimTimer === undefined) return
+      const last = Promise.all([trimming, trim()])
+      await settledWithin(timers, lastTrimMs, last)
+    },
+  }
+}

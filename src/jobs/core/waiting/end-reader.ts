@@ -1,0 +1,132 @@
+/**
+ * Reads the ends of a name's jobs by their time, each once.
+ *
+ * An end gets its time before it commits, so one can appear behind another that was already read. The reader therefore reads each
+ * stretch of time again after each of `lagsMs`, and remembers what it has given until the last of those reads. A cursor has the
+ * time up to which that is done, and a digest of the ends that were given after it.
+ */
+import { InvalidArgumentError } from '../../../errors.ts'
+import { shownValue } from '../../../ports/arguments.ts'
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+
+/** The ends from one time to another, both included, oldest first. */
+export type ListEnds = (fromMs: number, toMs?: number) => AsyncIterable<StoredJob>
+
+/** The first catches nearly all, and the last is longer than a statement may take. */
+const lagsMs = [250, 10_000] as const
+
+interface Sweep {
+  readonly lagMs: number
+  /** Ends before this time have been read again. */
+  fromMs: number
+  /** How far the reader had come at which monotonic time, oldest first. */
+  readonly marks: { readonly toMs: number; readonly atMs: number }[]
+}
+
+const keyOf = ({ id, status, changedAtMs }: StoredJob): string => `${changedAtMs}:${status}:${id}`
+
+/** FNV-1a. */
+function hashOf(text: string): number {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < text.length; at += 1)
+    hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
+  return hash >>> 0
+}
+
+/** @throws {InvalidArgumentError} */
+export function parseCursor(cursor: string): readonly [number, number, number] {
+  const parts = typeof cursor === 'string' && /^(\d{1,16})-(\d{1,16})-(\d{1,10})$/.exec(cursor)
+  if (parts) return [Number(parts[1]), Number(parts[2]), Number(parts[3])]
+  throw new InvalidArgumentError(`after is ${shownValue(cursor)}; expected a cursor of watchAll()`)
+}
+
+export class EndReader {
+  readonly #list: ListEnds
+  readonly #nowMs: () => number
+  readonly #sweeps: readonly Sweep[]
+  /** With the time of each. */
+  readonly #given = new Map<string, number>()
+  #digest = 0
+  #newestMs: number
+
+  constructor(list: ListEnds, nowMs: () => number, fromMs: number) {
+    this.#list = list
+    this.#nowMs = nowMs
+    this.#newestMs = fromMs
+    this.#sweeps = lagsMs.map((lagMs) => ({ lagMs, fromMs, marks: [] }))
+  }
+
+  get cursor(): string {
+    return `${this.#sweeps.at(-1)?.fromMs}-${this.#newestMs}-${this.#digest}`
+  }
+
+  /** Monotonic: when `read` has work even if no job ends. */
+  get dueAtMs(): number {
+    return Math.min(...this.#sweeps.map(({ marks, lagMs }) => (marks[0]?.atMs ?? Infinity) + lagMs))
+  }
+
+  /** Skips the ends that a cursor has covered. If they are not the first that the store has, they are all given again. */
+  async resume(toMs: number, digest: number): Promise<void> {
+    const fromMs = this.#newestMs
+    if (digest === 0) return
+    for await (const job of this.#list(fromMs, toMs)) {
+      this.#add(job)
+      if (this.#digest === digest) return
+    }
+    this.#forget(Number.POSITIVE_INFINITY)
+    this.#newestMs = fromMs
+  }
+
+  /** The ends that have not been given yet. After a failure it can be called again. */
+  async *read(): AsyncIterable<StoredJob> {
+    for await (const job of this.#list(this.#newestMs)) {
+      if (!this.#add(job)) continue
+      yield job
+      // Also during a long backlog, so that the memory stays bounded.
+      if (this.#nowMs() >= this.dueAtMs) yield* this.#sweep()
+    }
+    yield* this.#sweep()
+  }
+
+  async *#sweep(): AsyncIterable<StoredJob> {
+    for (const sweep of this.#sweeps) {
+      const passedMs = this.#nowMs() - sweep.lagMs
+      const due = sweep.marks.filter(({ atMs }) => atMs <= passedMs)
+      const toMs = due.at(-1)?.toMs
+      if (toMs === undefined) continue
+      for await (const job of this.#list(sweep.fromMs, toMs)) if (this.#add(job)) yield job
+      sweep.marks.splice(0, due.length)
+      sweep.fromMs = toMs
+      if (sweep === this.#sweeps.at(-1)) this.#forget(toMs)
+    }
+  }
+
+  /** @returns whether it is new. */
+  #add(job: StoredJob): boolean {
+    const key = keyOf(job)
+    if (this.#given.has(key)) return false
+    this.#given.set(key, job.changedAtMs)
+    this.#digest = (this.#digest + hashOf(key)) >>> 0
+    if (job.changedAtMs > this.#newestMs) this.#advance(job.changedAtMs)
+    return true
+  }
+
+  #advance(toMs: number): void {
+    this.#newestMs = toMs
+    const nowMs = this.#nowMs()
+    for (const { marks, lagMs } of this.#sweeps) {
+      // Rounded up, so that many ends share a mark and a read.
+      const atMs = Math.ceil(nowMs / (lagMs / 2)) * (lagMs / 2)
+      if (marks.at(-1)?.atMs === atMs) marks.pop()
+      marks.push({ toMs, atMs })
+    }
+  }
+
+  #forget(beforeMs: number): void {
+    for (const [key, changedAtMs] of this.#given) {
+      if (changedAtMs >= beforeMs) continue
+      this.#given.delete(key)
+      this.#digest = (this.#digest - hashOf(key)) >>> 0
+    }
+  }
+}

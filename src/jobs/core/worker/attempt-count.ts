@@ -1,0 +1,29 @@
+/**
+ * How the attempts of a job with its own `attemptsMax` are stored: as the count minus an offset.
+ *
+ * The number is negative because a worker of release 0.3 fails any job whose count is above its own limit. And the offset says
+ * whether the last attempt has started, which a take cannot tell because the store does not know the job's limit.
+ */
+import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+
+const offset = 2 ** 21
+
+/** The count of any job. */
+export const attemptOf = (stored: number): number => stored & (offset - 1)
+
+export const storedAttempt = (attempt: number, attemptsMax: number): number =>
+  attempt - (attempt < attemptsMax ? offset : 2 * offset)
+
+/** Without parsing, so that damaged text fails only the work on this job. */
+export function ownAttemptsMax({ meta }: StoredJob): number | undefined {
+  const digits = meta === '{}' ? undefined : /"attemptsMax" ?: ?(\d+)/.exec(meta)?.[1]
+  return digits === undefined ? undefined : Number(digits)
+}
+
+/** The number of the attempt for which a job was just leased. It is above the limit only if the last attempt has started. */
+export function attemptOfTaken(stored: number, attemptsMax: number | undefined): number {
+  const hasLastStarted = stored < -offset
+  return hasLastStarted || attemptsMax === undefined
+    ? attemptOf(stored)
+    : Math.min(attemptOf(stored), attemptsMax)
+}

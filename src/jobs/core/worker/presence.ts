@@ -1,0 +1,117 @@
+/**
+ * Which workers are alive. A node announces all its workers in one entry of the store, which it renews and which expires after a crash.
+ */
+import { errorFields } from '../../../errors/describe-error.ts'
+import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import type { Timer } from '../../../runtime/clock.ts'
+import type { LiveWorker } from '../contract.ts'
+import { workerIdOf } from './lease-names.ts'
+
+/** Stored. */
+export interface AnnouncedWorker {
+  readonly id: string
+  readonly name: string
+  readonly concurrency: number
+  readonly ttlMs: number
+  readonly startedAtMs: number
+}
+
+/** Stored. */
+interface AnnouncedNode {
+  readonly process: string
+  readonly machine: string
+  readonly release?: string | undefined
+  readonly workers: readonly AnnouncedWorker[]
+}
+
+/** No call rejects. Each resolves when the store has answered. */
+export interface Presence {
+  set(worker: AnnouncedWorker): Promise<void>
+  delete(id: string): Promise<void>
+  settled(): Promise<void>
+}
+
+/** A silent worker is listed for its `ttlMs`, within these bounds. */
+const listedMs = ({ ttlMs }: AnnouncedWorker): number => Math.min(30_000, Math.max(1_500, ttlMs))
+/** A short outage is reported by the workers themselves. */
+const failuresBeforeWarning = 3
+
+const presences = new WeakMap<HoldfastNode, Presence>()
+
+export function presenceOf(node: HoldfastNode, admin: JobAdmin): Presence {
+  const found = presences.get(node) ?? presence(node, admin)
+  presences.set(node, found)
+  return found
+}
+
+function presence({ runtime, observer, release }: HoldfastNode, admin: JobAdmin): Presence {
+  const { process, machine } = runtime.identity
+  const byId = new Map<string, AnnouncedWorker>()
+  let id: string | undefined
+  let last: Promise<void> = Promise.resolve()
+  let isQueued = false
+  let renewal: Timer | undefined
+  let failures = 0
+
+  async function send(): Promise<void> {
+    isQueued = false
+    renewal?.cancel()
+    const workers = [...byId.values()]
+    const times = workers.map(listedMs)
+    if (workers.length > 0)
+      renewal = runtime.timers.schedule(Math.min(...times) / 3, announce, { background: true })
+    const value = JSON.stringify({ process, machine, release, workers } satisfies AnnouncedNode)
+    try {
+      await admin.announce(id as string, value, Math.max(0, ...times))
+      failures = 0
+    } catch (error) {
+      if (++failures === failuresBeforeWarning)
+        observer.event('jobWorkersNotAnnounced', errorFields(error))
+    }
+  }
+
+  /** One call is in flight at a time, and the changes that come meanwhile share the next. */
+  function announce(): Promise<void> {
+    if (!isQueued) last = last.then(() => new Promise<void>(runtime.timers.defer)).then(send)
+    isQueued = true
+    return last
+  }
+
+  return {
+    set(worker) {
+      id ??= worker.id
+      byId.set(worker.id, worker)
+      return announce()
+    },
+    delete: (workerId) => (byId.delete(workerId) ? announce() : Promise.resolve()),
+    settled: () => last,
+  }
+}
+
+/** The live workers of a name, oldest first. */
+export async function liveWorkers(
+  node: HoldfastNode,
+  admin: JobAdmin,
+  name: string,
+): Promise<LiveWorker[]> {
+  await presences.get(node)?.settled()
+  const [announced, leases] = await Promise.all([admin.announcements(), admin.leases(name, false)])
+  const held = new Map<string, string[]>()
+  for (const { id, lease } of leases) {
+    const ids = held.get(workerIdOf(lease)) ?? []
+    held.set(workerIdOf(lease), ids)
+    ids.push(id)
+  }
+  const found = announced.flatMap(({ value, ageMs }) => {
+    const { workers, process, machine, release }: AnnouncedNode = JSON.parse(value)
+    return workers
+      .filter((worker) => worker.name === name && ageMs < listedMs(worker))
+      .map(({ id, concurrency, startedAtMs }): LiveWorker => {
+        const jobIds = (held.get(id) ?? []).sort()
+        const about = { id, process, machine, ...(release !== undefined && { release }) }
+        return { ...about, concurrency, inFlight: jobIds.length, jobIds, startedAtMs }
+      })
+  })
+  return found.sort((one, other) => one.startedAtMs - other.startedAtMs)
+}

@@ -1,0 +1,49 @@
+/**
+ * What all attempts of one worker share, and how they read a job's input.
+ */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { isHoldfastError, type Outcome, outcomeOf, SchemaMismatchError } from '../../errors.ts'
+import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import type { Claim, JobCore } from '../core/core-contract.ts'
+import { versionOf } from '../core/values.ts'
+import type { JobConsumeOptions, JobEvents, JobHandler, JobOptions } from './contract.ts'
+import type { HandlerThreads } from './threads.ts'
+
+type Events = JobEvents<unknown, unknown>
+
+export interface JobEmitter {
+  on(name: keyof Events, listener: (event: never) => unknown): () => void
+  /** Never throws. @param make is called only if there is a listener. */
+  emit<Name extends keyof Events>(name: Name, make: () => Events[Name]): void
+}
+
+export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsMax' | 'backoff'>> {
+  readonly core: JobCore
+  readonly definition: JobOptions<unknown>
+  readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
+  readonly handler: JobHandler<unknown, unknown> | HandlerThreads
+  readonly events: JobEmitter
+  readonly crashesMax: number | undefined
+  readonly timeoutMs: number | undefined
+  readonly timeouts: Deadlines
+}
+
+/** `lacks`: why this process must leave the job to another. */
+export type ReadInput = { input: unknown } | { lacks: string } | { error: unknown; final: Outcome }
+
+export function inputOf({ core, definition, upgrades }: AttemptPlan, claim: Claim): ReadInput {
+  const version = versionOf(claim.meta)
+  const upgrade =
+    version === (definition.version ?? 1) ? (input: unknown) => input : upgrades.get(version)
+  if (upgrade === undefined) return { lacks: `this process does not know version ${version}` }
+  try {
+    return { input: upgrade(core.values.readInput(claim.job)) }
+  } catch (cause) {
+    if (outcomeOf(cause) === 'not-applied') return { lacks: errorMessage(cause) }
+    const message = `input of ${core.subject} cannot be read: ${errorMessage(cause)}`
+    return {
+      error: isHoldfastError(cause) ? cause : new SchemaMismatchError(message, { cause }),
+      final: 'invalid',
+    }
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Stores a failed attempt: the job is retried after its backoff, or it fails.
+ */
+import { errorFields } from '../../errors/describe-error.ts'
+import { retryAfterMsOf } from '../../errors/retry-after.ts'
+import { isRefusal, LeaseLostError, type Outcome } from '../../errors.ts'
+import { shownValue } from '../../ports/arguments.ts'
+import type { Backoff } from '../../resilience/backoff.ts'
+import { backoffMs } from '../../runtime/backoff.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import type { JobError } from '../core/contract.ts'
+import type { Claim, JobCore } from '../core/core-contract.ts'
+import { durationMaxMs } from '../core/options.ts'
+import { jobErrorOf } from '../core/values.ts'
+import { shortProcessName } from '../core/worker/lease-names.ts'
+import { type AttemptPlan, inputOf } from './attempt-plan.ts'
+import type { FailedAttemptEvent } from './contract.ts'
+import { asError, eventOf } from './events.ts'
+import { crashError, entriesMax, type JobEntry } from './history.ts'
+
+/** `final`: another attempt would not do better, and this is the outcome of the job. */
+export interface Failure {
+  readonly error: unknown
+  readonly final?: Outcome | undefined
+}
+
+export const defaultBackoff: Backoff = { baseMs: 200, capMs: 60_000 }
+
+/** Jobs that have had a crash which cost no attempt. */
+export const hasCrashed: WeakSet<Claim> = new WeakSet()
+
+export const lostAttemptError = (): Error => new LeaseLostError(crashError.message)
+
+export async function fail(
+  plan: AttemptPlan,
+  claim: Claim,
+  { error: thrown, final }: Failure,
+  startedAtMs: number,
+): Promise<void> {
+  const { core, events } = plan
+  const { node, name } = core.options
+  const { attemptsMax = plan.attemptsMax } = claim
+  const { id, attempt } = claim.job
+  const error = jobErrorOf(thrown, final)
+  const failed: JobEntry = {
+    type: 'failed',
+    attempt,
+    process: shortProcessName(node.runtime),
+    startedAtMs,
+    endedAtMs: Math.round(node.runtime.clock.wallMs()),
+    error,
+  }
+  const entries = claim.entries < entriesMax ? [core.values.entry(id, 'an error', failed)] : []
+  const fields = { name, id, attempt, attemptsMax, ...errorFields(thrown) }
+  const event = (): FailedAttemptEvent<unknown> => ({
+    ...eventOf(plan, claim, inputOf(plan, claim)),
+    error: asError(thrown),
+  })
+  if (final !== undefined || attempt >= attemptsMax) {
+    const ofJob = ofWholeJob(error, attempt > 1 || hasCrashed.has(claim))
+    await claim.end(core.values.end(id, { status: 'failed', error: ofJob }), { entries })
+    const ending = isRefusal(thrown) ? 'refused' : 'failed'
+    node.observer.event('jobGivenUp', { ...fields, ending })
+    events.emit('attemptFailed', event)
+    events.emit('failed', event)
+    return node.emit('jobFailed', { name, id, reason: error.message })
+  }
+  const retryMs = Math.round(Math.max(delayMsOf(plan, claim, event), retryAfterMsOf(thrown)))
+  node.observer.event('jobAttemptFailed', { ...fields, retryMs })
+  node.observer.count('jobsRetried', { name })
+  await claim.release(retryMs, { entries })
+  events.emit('attemptFailed', () => ({ ...event(), retryMs }))
+}
+
+function delayMsOf(
+  plan: AttemptPlan,
+  { meta, job }: Claim,
+  event: () => FailedAttemptEvent<unknown>,
+): number {
+  const { node, name } = plan.core.options
+  let backoff = meta.backoff ?? plan.backoff
+  if (typeof backoff === 'function') {
+    try {
+      return checkedDelay(backoff(event()))
+    } catch (error) {
+      node.observer.event('jobBackoffFailed', { name, id: job.id, ...errorFields(error) })
+      backoff = defaultBackoff
+    }
+  }
+  if (backoff.baseMs === 0) return 0
+  return backoffMs(
+    { ...backoff, jitter: backoff.jitter ?? 'equal' },
+    node.runtime.random,
+    'job-retry',
+    job.attempt,
+  )
+}
+
+function checkedDelay(delayMs: unknown): number {
+  if (typeof delayMs === 'number' && delayMs >= 0) return Math.min(delayMs, durationMaxMs)
+  catchRejection(delayMs, () => {}) // the promise itself is reported
+  throw new TypeError(`it returned ${shownValue(delayMs)}; expected milliseconds, 0 or more`)
+}
+
+/** No attempt is left: the last one crashed, or `attemptsMax` was lowered after it had failed. */
+export async function failWithoutAttempt(plan: AttemptPlan, claim: Claim): Promise<void> {
+  const { core } = plan
+  const { node, name } = core.options
+  const { id } = claim.job
+  const attempt = claim.job.attempt - 1
+  const stored = await storedErrorOf(core, id, attempt)
+  const error = stored ?? crashError
+  await claim.end(core.values.end(id, { status: 'failed', error }), { attempt })
+  node.observer.event('jobGivenUp', { name, id, attempt, error: error.message })
+  plan.events.emit('failed', () => ({
+    ...eventOf(plan, claim, inputOf(plan, claim)),
+    attempt,
+    error: stored ? Object.assign(new Error(stored.message), stored) : lostAttemptError(),
+  }))
+  node.emit('jobFailed', { name, id, reason: error.message })
+}
+
+async function storedErrorOf(core: JobCore, id: string, attempt: number) {
+  const journal = await core.journal(id)
+  try {
+    const last = journal
+      .map((entry) => core.values.readEntry(id, entry) as JobEntry)
+      .findLast(({ type }) => type !== 'log' && type !== 'stop')
+    if (last?.type !== 'failed' || last.attempt !== attempt) return undefined
+    return ofWholeJob(last.error, attempt > 1)
+  } catch {
+    // The job must still end. `find` reports the entry that cannot be read.
+    return undefined
+  }
+}
+
+/** An outcome speaks of its own attempt; an earlier one may have taken effect. */
+const ofWholeJob = (error: JobError, hasRunBefore: boolean): JobError =>
+  hasRunBefore && error.outcome === 'not-applied' ? { ...error, outcome: 'unknown' } : error
