@@ -76,6 +76,13 @@ export interface LogStore extends HoldsValues {
    */
   advancePositions?(): Promise<void>
 
+  /**
+   * After `holdfast move`: the position that a position of the former engine has here. Other methods refuse a position in another
+   * engine's format. One in this engine's format has kept its meaning, and is returned as it is.
+   * @returns the start of the partition if it covers no retained entry. Absent on engines that `holdfast move` cannot write to.
+   */
+  translate?(log: string, partition: number, position: Position): Promise<Position>
+
   /** Whether the driver maps this log to one that other programs own. Its entries are not encrypted. */
   isExisting?(log: string): boolean
 
@@ -119,6 +126,8 @@ export interface StoredEntry extends LogEntry {
   readonly position: Position
   /** Wall time of the store. Close to when it was appended, and no order: that is the position's. */
   readonly appendedAtMs: number
+  /** Its positions on the engines from which `holdfast move` has brought it. */
+  readonly formerPositions?: readonly Position[]
 }
 
 export interface ReadPage {

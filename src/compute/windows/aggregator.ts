@@ -13,6 +13,7 @@ import {
   restoredState,
   rowsOf,
   type State,
+  translatePositions,
 } from './state.ts'
 
 export interface Tenure {
@@ -50,6 +51,7 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
     snapshots,
     partitions.get(source.log.name) as number,
   )
+  await translatePositions(store, source.log.name, state)
   const { windows, time } = state
   tenure.restored(state)
   /** The last snapshot lacks events, or has outputs that are sent. */

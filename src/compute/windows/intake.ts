@@ -88,7 +88,7 @@ async function countEntries(
       progressTo(time, partition, progressOf(atMs, entry.appendedAtMs))
       if (windows.add(key, atMs, input, time.watermarkMs)) totals.counted += 1
       else {
-        const { position: _position, appendedAtMs: _appendedAtMs, ...message } = entry
+        const { position: _at, formerPositions: _former, appendedAtMs: _time, ...message } = entry
         requireEntrySize(message)
         outputs.push([logs.late.name, message])
         totals.late += 1

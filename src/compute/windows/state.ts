@@ -5,6 +5,7 @@
 import type { CrashMarks } from '../../data/event-sourcing/crash-guard.ts'
 import { ConfigurationError, FormatTooNewError } from '../../errors.ts'
 import type { TopicInternals } from '../../messaging/topic/topic.ts'
+import type { LogStore } from '../../ports/log-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type OpenWindows, openWindows, type WindowRow } from './open-windows.ts'
 import type { LogEnd, Output } from './outputs.ts'
@@ -72,6 +73,24 @@ export async function restoredState(
     else state.outputs.push(content)
   })
   return state
+}
+
+/** After `holdfast move`, the snapshot has the positions of the former engine. */
+export async function translatePositions(
+  { translate }: LogStore,
+  source: string,
+  state: State,
+): Promise<void> {
+  if (translate === undefined) return
+  await Promise.all(
+    state.cursors.map(async (cursor, partition) => {
+      for (const name of ['after', 'olderAfter', 'newerAfter'] as const)
+        cursor[name] = await translate(source, partition, cursor[name])
+    }),
+  )
+  state.ends = await Promise.all(
+    state.ends.map(async (end): Promise<LogEnd> => [end[0], end[1], await translate(...end)]),
+  )
 }
 
 /** The first process stores what gives the state its meaning; all others must agree. @throws {ConfigurationError} */

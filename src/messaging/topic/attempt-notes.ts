@@ -35,9 +35,9 @@ export function attemptNotes(
     return { expected: found.version, note: JSON.parse(found.value) as Note }
   }
   return {
-    async before({ position }) {
+    async before({ position, formerPositions = [] }) {
       const { note } = await read()
-      return note?.position === position ? note.attempts : 0
+      return note && [position, ...formerPositions].includes(note.position) ? note.attempts : 0
     },
     async write({ position }, attempts) {
       const value = JSON.stringify({ v: 1, position, attempts } satisfies Note)

@@ -70,6 +70,7 @@ export function mariadbLogEntries({
     })
 
   return {
+    isMoveTarget: true,
     positionPattern: /^\d{16}$/,
     isAppendAtomic: true,
     appendsInFlight: 1, // each may have another connection

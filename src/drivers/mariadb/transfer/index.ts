@@ -1,25 +1,16 @@
 /**
  * The collections of a MariaDB or MySQL database, for `holdfast move`.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Collections } from '../../../ports/transfer/transfer.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { MariadbConnection } from '../client.ts'
-
-export interface MariadbTransferContext {
-  /** Creates no tables by itself. A statement may take two minutes. */
-  readonly connection: MariadbConnection
-  /** The same pool, for `hasTable` and sessions. */
-  readonly database: DatabaseStore
-  readonly runtime: Runtime
-  readonly namespace: string
-}
+import type { MariadbTransferContext } from './context.ts'
+import { mariadbLogTransfer } from './logs.ts'
+import { mariadbQueueTransfer } from './queues.ts'
 
 export function mariadbCollections(context: MariadbTransferContext): Collections {
-  void context
   return {
     // jobs
-    // queues and logs
+    queues: mariadbQueueTransfer(context),
+    logs: mariadbLogTransfer(context),
     // records
   }
 }

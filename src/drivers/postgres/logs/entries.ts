@@ -22,6 +22,7 @@ export function postgresLogEntries(
     return positionOf(row as PlaceRow)
   }
   return {
+    isMoveTarget: true,
     positionPattern: /^\d{20}-\d{19}$/,
     declare: names.declare,
     isAppendAtomic: true,

@@ -4,11 +4,14 @@
 import type { Collections } from '../../../ports/transfer/transfer.ts'
 import type { PostgresTransferContext } from './context.ts'
 import { postgresJobCollection } from './jobs.ts'
+import { postgresLogTransfer } from './logs.ts'
+import { postgresQueueTransfer } from './queues.ts'
 
 export function postgresCollections(context: PostgresTransferContext): Collections {
   return {
     jobs: postgresJobCollection(context),
-    // queues and logs
+    queues: postgresQueueTransfer(context),
+    logs: postgresLogTransfer(context),
     // records
   }
 }

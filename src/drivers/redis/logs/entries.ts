@@ -68,6 +68,7 @@ export function redisLogEntries(
   }
 
   return {
+    isMoveTarget: true,
     positionPattern: /^\d{15}-\d{12}-\d{16}$/,
     declare: keys.declare,
     // A script that the server does not know yet is sent twice, and the next one could overtake it.
@@ -115,12 +116,12 @@ function entryOf([id, [, number, , text]]: StreamEntry): StoredEntry {
 }
 
 /** Of a position, or of a stream's id with a number. */
-function partsOf(text: string): [timeMs: number, sequence: number, number: number] {
+export function partsOf(text: string): [timeMs: number, sequence: number, number: number] {
   const [timeMs = 0, sequence = 0, number = 0] = text.split('-').map(Number)
   return [timeMs, sequence, number]
 }
 
-function positionOf(timeMs: number, sequence: number, number: number): Position {
+export function positionOf(timeMs: number, sequence: number, number: number): Position {
   const padded = [String(timeMs).padStart(15, '0'), String(sequence).padStart(12, '0')]
   return [...padded, String(number).padStart(16, '0')].join('-')
 }

@@ -18,7 +18,7 @@ import {
 const pair = ({ number, epoch }: Holding): readonly [number, number] => [number, epoch]
 
 /** Where a group began in a partition. Empty: at the oldest entry. */
-const beginOf = (begin: string, partition: number): string =>
+export const beginOf = (begin: string, partition: number): string =>
   begin.includes(',') ? (begin.split(',')[partition] ?? '') : begin
 
 export function redisLogGroups(

@@ -20,6 +20,8 @@ export interface LogEngine extends LogEntries, LogGroups {
 export interface LogEntries {
   /** What a position of this engine looks like. `oldestPosition` is one on every engine. */
   readonly positionPattern: RegExp
+  /** Whether `holdfast move` can have brought its entries from another engine. */
+  readonly isMoveTarget?: boolean
   declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
   /** Asks the engine. Only where operators can add partitions to a log that is in use. */
   countPartitions?(log: string): Promise<number>

@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { Position, ReadPage } from '../../../ports/log-store.ts'
+import type { Position, ReadPage, StoredEntry } from '../../../ports/log-store.ts'
 import { notifier, subscribers } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { turnBatch } from '../turn-batch.ts'
@@ -44,7 +44,7 @@ export function logReader(options: {
     defer: timers.defer,
     sizeMax: 64,
     inFlightMax: 8,
-    ask: (questions) => engine.read(log, questions).catch(changedNothing),
+    ask: (questions) => engine.read(log, questions).then(withoutMoveHeaders, changedNothing),
   })
 
   /** One timer for all, so that they look in one round trip. */
@@ -107,6 +107,28 @@ export function logReader(options: {
       for (const stop of stops) stop()
     }
   }
+}
+
+/** A format: the positions that an entry had on other engines, with spaces between them. */
+export const formerPositionsHeader = 'holdfast-former-positions'
+
+const isMoved = ({ headers }: StoredEntry): boolean =>
+  headers?.[formerPositionsHeader] !== undefined
+
+export function withFormerPositions(stored: StoredEntry): StoredEntry {
+  if (!isMoved(stored)) return stored
+  const { headers: { [formerPositionsHeader]: former = '', ...headers } = {}, ...entry } = stored
+  const formerPositions = former.split(' ')
+  return { ...entry, ...(Object.keys(headers).length > 0 && { headers }), formerPositions }
+}
+
+/** Moved entries come before all others. */
+function withoutMoveHeaders(pages: readonly PageAnswer[]): readonly PageAnswer[] {
+  return pages.map((page) =>
+    page.entries[0] && isMoved(page.entries[0])
+      ? { ...page, entries: page.entries.map(withFormerPositions) }
+      : page,
+  )
 }
 
 /** The same moment for all of this process. */

@@ -4,7 +4,13 @@
  */
 
 import { ClosedError } from '../../../errors.ts'
-import type { LogEntry, LogShape, Position } from '../../../ports/log-store.ts'
+import type {
+  LogEntry,
+  LogShape,
+  LogStore,
+  Position,
+  StoredEntry,
+} from '../../../ports/log-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { splitOnRefusal, turnBatch } from '../turn-batch.ts'
@@ -57,9 +63,15 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
     return log
   }
 
-  return {
+  const store: ClosableLogStore = {
     capabilities: engine.capabilities,
     ...(engine.isExisting && { isExisting: engine.isExisting }),
+    ...(engine.isMoveTarget && {
+      translate: async (name: string, partition: number, position: Position) =>
+        engine.positionPattern.test(position)
+          ? position
+          : translate(store, name, partition, position),
+    }),
     async declare(name, wanted) {
       const log = open(name)
       requireShape(wanted)
@@ -134,6 +146,40 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       await Promise.all([...members].map((member) => member.abandon()))
       for (const { notifications } of logs.values()) notifications.end()
     },
+  }
+  return store
+}
+
+/** The positions of SQLite and MariaDB, of Postgres, and of Redis. Each format has its own length. */
+const movedPattern = /^(\d{16}|\d{20}-\d{19}|\d{15}-\d{12}-\d{16})$/
+
+/** Finds the last entry whose former position is not after `former`. Moved entries are in the order of their times. */
+async function translate(
+  store: LogStore,
+  log: string,
+  partition: number,
+  former: Position,
+): Promise<Position> {
+  if (former === oldestPosition || former === 'oldest') return former
+  requirePosition('position', former, movedPattern)
+  const isCovered = (entry: StoredEntry | undefined): entry is StoredEntry =>
+    entry?.formerPositions?.some((one) => one.length === former.length && one <= former) === true
+  const firstAfter = async (after: Position): Promise<StoredEntry | undefined> =>
+    (await store.read(log, partition, after, { limit: 1 })).entries[0]
+
+  let last = await firstAfter(oldestPosition)
+  if (!isCovered(last)) return oldestPosition
+  for (let stepMs = 2 ** 39; stepMs >= 1; stepMs /= 2) {
+    const later = await firstAfter(
+      await store.at(log, partition, new Date(last.appendedAtMs + stepMs)),
+    )
+    if (isCovered(later)) last = later
+  }
+  for (let { position } = last; ; ) {
+    const { entries } = await store.read(log, partition, position, { limit: 1_000 })
+    const covered = entries.filter(isCovered).at(-1)
+    if (covered === undefined) return position
+    position = covered.position
   }
 }
 

@@ -32,6 +32,7 @@ export function sqliteLogEntries(
   }
 
   return {
+    isMoveTarget: true,
     positionPattern: /^\d{16}$/,
     declare: names.declare,
     appendsInFlight: 2, // the file keeps their order

@@ -68,7 +68,7 @@ const DELAY = `
   SELECT m.queue, m.due_ms, m.number, m.class FROM ${arrived} WHERE m.due_ms > 0`
 
 /** The ten priorities of 0.1 travel in a header, and lie around the two classes: 4 is urgent, 5 is not. */
-function classOf(urgent: boolean, headers: QueueMessage['headers']): number {
+export function classOf(urgent: boolean, headers: QueueMessage['headers']): number {
   const priority = headers?.['holdfast-priority']
   if (priority !== undefined && /^\d$/.test(priority)) return Number(priority) - 4
   return urgent ? 0 : 1

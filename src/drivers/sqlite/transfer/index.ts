@@ -4,11 +4,14 @@
 import type { Collections } from '../../../ports/transfer/transfer.ts'
 import type { SqliteTransferContext } from './context.ts'
 import { sqliteJobCollection } from './jobs.ts'
+import { sqliteLogTransfer } from './logs.ts'
+import { sqliteQueueTransfer } from './queues.ts'
 
 export function sqliteCollections(context: SqliteTransferContext): Collections {
   return {
     jobs: sqliteJobCollection(context),
-    // queues and logs
+    queues: sqliteQueueTransfer(context),
+    logs: sqliteLogTransfer(context),
     // records
   }
 }

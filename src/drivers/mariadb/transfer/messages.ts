@@ -1,0 +1,33 @@
+/**
+ * What the transfers of queues and logs share on MariaDB and MySQL.
+ */
+import type { MessageTables } from '../../shared/transfer/message-tables.ts'
+import type { MariadbValue } from '../client.ts'
+import { serverKindOf } from '../server/findings.ts'
+import { mysqlStatement } from '../server/mysql-syntax.ts'
+import type { MariadbTransferContext } from './context.ts'
+
+export interface MariadbMessageTables extends MessageTables {
+  isMysql(): Promise<boolean>
+  /** A statement in MariaDB's syntax. */
+  write(text: string, ...values: MariadbValue[]): Promise<unknown>
+}
+
+export function messageTables(context: MariadbTransferContext): MariadbMessageTables {
+  const { connection, database, namespace } = context
+  const isMysql = async () => serverKindOf((await connection.settings()).version) === 'mysql'
+  return {
+    database,
+    namespace,
+    isMysql,
+    query: (text, values) => connection.query(text, values),
+    write: async (text, ...values) =>
+      connection.query((await isMysql()) ? mysqlStatement(text) : text, values),
+  }
+}
+
+/** The objects of a JSON array in the next parameter, as the table `j`. @param types by property. */
+export function jsonRows(types: Readonly<Record<string, string>>): string {
+  const columns = Object.entries(types).map(([name, type]) => `${name} ${type} path '$.${name}'`)
+  return `json_table(?, '$[*]' columns (${columns.join(', ')})) as j`
+}

@@ -1,0 +1,135 @@
+/**
+ * Logs in Redis, for `holdfast move`. An entry's time is part of its id in the stream, and the count of its partition tells
+ * which entries of a repeated page are there.
+ */
+import type { Collection } from '../../../ports/transfer/collection.ts'
+import type { LogItem } from '../../../ports/transfer/log-items.ts'
+import {
+  type LogReader,
+  type LogWriter,
+  logCollection,
+  type PositionFormat,
+} from '../../shared/transfer/logs.ts'
+import { pageCountMax, pageSizeMax } from '../../shared/transfer/message-tables.ts'
+import { partsOf, positionOf, streamId } from '../logs/entries.ts'
+import { beginOf } from '../logs/groups.ts'
+import { redisLogKeys } from '../logs/keys.ts'
+import { encodeMessage } from '../queue/message.ts'
+import type { RedisTransferContext } from './context.ts'
+import { entryOf, keysBehind } from './messages.ts'
+
+const format: PositionFormat = {
+  zero: positionOf(0, 0, 0),
+  next(previous, appendedAtMs) {
+    const [timeMs, sequence, number] = partsOf(previous)
+    return positionOf(appendedAtMs, appendedAtMs > timeMs ? 0 : sequence + 1, number + 1)
+  },
+  before: (first) => positionOf(0, 0, partsOf(first)[2] - 1),
+  floor: (timeMs) => positionOf(0, 0, 1_024 * timeMs),
+  isBehind: (checkpoint, removed) => partsOf(checkpoint)[2] < partsOf(removed)[2],
+}
+
+/** KEYS: counts, stream. ARGV: partition. The number of the last entry that was removed. */
+const removedScript = `
+local first = redis.call('XRANGE', KEYS[2], '-', '+', 'COUNT', 1)[1]
+return first and first[2][2] - 1 or tonumber(redis.call('HGET', KEYS[1], ARGV[1]) or 0)`
+
+/** KEYS: stream. ARGV: the id after which it begins. In small steps, because entries can be large. */
+const readScript = `
+local entries, size, after = {}, 0, ARGV[1]
+repeat
+  local found = redis.call('XRANGE', KEYS[1], '(' .. after, '+', 'COUNT', 10)
+  for _, entry in ipairs(found) do
+    entries[#entries + 1] = { entry[1] .. '-' .. entry[2][2], entry[2][4] }
+    size, after = size + #entry[2][4], entry[1]
+  end
+until #found < 10 or #entries >= ${pageCountMax} or size >= ${pageSizeMax}
+return entries`
+
+const checkpointScript = `return redis.call('HMGET', KEYS[1], 'begin', ARGV[1] .. ':position')`
+
+/** KEYS: counts, stream. ARGV: partition, the number of the last entry; then id, number and text of each entry. */
+const writeScript = `
+local stored = redis.call('XLEN', KEYS[2]) > 0 and tonumber(redis.call('HGET', KEYS[1], ARGV[1])) or 0
+for at = 3, #ARGV, 3 do
+  if tonumber(ARGV[at + 1]) > stored then redis.call('XADD', KEYS[2], ARGV[at], 'n', ARGV[at + 1], 'e', ARGV[at + 2]) end
+end
+redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])`
+
+/** KEYS: group. ARGV: partition, and the checkpoint or nothing. */
+const writeCheckpointScript = `
+redis.call('HSET', KEYS[1], 'begin', '')
+if ARGV[2] ~= '' then redis.call('HSET', KEYS[1], ARGV[1] .. ':position', ARGV[2]) end`
+
+export function redisLogTransfer(context: RedisTransferContext): Collection<LogItem> {
+  const { connection, runtime, namespace } = context
+  const { script } = connection
+  const keys = redisLogKeys(context)
+  const scan = () => keysBehind(connection, `{${namespace}:log:`)
+  /** Only a scan of all keys finds the groups, so one scan serves all logs until the next write. */
+  let scanned: readonly string[] | undefined
+
+  async function keysOf(log: string, partition: number): Promise<[counts: string, stream: string]> {
+    // The settings tell whether the log is spread, and another process may have read or written the page before.
+    await keys.shape(log)
+    return [keys.counts(log, partition), keys.stream(log, partition)]
+  }
+
+  const reader: LogReader = {
+    async names() {
+      scanned = undefined
+      const tail = '}:settings'
+      const names = (await scan()).flatMap((key) =>
+        key.endsWith(tail) ? key.slice(0, -tail.length) : [],
+      )
+      return [...new Set(names)].sort()
+    },
+    shape: keys.shape,
+    async removed(log, partition) {
+      const number = Number(await script(removedScript, await keysOf(log, partition), [partition]))
+      return number === 0 ? undefined : positionOf(0, 0, number)
+    },
+    async checkpoints(log, partition) {
+      const head = `${log}}:group:`
+      scanned ??= await scan()
+      const own = new Set(scanned.filter((key) => key.startsWith(head)))
+      const found = [...own].map(async (key) => {
+        const group = key.slice(head.length)
+        const answer = await script(checkpointScript, [keys.of(log, `group:${group}`)], [partition])
+        const [begin, position] = answer as (string | null)[]
+        return { group, position: position || beginOf(begin || '', partition) || undefined }
+      })
+      return Promise.all(found)
+    },
+    async entries(log, partition, after) {
+      const [, stream] = await keysOf(log, partition)
+      const rows = (await script(readScript, [stream], [streamId(after)])) as [string, string][]
+      return rows.map(([id, text]) => {
+        const { publishedAtMs: _, ...entry } = entryOf(text)
+        const parts = partsOf(id)
+        return { ...entry, position: positionOf(...parts), appendedAtMs: parts[0] }
+      })
+    },
+  }
+
+  const writer: LogWriter = {
+    create: (log, { partitions, retainMs, lengthMax }) =>
+      keys.declare(log, { partitions, retainMs, lengthMax }),
+    async add(log, { partition, entries, last, checkpoints }) {
+      scanned = undefined
+      const values = entries.flatMap((entry) => [
+        streamId(entry.position),
+        partsOf(entry.position)[2],
+        encodeMessage(entry, entry.appendedAtMs),
+      ])
+      await script(writeScript, await keysOf(log, partition), [
+        partition,
+        partsOf(last)[2],
+        ...values,
+      ])
+      for (const { group, position = '' } of checkpoints)
+        await script(writeCheckpointScript, [keys.of(log, `group:${group}`)], [partition, position])
+    },
+  }
+  return logCollection(format, reader, writer, runtime.clock)
+}

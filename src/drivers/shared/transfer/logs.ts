@@ -1,0 +1,181 @@
+/**
+ * The collection of logs over what an engine stores: paging, the places of checkpoints, and the positions on the target.
+ */
+import type { LogShape, Position, StoredEntry } from '../../../ports/log-store.ts'
+import type { Collection } from '../../../ports/transfer/collection.ts'
+import type {
+  CheckpointItem,
+  LogEntryItem,
+  LogItem,
+  PartitionItem,
+} from '../../../ports/transfer/log-items.ts'
+import type { Clock } from '../../../runtime/clock.ts'
+import { formerPositionsHeader, withFormerPositions } from '../logs/log-reader.ts'
+
+/** Positions of one format have one length, and no other format has it. */
+export interface PositionFormat {
+  /** The lowest position. */
+  readonly zero: Position
+  next(previous: Position, appendedAtMs: number): Position
+  /** A reader that stands here gets `first` next, and has missed nothing. */
+  before(first: Position): Position
+  /** Above all positions that a store of this format had given out before that time. */
+  floor(timeMs: number): Position
+  isBehind(checkpoint: Position, removed: Position): boolean
+}
+
+export interface GroupCheckpoint {
+  readonly group: string
+  readonly position: Position | undefined
+}
+
+export interface LogReader {
+  names(): Promise<readonly string[]>
+  shape(log: string): Promise<LogShape>
+  /** The last entry that was removed. */
+  removed(log: string, partition: number): Promise<Position | undefined>
+  /** Of every group. */
+  checkpoints(log: string, partition: number): Promise<readonly GroupCheckpoint[]>
+  /** A page, which is empty only at the end. */
+  entries(log: string, partition: number, after: Position): Promise<readonly StoredEntry[]>
+}
+
+export interface PartitionPage {
+  readonly partition: number
+  /** In the first page: the position before the first entry, and whether a reader below it has missed entries. */
+  readonly start: { readonly position: Position; readonly hasRemoved: boolean } | undefined
+  readonly entries: readonly StoredEntry[]
+  /** Later appends must come after it. */
+  readonly last: Position
+  readonly checkpoints: readonly GroupCheckpoint[]
+}
+
+/** Each call is safe to repeat. */
+export interface LogWriter {
+  create(log: string, shape: LogShape): Promise<unknown>
+  add(log: string, page: PartitionPage): Promise<unknown>
+}
+
+interface Cursor {
+  readonly partitions: number
+  readonly partition: number
+  /** The last entry that was read. */
+  readonly last?: { position: Position; sequence: number; appendedAtMs: number }
+}
+
+export function logCollection(
+  format: PositionFormat,
+  reader: LogReader,
+  writer: LogWriter,
+  clock: Clock,
+): Collection<LogItem> {
+  return {
+    names: reader.names,
+    async read(log, after) {
+      if (after === undefined) {
+        const shape = await reader.shape(log)
+        const cursor: Cursor = { partitions: shape.partitions, partition: 0 }
+        return { items: [{ type: 'log', ...shape }], next: JSON.stringify(cursor) }
+      }
+      const { items, next } = await readPartition(format, reader, log, JSON.parse(after) as Cursor)
+      return next.partition < next.partitions ? { items, next: JSON.stringify(next) } : { items }
+    },
+    async write(log, items, state) {
+      const [first] = items
+      if (first?.type === 'log') await writer.create(log, first)
+      if (first === undefined || first.type === 'log') return state
+      const entry = items.find((item) => item.type === 'entry')
+      const start =
+        first.type === 'partition' ? startOf(format, first, entry, clock.wallMs()) : undefined
+      let last = start?.position ?? state ?? format.zero
+      const entries: StoredEntry[] = []
+      const checkpoints: GroupCheckpoint[] = []
+      for (const item of items) {
+        if (item.type === 'entry') {
+          last = item.local.positions.find(isOf(format)) ?? format.next(last, item.appendedAtMs)
+          entries.push(storedEntry(format, item, last))
+        } else if (item.type === 'checkpoint') {
+          const position = item.covers === 'behind' ? format.zero : last
+          checkpoints.push({
+            group: item.group,
+            position: item.covers === 'none' ? undefined : position,
+          })
+        }
+      }
+      await writer.add(log, { partition: first.partition, start, entries, last, checkpoints })
+      return last
+    },
+  }
+}
+
+async function readPartition(
+  format: PositionFormat,
+  reader: LogReader,
+  log: string,
+  cursor: Cursor,
+): Promise<{ readonly items: readonly LogItem[]; readonly next: Cursor }> {
+  const { partitions, partition } = cursor
+  let { last } = cursor
+  const [removed, checkpoints, entries] = await Promise.all([
+    last ? undefined : reader.removed(log, partition),
+    reader.checkpoints(log, partition),
+    reader.entries(log, partition, last?.position ?? format.zero),
+  ])
+  const items: LogItem[] = last ? [] : [{ type: 'partition', partition, local: { removed } }]
+
+  function coversOf(position: Position | undefined): CheckpointItem['covers'] {
+    if (last) return last.sequence
+    if (position === undefined) return 'none'
+    return removed !== undefined && format.isBehind(position, removed) ? 'behind' : 0
+  }
+  /** Adds the checkpoints between the last entry and the next one. */
+  function addCheckpoints(next: Position | undefined): void {
+    for (const { group, position } of checkpoints) {
+      const at = position ?? ''
+      if (at >= (last?.position ?? '') && (next === undefined || at < next))
+        items.push({ type: 'checkpoint', partition, group, covers: coversOf(position) })
+    }
+  }
+
+  for (const stored of entries) {
+    const { position, formerPositions = [], id, key, headers, body } = withFormerPositions(stored)
+    const entry = { id, body, ...(key && { key }), ...(headers && { headers }) }
+    addCheckpoints(position)
+    const sequence = (last?.sequence ?? 0) + 1
+    const appendedAtMs = Math.max(stored.appendedAtMs, last?.appendedAtMs ?? 0)
+    const local = { positions: [position, ...formerPositions] }
+    items.push({ type: 'entry', partition, sequence, ...entry, appendedAtMs, local })
+    last = { position, sequence, appendedAtMs }
+  }
+  if (last && entries.length > 0) return { items, next: { partitions, partition, last } }
+  addCheckpoints(undefined)
+  return { items, next: { partitions, partition: partition + 1 } }
+}
+
+const isOf =
+  ({ zero }: PositionFormat) =>
+  (position: Position): boolean =>
+    position.length === zero.length
+
+/** A position of this format that a reader has stored keeps its meaning, also after a stay on another engine. */
+function startOf(
+  format: PositionFormat,
+  { local: { removed } }: PartitionItem,
+  first: LogEntryItem | undefined,
+  nowMs: number,
+): PartitionPage['start'] {
+  const own = first?.local.positions.find(isOf(format))
+  const hasRemoved = removed !== undefined
+  if (hasRemoved && isOf(format)(removed) && (own === undefined || removed < own))
+    return { position: removed, hasRemoved }
+  if (own !== undefined) return { position: format.before(own), hasRemoved }
+  const position = hasRemoved ? format.floor(first?.appendedAtMs ?? Math.floor(nowMs)) : format.zero
+  return { position, hasRemoved }
+}
+
+function storedEntry(format: PositionFormat, item: LogEntryItem, position: Position): StoredEntry {
+  const { id, key, body, appendedAtMs, local } = item
+  const former = local.positions.filter((one) => !isOf(format)(one)).join(' ')
+  const headers = former ? { ...item.headers, [formerPositionsHeader]: former } : item.headers
+  return { id, body, position, appendedAtMs, ...(key && { key }), ...(headers && { headers }) }
+}

@@ -1,0 +1,100 @@
+/**
+ * The collection of queues over what an engine stores: paging, and the numbers that do not depend on the engine.
+ */
+import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
+import type {
+  MessageIdItem,
+  MessageItem,
+  QueueHeadItem,
+  QueueItem,
+} from '../../../ports/transfer/queue-items.ts'
+
+export interface QueueSummary extends Omit<QueueHeadItem, 'type'> {
+  /** A `place` before that of the first message. */
+  readonly start: string
+  /** Of the dead letters. This and `positionMax` are the engine's own positions, or 0. */
+  readonly positionMin: number
+}
+
+/** Its letter has the engine's own position. */
+export interface PlacedMessage extends Omit<MessageItem, 'type' | 'sequence'> {
+  readonly place: string
+}
+
+export interface QueueReader {
+  names(): Promise<readonly string[]>
+  summary(queue: string): Promise<QueueSummary>
+  /** A page in the order of publication. */
+  messages(queue: string, after: string): Promise<readonly PlacedMessage[]>
+  ids(queue: string, after: string | undefined): Promise<TransferPage<MessageIdItem>>
+}
+
+/** Each call is safe to repeat. */
+export interface QueueWriter {
+  /** @returns the state for the first page of messages. */
+  create(queue: string, head: QueueHeadItem): Promise<string>
+  /** @returns the state for the next page. */
+  addMessages(queue: string, messages: readonly MessageItem[], state: string): Promise<string>
+  addIds(queue: string, ids: readonly MessageIdItem[]): Promise<unknown>
+}
+
+/** `after` is a message's place until all messages are read, and then belongs to the ids. */
+interface Cursor {
+  readonly after?: string | undefined
+  readonly read: number
+  readonly messages: number
+  readonly positionMin: number
+}
+
+export function queueCollection(reader: QueueReader, writer: QueueWriter): Collection<QueueItem> {
+  const nextOf = (cursor: Cursor): string =>
+    JSON.stringify(cursor.read < cursor.messages ? cursor : { ...cursor, after: undefined })
+
+  async function readHead(queue: string): Promise<TransferPage<QueueItem>> {
+    const { start, positionMin, positionMax, ...head } = await reader.summary(queue)
+    return {
+      items: [
+        { type: 'queue', ...head, positionMax: positionMax && positionMax - positionMin + 1 },
+      ],
+      next: nextOf({ after: start, read: 0, messages: head.messages, positionMin }),
+    }
+  }
+
+  async function readMessages(queue: string, cursor: Cursor): Promise<TransferPage<QueueItem>> {
+    const found = await reader.messages(queue, cursor.after ?? '')
+    const items = found.map(({ place: _, letter, ...message }, index): MessageItem => {
+      return {
+        type: 'message',
+        sequence: cursor.read + index + 1,
+        ...message,
+        ...(message.state === 'blocked' && { sinceMs: message.publishedAtMs }),
+        ...(letter && {
+          letter: { ...letter, position: letter.position - cursor.positionMin + 1 },
+        }),
+      }
+    })
+    // If messages have vanished, the head's count makes the comparison fail.
+    const read = items.length === 0 ? cursor.messages : cursor.read + items.length
+    return { items, next: nextOf({ ...cursor, after: found.at(-1)?.place, read }) }
+  }
+
+  return {
+    names: reader.names,
+    async read(queue, after) {
+      if (after === undefined) return readHead(queue)
+      const cursor = JSON.parse(after) as Cursor
+      if (cursor.read < cursor.messages) return readMessages(queue, cursor)
+      const { items, next } = await reader.ids(queue, cursor.after)
+      return next === undefined
+        ? { items }
+        : { items, next: JSON.stringify({ ...cursor, after: next }) }
+    },
+    async write(queue, items, state = '') {
+      const [first] = items
+      if (first?.type === 'queue') return writer.create(queue, first)
+      if (first?.type === 'message') return writer.addMessages(queue, items as MessageItem[], state)
+      if (first?.type === 'id') await writer.addIds(queue, items as MessageIdItem[])
+      return state
+    },
+  }
+}

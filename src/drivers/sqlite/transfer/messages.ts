@@ -1,0 +1,32 @@
+/**
+ * What the transfers of queues and logs share on SQLite.
+ */
+import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { whole } from '../../../runtime/sqlite/sqlite.ts'
+import { numbered } from '../../../runtime/text/sql-text.ts'
+import type { MessageTables } from '../../shared/transfer/message-tables.ts'
+import type { SqliteTransferContext } from './context.ts'
+
+export function messageTables({ file, database, namespace }: SqliteTransferContext): MessageTables {
+  return {
+    database,
+    namespace,
+    async query(text, values) {
+      const statements = [{ sql: numbered(text, '?'), parameters: values.map(whole) }]
+      return (await file.run({ statements, mode: 'read' })).results[0]?.rows ?? []
+    },
+  }
+}
+
+/** Inserts or replaces rows, which have their values in the order of `columns`. */
+export function replacing(
+  table: string,
+  columns: string,
+  rows: readonly (readonly (SqlValue | undefined)[])[],
+): SqlStatement {
+  const values = columns.split(',').map((_, index) => `value ->> ${index}`)
+  return {
+    sql: `INSERT OR REPLACE INTO ${table} (${columns}) SELECT ${values} FROM json_each(?1)`,
+    parameters: [JSON.stringify(rows)],
+  }
+}

@@ -1,0 +1,30 @@
+/** Queues and logs between all pairs of engines, and from what earlier releases have stored. */
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { loadDump } from '../../golden/dumps.mjs'
+import { newStore, releases } from '../../golden/stores.mjs'
+import { engines } from '../../workflows/engines.mjs'
+import { engineSuite, pairSuite } from './pairs.ts'
+import { move, serverOf, sideOf } from './sides.ts'
+
+for (const from of Object.keys(engines)) for (const to of Object.keys(engines)) pairSuite(from, to)
+
+const ring = ['sqlite', 'postgres', 'redis', 'mariadb']
+engineSuite(['postgres', 'redis', 'mariadb'], 'dumps', () => {
+  const targets = ring.map(serverOf)
+  for (const version of Object.keys(releases)) {
+    test.for(ring)(`of ${version} on %s move to every engine`, async (engine) => {
+      const store = await newStore(engine)
+      onTestFinished(store.stop)
+      await loadDump(version, store)
+      const url = () => store.address.url ?? join(store.address.folder, 'holdfast.db')
+      const source = await sideOf({ engine, url }, 'shop')
+      for (const target of targets) {
+        const items = (await move(source, await sideOf(target))).map((one) => JSON.parse(one)[2])
+        expect(items.map(({ type, state }) => state ?? type)).toEqual(
+          expect.arrayContaining(['ready', 'delayed', 'dead', 'id', 'entry', 'checkpoint']),
+        )
+      }
+    })
+  }
+})
