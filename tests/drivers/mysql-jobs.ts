@@ -125,3 +125,11 @@ export async function statusOf(connection, scope: 'global' | 'session', pattern:
   const [rows] = await connection.query(`show ${scope} status like '${pattern}'`)
   return rows.reduce((sum: number, row) => sum + Number(row.Value), 0) as number
 }
+
+/** The rows that one call reads, on a pool of one connection. */
+export async function readsOf(pool, call: () => Promise<unknown>): Promise<number> {
+  const reads = () => statusOf(pool, 'session', 'Handler_read%')
+  const [first, second] = [await reads(), await reads()]
+  await call()
+  return (await reads()) - second - (second - first)
+}

@@ -5,7 +5,7 @@ import { engines } from '../../workflows/engines.mjs'
 import { engineCases, stateCase } from './cases.ts'
 import { serverOf } from './sides.ts'
 
-const servers = ['postgres', 'redis', 'redis-cluster']
+const servers = ['postgres', 'redis', 'redis-cluster', 'mariadb', 'mysql']
 
 describe('jobs on sqlite', () => {
   const file = serverOf('sqlite')
@@ -18,6 +18,7 @@ for (const engine of servers) {
     const [server, file] = [serverOf(engine), serverOf('sqlite')]
     describe('as the target', () => stateCase(file.side, server.side))
     describe('as the source', () => stateCase(server.side, file.side))
-    engineCases(server.side)
+    // Those of these two are in `src/drivers/mariadb/transfer/jobs.long.test.ts`.
+    if (engine !== 'mariadb' && engine !== 'mysql') engineCases(server.side)
   })
 }

@@ -1,26 +1,19 @@
-/** How many rows the server reads for output and for a page by tags. */
+/** How many rows the server reads for output, a page by tags, unique keys and retention. */
 import { expect, test } from 'vitest'
 import {
   emit,
+  end,
   ids,
   type JobsOnServer,
   listed,
   newJob,
   onBothServers,
-  statusOf,
+  readsOf,
   takeOf,
   texts,
 } from '../../../../tests/drivers/mysql-jobs.ts'
 
 const red = { colour: 'red' }
-
-/** The rows that one call reads, on a pool of one connection. */
-async function readsOf(pool, call: () => Promise<unknown>): Promise<number> {
-  const reads = () => statusOf(pool, 'session', 'Handler_read%')
-  const [first, second] = [await reads(), await reads()]
-  await call()
-  return (await reads()) - second - (second - first)
-}
 
 onBothServers('the cost of tags and output', costCases)
 
@@ -67,5 +60,22 @@ function costCases({ open }: JobsOnServer): void {
     for (const isNewestFirst of [false, true])
       expect(await listed(store, { tags, group: 'none', isNewestFirst })).toEqual([])
     expect(await listed(store, { tags, limit: 1_000 })).toEqual(all.slice(6_999, 19_999))
+  })
+
+  test('unique keys, leases and retention read no rows of unrelated jobs', async () => {
+    const { store, add, exchange, pool, scope } = await open({ connectionLimit: 1 })
+    const keyed = (id: string, key = id) => newJob(id, { unique: { key, until: 'ended' } })
+    for (const batch of texts(10)) await add(texts(1_000).map((id) => keyed(`${batch}.${id}`)))
+    const { taken } = await exchange({ take: takeOf(30) })
+    await exchange({ writes: taken.slice(5).map(({ id }) => end(id)) })
+    const reads = await readsOf(pool, async () => {
+      expect(await add([keyed('x', '9.9')])).toEqual([{ outcome: 'joined', id: '9.9' }])
+      expect(await store.admin.leases('a', true)).toHaveLength(5)
+      expect(await store.admin.trim('a', 'completed', 20)).toBe(false)
+    })
+    expect([reads < 500, (await store.counts('a')).statuses.completed]).toEqual([true, 20])
+    await pool.query("set @scope = ?, @name = '8.0', @more = false", [scope])
+    const sweep = () => pool.query('call holdfast_job_sweep_unique(@scope, @name, @more)')
+    expect(await readsOf(pool, sweep)).toBeLessThan(6_000)
   })
 }

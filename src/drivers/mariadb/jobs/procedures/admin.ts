@@ -1,10 +1,11 @@
 /**
- * The procedures of `JobAdmin`: announcements, and ending the retention of the oldest jobs.
+ * The procedures of `JobAdmin`, and the one that prepares a name for `holdfast move`.
  */
 import { tendedMax } from '../../../../ports/jobs/job-exchange.ts'
 import { type Definition, longText, procedure, textOf } from '../../procedure.ts'
 import { batchProcedure, idText, listText, nowMs, scopeText, updateJob, wordText } from '../sql.ts'
 import { readLinger, task } from './maintenance.ts'
+import { drawSeq } from './write.ts'
 
 const announcementTable = `create table if not exists holdfast_job_announcement (
     namespace ${textOf(100)} not null,
@@ -87,9 +88,33 @@ const trim = batchProcedure('read committed', {
   answer: 'select has_more;',
 })
 
+/** More jobs than other namespaces can add between two statements, each of which waits for a second at most. */
+const seqMargin = 1_000_000
+
+/**
+ * Deletes expired jobs, whose ids a moved job may have. Once none is left, it selects the first of `in_count` values of `seq` that
+ * no other job gets. The first draw only takes a lock, which keeps two moves apart.
+ */
+const reserve = batchProcedure('read committed', {
+  name: 'holdfast_job_reserve',
+  parameters: `in_scope ${scopeText}, in_count bigint`,
+  locals: `
+  declare first_seq bigint;
+  declare budget int default ${tendedMax};
+  declare is_cut boolean default false;
+  declare seqs ${listText} default '';`,
+  body: `
+  call holdfast_job_delete_expired(in_scope, ${nowMs}, budget, is_cut, seqs);
+  if not is_cut then${drawSeq("'lock'")}${drawSeq("'first'")}
+    set first_seq = last_insert_id() + ${seqMargin};${drawSeq("'last'", 'first_seq + in_count')}
+  end if;`,
+  answer: 'select first_seq;',
+})
+
 export const adminDefinitions: readonly Definition[] = [
   announcementTable,
   announce,
   expireOldest,
   trim,
+  reserve,
 ]

@@ -59,12 +59,14 @@ const renew = `
         if is_large or its_expiry is not null then ${storeRenewal} end if;
       end if;`
 
-/** Only an insert draws a number from `auto_increment`. No name has the empty scope. */
-const requeue = `
-        insert into holdfast_job (scope, id, state, status, grp, priority, negated, entries, child, created, changed, due, meta, input)
-          values ('', its_seq, '', '', '', 0, 0, 0, false, 0, 0, 0, '', '');
+/** Only an insert moves `auto_increment`. Its lock on the id lasts until the commit. No name has the empty scope. */
+export const drawSeq = (id: string, seq = 'null'): string => `
+        insert into holdfast_job (scope, id, seq, state, status, grp, priority, negated, entries, child, created, changed, due, meta, input)
+          values ('', ${id}, ${seq}, '', '', '', 0, 0, 0, false, 0, 0, 0, '', '');
+        delete from holdfast_job where scope = '' and id = ${id};`
+
+const requeue = `${drawSeq('concat(its_seq)')}
         set new_seq = last_insert_id();
-        delete from holdfast_job where scope = '' and id = concat(its_seq);
         update holdfast_job_entry set job = new_seq where job = its_seq;
         if has_tags then update holdfast_job_tag force index (primary) set job = new_seq where job = its_seq; end if;`
 

@@ -1,0 +1,174 @@
+/**
+ * Stores pages of jobs. Each statement commits by itself and is safe to repeat. A job is stored before the rows that belong to it,
+ * because the workers of other namespaces delete rows without a job.
+ */
+import type { JobRow, JobTransferTables, PageRows } from '../../shared/jobs/job-transfer.ts'
+import { scopeOf } from '../../shared/names.ts'
+import type { MariadbConnection, MariadbValue } from '../client.ts'
+import { callProcedure } from '../jobs/call.ts'
+import { keyRetentionMs } from '../jobs/procedures/add.ts'
+import { type TagDigests, tagDigests } from '../jobs/tags.ts'
+import type { MariadbTransferContext } from './context.ts'
+
+type Values = readonly (string | number | boolean | undefined)[]
+
+interface Insert {
+  /** The table and its columns. */
+  readonly into: string
+  /** The placeholders of one row. Default: one for each value. */
+  readonly row?: string
+  readonly onDuplicate: string
+}
+
+const nameStatement = `insert into holdfast_job_name (scope, namespace, name, kind, paused) values (?, ?, ?, ?, ?)
+  on duplicate key update kind = values(kind), paused = values(paused)`
+const seqStatement = 'select seq from holdfast_job where scope = ? and id = ?'
+const outputIdStatement =
+  'update holdfast_job force index (primary) set output_id = seq where scope = ? and id = ?'
+
+const copiedColumns = [
+  ...['id', 'seq', 'state', 'status', 'pinned', 'grp', 'priority', 'attempt', 'lease', 'receipt'],
+  ...['entries', 'child', 'debounce', 'latest', 'unique_key', 'created', 'started', 'changed'],
+  ...['due', 'tags', 'meta', 'progress', 'result', 'input'],
+]
+
+const inserts = {
+  job: {
+    into: `holdfast_job (scope, negated, retain_ms, output_id, ${copiedColumns.join(', ')})`,
+    onDuplicate: 'seq = seq',
+  },
+  tag: { into: 'holdfast_job_tag (job, digest)', row: '?, unhex(?)', onDuplicate: 'job = job' },
+  debounce: {
+    into: 'holdfast_job_debounce (scope, name, job_id, due, expires)',
+    onDuplicate: 'job_id = values(job_id), due = values(due), expires = values(expires)',
+  },
+  unique: {
+    into: 'holdfast_job_unique (scope, name, job_id, job_created)',
+    onDuplicate: 'job_id = values(job_id), job_created = values(job_created)',
+  },
+  entry: { into: 'holdfast_job_entry (job, position, name, value)', onDuplicate: 'job = job' },
+  output: {
+    into: 'holdfast_job_output (output_id, job_scope, job_id)',
+    onDuplicate: 'output_id = output_id',
+  },
+  outputValue: {
+    into: 'holdfast_job_output_value (output_id, position, value)',
+    onDuplicate: 'position = position',
+  },
+} satisfies Record<string, Insert>
+
+/** Statements have one of these numbers of rows, so that the server prepares only a few. */
+const rowCounts = [1_000, 500, 250, 125, 64, 32, 16, 8, 4, 2, 1]
+
+/** At most: the type and length of each value, and three bytes for a UTF-16 code unit. */
+const bytesOf = (row: Values): number =>
+  row.reduce<number>(
+    (sum, value) => sum + 32 + (typeof value === 'string' ? 3 * value.length : 0),
+    0,
+  )
+
+const parameterOf = (value: Values[number]): MariadbValue =>
+  typeof value === 'boolean' ? Number(value) : (value ?? null)
+
+/** `insert … select` would be shorter, but on MariaDB it keeps other namespaces from adding jobs while it runs. */
+async function insertRows(
+  connection: MariadbConnection,
+  { into, row, onDuplicate }: Insert,
+  rows: readonly Values[],
+): Promise<void> {
+  const bytesMax = Number((await connection.settings()).max_allowed_packet) - into.length * 2
+  for (let from = 0; from < rows.length; ) {
+    let bytes = 0
+    const tooMany = rows.slice(from, from + 1_000).findIndex((one) => {
+      bytes += bytesOf(one)
+      return bytes > bytesMax
+    })
+    const fitting = tooMany === -1 ? rows.length - from : tooMany
+    const some = rows.slice(from, from + (rowCounts.find((count) => count <= fitting) ?? 1))
+    const placeholders = `(${row ?? some[0]?.map(() => '?')})`
+    await connection.query(
+      `insert into ${into} values ${some.map(() => placeholders)} on duplicate key update ${onDuplicate}`,
+      some.flatMap((one) => one.map(parameterOf)),
+    )
+    from += some.length
+  }
+}
+
+function indexRowsOf(digestsOf: TagDigests, scope: string, jobs: readonly JobRow[]) {
+  const rows = { tag: [] as Values[], debounce: [] as Values[], unique: [] as Values[] }
+  for (const { id, seq, tags, debounce, unique_key: key, created, due, latest } of jobs) {
+    if (tags !== undefined)
+      for (const digest of digestsOf(scope, JSON.parse(String(tags)))) rows.tag.push([seq, digest])
+    if (debounce !== undefined) {
+      const expires = Math.max(Number(due), Number(latest)) + keyRetentionMs
+      rows.debounce.push([scope, debounce, id, due, expires])
+    }
+    if (key !== undefined) rows.unique.push([scope, key, id, created])
+  }
+  return rows
+}
+
+export function jobWrites({
+  connection,
+  runtime,
+  namespace,
+}: MariadbTransferContext): Pick<JobTransferTables, 'writeName' | 'writeRows'> {
+  const digestsOf = tagDigests(runtime.cryptography)
+  const insert = (table: keyof typeof inserts, rows: readonly Values[]) =>
+    insertRows(connection, inserts[table], rows)
+
+  /** @returns the `seq` of each job of these rows that exists. */
+  async function writeJobs(scope: string, { jobs, entries, outputs }: PageRows) {
+    const withOutput = new Set(outputs.map(({ id }) => id))
+    await insert(
+      'job',
+      jobs.map((job) => [
+        ...[scope, 0 - Number(job.priority), job.retain],
+        withOutput.has(String(job.id)) ? job.seq : undefined,
+        ...copiedColumns.map((column) => job[column]),
+      ]),
+    )
+    const seqs = new Map(jobs.map(({ id, seq }) => [String(id), Number(seq)]))
+    for (const id of new Set([...entries, ...outputs].map((part) => part.id))) {
+      if (seqs.has(id)) continue
+      const [stored] = await connection.query<{ seq: unknown }>(seqStatement, [scope, id])
+      if (stored === undefined) continue
+      seqs.set(id, Number(stored.seq))
+      if (withOutput.has(id)) await connection.query(outputIdStatement, [scope, id])
+    }
+    return seqs
+  }
+
+  return {
+    async writeName(name, { kind, isPaused, local }) {
+      const scope = scopeOf(namespace, name)
+      await connection.query(nameStatement, [scope, namespace, name, kind, Number(isPaused)])
+      for (;;) {
+        const values = [scope, local.sequenceMax + 1]
+        const [row] = await callProcedure(connection, 'holdfast_job_reserve', values)
+        if (row?.first_seq != null) return Number(row.first_seq)
+      }
+    },
+    async writeRows(name, page) {
+      const scope = scopeOf(namespace, name)
+      const seqs = await writeJobs(scope, page)
+      const indexRows = indexRowsOf(digestsOf, scope, page.jobs)
+      for (const table of ['tag', 'debounce', 'unique'] as const)
+        await insert(table, indexRows[table])
+      const entries = page.entries.filter(({ id }) => seqs.has(id))
+      const outputs = page.outputs.filter(({ id }) => seqs.has(id))
+      await insert(
+        'entry',
+        entries.map(({ id, position, name: key, value }) => [seqs.get(id), position, key, value]),
+      )
+      await insert(
+        'output',
+        [...new Set(outputs.map(({ id }) => id))].map((id) => [seqs.get(id), scope, id]),
+      )
+      await insert(
+        'outputValue',
+        outputs.map(({ id, position, value }) => [seqs.get(id), position, value]),
+      )
+    },
+  }
+}

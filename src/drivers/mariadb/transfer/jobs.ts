@@ -1,0 +1,25 @@
+/**
+ * The jobs and runs of a MariaDB or MySQL database, for `holdfast move`.
+ */
+import type { Collection } from '../../../ports/transfer/collection.ts'
+import type { JobItem } from '../../../ports/transfer/job-items.ts'
+import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import { jobCollection } from '../../shared/jobs/job-transfer.ts'
+import type { MariadbTransferContext } from './context.ts'
+import { jobReads } from './job-reads.ts'
+import { jobWrites } from './job-writes.ts'
+
+const namesStatement = 'select name from holdfast_job_name where namespace = ? order by name'
+
+export function mariadbJobCollection(context: MariadbTransferContext): Collection<JobItem> {
+  const { connection, database, namespace } = context
+  return jobCollection({
+    async names() {
+      if (!(await hasTable(database, 'holdfast_job_name'))) return []
+      const rows = await connection.query<{ name: unknown }>(namesStatement, [namespace])
+      return rows.map(({ name }) => String(name))
+    },
+    ...jobReads(context),
+    ...jobWrites(context),
+  })
+}
