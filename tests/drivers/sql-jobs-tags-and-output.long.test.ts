@@ -1,4 +1,4 @@
-/** Tags and output of jobs on SQLite and Postgres: beside release 0.3, and in large stores. */
+/** Tags, output and unique keys of jobs on SQLite and Postgres: beside release 0.3, and in large stores. */
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -30,9 +30,8 @@ async function emptyStore(engine: 'sqlite' | 'postgres') {
     await jobs.declare('a', 'job')
     return jobs
   }
-  /** The rows of tags and of output. */
-  async function rowCounts(): Promise<number[]> {
-    const sql = `select (select count(*) from holdfast_job_tag) as tags, (select count(*) from holdfast_job_output) as outputs`
+  async function rowCounts(tables = ['tag', 'output']): Promise<number[]> {
+    const sql = `select ${tables.map((table) => `(select count(*) from holdfast_job_${table}) as ${table}s`)}`
     if (engine === 'sqlite') {
       const database = loadSqlite().open(url)
       onTestFinished(() => database.close())
@@ -91,6 +90,26 @@ function cases(engine: 'sqlite' | 'postgres'): void {
         [0, 0],
       ])
     }
+  }, 900_000)
+
+  test('a unique key follows a job that 0.3 moves, and ends with it', async () => {
+    const { open, rowCounts } = await emptyStore(engine)
+    const [old, store] = [await open(builtRelease(releases['0.3'])), await open()]
+    const add = async (id: string, until: string) =>
+      (await store.add('a', [{ ...plain, id, unique: { key: 'k', until } }]))[0].outcome
+    const oldWrite = (id: string, move) =>
+      old.exchange('a', { writes: [{ id, move }], tends: true })
+    expect([await add('x', 'started'), await add('y', 'started')]).toEqual(['added', 'joined'])
+    await old.exchange('a', { writes: [], take })
+    expect([await add('y', 'ended'), await add('y', 'started')]).toEqual(['joined', 'added'])
+    await oldWrite('x', end(0))
+    await oldWrite('y', end(600_000))
+    await oldWrite('y', { to: 'retry' })
+    expect([await add('z', 'ended'), await rowCounts(['unique'])]).toEqual(['joined', [1]])
+    await oldWrite('y', end(0))
+    expect(await rowCounts(['unique'])).toEqual([0])
+    await old.add('a', [{ ...plain, id: 'y' }])
+    expect(await add('z', 'ended')).toBe('added')
   }, 900_000)
 
   test('a page follows the sparsest tag, and ends early if few of its jobs match', async () => {

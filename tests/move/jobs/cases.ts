@@ -10,6 +10,7 @@ import {
   hourMs,
   odd,
   oddIds,
+  statuses,
   tags,
   texts,
 } from './sample.ts'
@@ -21,18 +22,9 @@ async function readsOf({ store }: Side) {
   const reads = [await store.names()]
   for (const name of ['mail', 'order']) {
     const { oldestMs: _, ready: __, ...counts } = await store.counts(name)
-    const statuses = Object.entries(counts.statuses).filter(([, count]) => count > 0)
-    reads.push({ ...counts, statuses: Object.fromEntries(statuses) })
-    for (const status of [
-      'delayed',
-      'waiting',
-      'running',
-      'compensating',
-      'parked',
-      'completed',
-      'failed',
-      'cancelled',
-    ]) {
+    const present = Object.entries(counts.statuses).filter(([, count]) => count > 0)
+    reads.push({ ...counts, statuses: Object.fromEntries(present) })
+    for (const status of statuses) {
       const page = { status, fromMs: 0, toMs: neverMs, isNewestFirst: false, limit: 100 }
       const { jobs } = await store.list(name, page)
       reads.push(jobs, (await store.list(name, { ...page, tags })).jobs)

@@ -18,6 +18,16 @@ export const oddIds = [
   '["x"]',
   '😀'.repeat(100),
 ]
+export const statuses = [
+  'delayed',
+  'waiting',
+  'running',
+  'compensating',
+  'parked',
+  'completed',
+  'failed',
+  'cancelled',
+]
 export const tags = { customer: odd, 0: '1' }
 export const debounce = { key: odd, delayMaxMs: 2 * hourMs }
 export const texts = (length: number, prefix = ''): string[] =>

@@ -36,10 +36,11 @@ const partAt = (type: PartType, position: string): string => `
   select position, value, ${type === 'entry' ? "substr(name, strpos(name, ':') + 1)" : 'null::text'} as name
   from ${partsOf[type]} and position = ${position} limit 1`
 const counts: Readonly<Record<PartType, string>> = { entry: 'job.entries', output: 'job.outputs' }
+/** The planner expects few elements of an array that it cannot see, and so spends no time on JIT compilation. */
 const allParts = (type: PartType): string =>
-  `generate_series(1, ${counts[type]}) as wanted, lateral (${partAt(type, 'wanted')}) part`
+  `unnest(array(select generate_series(1, ${counts[type]}))) as wanted, lateral (${partAt(type, 'wanted')}) part`
 const partBytes = (type: PartType): string =>
-  `case when ${counts[type]} > 0 then (select coalesce(sum(octet_length(value)), 0) from ${partsOf[type]}) else 0 end`
+  `case when ${counts[type]} > 0 then (select coalesce(sum(octet_length(value)), 0) from ${allParts(type)}) else 0 end`
 const jobWith = (id: string): string =>
   `lateral (select key, id, seq, entries, outputs from holdfast_job where key = $1::text || (${id}) limit 1) job`
 
@@ -63,7 +64,7 @@ const JOBS = `
   where items > 0 order by items`
 
 const partsSql = (type: PartType): string => `
-  select job.id, part.* from unnest($2::text::text[]) as given, ${jobWith('given')}, ${allParts(type)} order by position`
+  select job.id, part.* from unnest((select $2::text::text[])) as given, ${jobWith('given')}, ${allParts(type)} order by position`
 
 const partsAfterSql = (type: PartType): string => `
   with recursive page (position, value, name, items, bytes) as (

@@ -3,6 +3,7 @@ import { afterAll, expect, it } from 'vitest'
 import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
+import { jobsSql, partsAfterSql, partsSql } from '../transfer/jobs.ts'
 import { adding } from './add.ts'
 import { expiredCounts, leasesSql, newestExcessSql, trimming } from './admin.ts'
 import { sqliteJobSchema } from './tables.ts'
@@ -15,7 +16,7 @@ database.exec([counterTable, ...allStatementsOf(sqliteJobSchema, 'sqlite')].join
 afterAll(() => database.close())
 
 const unbounded =
-  /^SCAN (holdfast_job|job|own)|^SEARCH (holdfast_job(_tag|_output|_unique)?|job|own|one) .*\(scope=\?\)/
+  /^SCAN (holdfast_job|job|own|part)|^SEARCH (holdfast_job(_tag|_output|_unique)?|job|own|one|part) .*\(scope=\?\)/
 
 function unboundedSteps({ sql, parameters = [] }) {
   const { rows } = database.prepare(`EXPLAIN QUERY PLAN ${sql}`).run(parameters)
@@ -48,6 +49,11 @@ it.each([
   ['finding what to trim', reading(newestExcessSql, 6)],
   ['reading leases', reading(leasesSql, 5)],
   ['counting expired jobs', reading(expiredCounts, 4)],
+  ['a page of a move', reading(jobsSql, 7)],
+  ...['entry', 'output'].flatMap((type) => [
+    [`moving each ${type} of some jobs`, reading(partsSql(type), 2)],
+    [`moving each ${type} of one job`, reading(partsAfterSql(type), 3)],
+  ]),
   ['output and tags', writing('s', { id: 'a', output: [''], tags }, 'm')],
   ['clearing a part', writing('s', { id: 'a', seen: 1, clears: true, keepsLater: true }, 'm')],
   ['maintaining', maintaining('s')],

@@ -88,11 +88,12 @@ const RESERVE = `
 
 const written = `seq, id, state, status, pinned, grp, priority, attempt, lease, receipt, entries, child, retain, debounce, latest,
   created, started, changed, due, meta, progress, result, input`
+/** Without the subquery, SQLite would render each row's JSON anew for every column. */
+const ROWS = '(SELECT value FROM json_each(?2) LIMIT -1 OFFSET 0)'
 const WRITE_JOBS = `
-  INSERT INTO holdfast_job (scope, ${written}) SELECT ?1, ${written.replace(/\w+/g, "value ->> '$&'")} FROM json_each(?2) WHERE true
+  INSERT INTO holdfast_job (scope, ${written}) SELECT ?1, ${written.replace(/\w+/g, "value ->> '$&'")} FROM ${ROWS} WHERE true
   ON CONFLICT (scope, id) DO NOTHING`
-const GIVEN =
-  "json_each(?2) one CROSS JOIN holdfast_job job ON job.scope = ?1 AND job.id = one.value ->> 'id'"
+const GIVEN = `${ROWS} one CROSS JOIN holdfast_job job ON job.scope = ?1 AND job.id = one.value ->> 'id'`
 const WRITE_TAGS = `
   ${insertTags} SELECT ?1, job.id, status, changed, tag.key, tag.value ->> 0, tag.value ->> 1
   FROM ${GIVEN} CROSS JOIN json_each(one.value, '$.tags') tag WHERE true ON CONFLICT DO NOTHING`
