@@ -1,5 +1,5 @@
 /**
- * The DBOS and Temporal programs of the migration guides print what their pages say. `tests/docs/migration.live.test.ts`
+ * The Bull, Graphile Worker, DBOS and Temporal programs of the migration guides print what their pages say. `tests/docs/migration.live.test.ts`
  * compares the Holdfast programs with the same text.
  */
 import { execFile, spawn, spawnSync } from 'node:child_process'
@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { engineSuiteWith, postgresServer } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
 import { guide } from './guide.ts'
 
 const folder = fileURLToPath(new URL('.', import.meta.url))
@@ -35,12 +35,18 @@ async function expectOutputOf(page: string, variables: Record<string, string>): 
   expect(stdout, stderr).toBe(printed)
 }
 
-engineSuiteWith(describe, { controlled: true })('postgres', 'from-dbos.md', () => {
-  test('the DBOS program prints what the page says', async () => {
-    await using server = await postgresServer()
-    await expectOutputOf('from-dbos.md', { DATABASE_URL: server.url })
-  }, 300_000)
-})
+for (const [page, engine, start, variable] of [
+  ['from-bull.md', 'redis', redisServer, 'REDIS_URL'],
+  ['from-graphile-worker.md', 'postgres', postgresServer, 'DATABASE_URL'],
+  ['from-dbos.md', 'postgres', postgresServer, 'DATABASE_URL'],
+] as const) {
+  engineSuiteWith(describe, { controlled: true })(engine, page, () => {
+    test('the program before prints what the page says', async () => {
+      await using server = await start()
+      await expectOutputOf(page, { [variable]: server.url })
+    }, 300_000)
+  })
+}
 
 test('the Temporal program prints what the page says', { timeout: 300_000 }, async ({ skip }) => {
   skip(
