@@ -45,7 +45,7 @@ export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEve
 
 /** What users of jobs, here or in other libraries, expect to hear. */
 const ofJobs =
-  /^(started|completed|attemptFailed|failed|leaseLost|active|stalled|progress|error|(job|workflow)[A-Z:]\w*)$/
+  /^(started|completed|attemptFailed|failed|active|stalled|progress|error|(job|workflow)[A-Z:]\w*)$/
 
 /** Applications emit events of their own, so only a name that resembles one of ours is a likely mistake. */
 function checkEventName({ observer, strict }: MisuseContext, name: string): void {

@@ -97,7 +97,7 @@ test.each(['the same file', 'another file'])(
     await node.start()
     for (const end of ['ROLLBACK', 'COMMIT']) {
       database.exec('BEGIN IMMEDIATE')
-      expect(mail.beginIn(database, new Map([[end, 1n]]), { id: end })).toEqual({ id: end })
+      expect(mail.beginIn(database, new Map([[end, 1n]]), { id: end })).toMatchObject({ id: end })
       database.exec(end)
     }
     expect(await mail.wait('COMMIT')).toEqual({

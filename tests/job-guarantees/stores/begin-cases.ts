@@ -312,7 +312,7 @@ export const beginCases: Cases = {
       const { mail, expect } = way
       const debounce = { key: 'page', delayMs: dayMs }
       await mail.begin(1, { id: 'x', debounce })
-      const x = { id: 'x' }
+      const x = { id: 'x', isNew: false }
       expect(
         await mail.beginAll([
           { input: 2, debounce },
