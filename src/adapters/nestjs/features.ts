@@ -1,14 +1,15 @@
 /**
  * Queues, jobs and workflows as providers. They are defined on the node of each application, so applications share nothing.
  */
-import type { DynamicModule, Provider } from '@nestjs/common'
+import type { DynamicModule, FactoryProvider, Provider } from '@nestjs/common'
 import { ConfigurationError } from '../../errors.ts'
 import type { Job, JobOptions } from '../../jobs/job/contract.ts'
 import { job } from '../../jobs/job/job.ts'
+import type { ScheduleEntry, SchedulesOptions } from '../../jobs/schedules/contract.ts'
 import type { WorkflowOptions } from '../../jobs/workflow/contract.ts'
 import { workflow } from '../../jobs/workflow/workflow.ts'
 import { type Queue, type QueueOptions, queue } from '../../messaging/queue/queue.ts'
-import { requireGiven } from '../../ports/arguments.ts'
+import { requireFunction, requireGiven } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type FeatureKind, getWorkflowToken, tokenOf } from './tokens.ts'
 
@@ -19,6 +20,25 @@ export type QueueRegistration = Registration<QueueOptions<unknown>>
 export type JobRegistration = Registration<JobOptions<unknown, unknown, unknown>>
 export type WorkflowRegistration = Registration<WorkflowOptions>
 
+/** A name whose options come from a factory. Options beside the factory apply too; the `version` of a workflow must be there. */
+export type AsyncRegistration<Options> = Partial<Options> & {
+  readonly name: string
+  readonly imports?: DynamicModule['imports']
+  readonly inject?: FactoryProvider['inject']
+  /** Gets the providers of `inject`. */
+  readonly useFactory: (...injected: never[]) => Options | Promise<Options>
+}
+
+export interface SchedulesRegistration extends Omit<SchedulesOptions<unknown>, 'to'> {
+  readonly name: string
+  /** The name of a registered job or workflow. */
+  readonly to: string
+  /** Schedules to `set` at each start, by key. One that you remove from here stays until you `delete` it. */
+  readonly entries?: Readonly<Record<string, ScheduleEntry<unknown>>>
+}
+
+type Target = SchedulesOptions<unknown>['to']
+
 export type Process = (...values: unknown[]) => Promise<undefined>
 
 /** One version of a workflow. It is defined before its processor exists, so that the processor can inject it. */
@@ -27,6 +47,7 @@ export interface WorkflowSlot {
   readonly version: number
   readonly run: Process
   process?: Process
+  workflow?: Target
 }
 
 export const featuresToken: symbol = Symbol.for('holdfast.features')
@@ -37,15 +58,16 @@ export class Features {
   readonly jobs: Map<string, Job<unknown>> = new Map()
   /** By the token of the version. */
   readonly workflows: Map<string, WorkflowSlot> = new Map()
-  readonly #node: HoldfastNode
+  readonly schedules: SchedulesRegistration[] = []
+  readonly node: HoldfastNode
 
   constructor(node: HoldfastNode) {
-    this.#node = node
+    this.node = node
   }
 
   define(kind: FeatureKind, name: string, options: object): unknown {
-    if (kind === 'queue') return this.queues.set(name, queue(this.#node, name, options)).get(name)
-    if (kind === 'job') return this.jobs.set(name, job(this.#node, name, options)).get(name)
+    if (kind === 'queue') return this.queues.set(name, queue(this.node, name, options)).get(name)
+    if (kind === 'job') return this.jobs.set(name, job(this.node, name, options)).get(name)
     const { version = 1 } = options as WorkflowOptions
     const token = getWorkflowToken(name, version)
     const slot: WorkflowSlot = this.workflows.get(token) ?? {
@@ -59,7 +81,13 @@ export class Features {
       },
     }
     this.workflows.set(token, slot)
-    return workflow(this.#node, name, options, slot.run)
+    slot.workflow = workflow(this.node, name, options, slot.run)
+    return slot.workflow
+  }
+
+  newestWorkflow(name: string): Target | undefined {
+    const versions = [...this.workflows.values()].filter((slot) => slot.name === name)
+    return versions.sort((one, other) => other.version - one.version)[0]?.workflow
   }
 }
 
@@ -67,26 +95,57 @@ class HoldfastFeatureModule {}
 
 export function featureModule(
   kind: FeatureKind,
-  registrations: readonly Registration<object>[],
+  registrations: readonly (Registration<object> | AsyncRegistration<object>)[],
 ): DynamicModule {
   const providers = new Map<string, Provider>()
   const newest = new Map<string, number>()
+  const imported: NonNullable<DynamicModule['imports']> = []
   for (const registration of registrations) {
     if (typeof registration !== 'string') requireGiven(`registration of a ${kind}`, registration)
-    const { name, ...options } =
-      typeof registration === 'string' ? { name: registration } : registration
+    const given = typeof registration === 'string' ? { name: registration } : registration
+    const {
+      name,
+      imports = [],
+      inject = [],
+      useFactory,
+      ...options
+    } = given as Partial<AsyncRegistration<object>> & { readonly name: string }
     const { version = 1 } = options as WorkflowOptions
     const token = tokenOf(kind, name)
     const provide = kind === 'workflow' ? getWorkflowToken(name, version) : token
-    const useFactory = (features: Features): unknown => features.define(kind, name, options)
-    providers.set(provide, { provide, inject: [featuresToken], useFactory })
+    if (useFactory !== undefined) requireFunction(`useFactory of ${kind} "${name}"`, useFactory)
+    imported.push(...imports)
+    providers.set(provide, {
+      provide,
+      inject: [featuresToken, ...inject],
+      async useFactory(features: Features, ...injected: never[]) {
+        const made = useFactory === undefined ? {} : await useFactory(...injected)
+        requireMade(kind, name, version, made)
+        return features.define(kind, name, { ...options, ...made })
+      },
+    })
     if (kind !== 'workflow' || version < (newest.get(name) ?? 0)) continue
     newest.set(name, version)
     providers.set(token, { provide: token, useExisting: provide })
   }
   return {
     module: HoldfastFeatureModule,
+    imports: imported,
     providers: [...providers.values()],
     exports: [...providers.keys()],
   }
+}
+
+/** The version of a workflow is part of its token, which exists before the factory runs. */
+function requireMade(
+  kind: FeatureKind,
+  name: string,
+  version: number,
+  made: WorkflowOptions,
+): void {
+  requireGiven(`what useFactory of ${kind} "${name}" returns`, made)
+  if (kind !== 'workflow' || (made.version ?? version) === version) return
+  throw new ConfigurationError(
+    `useFactory of workflow "${name}" returns a version; expected it beside the name`,
+  )
 }

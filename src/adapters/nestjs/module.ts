@@ -8,6 +8,9 @@ import type { ApplicationConfig, DiscoveryService, HttpAdapterHost } from '@nest
 import type { Sessions } from '../../data/sessions/sessions.ts'
 import { errorReport, errorText } from '../../errors/describe-error.ts'
 import { HoldfastError } from '../../errors.ts'
+import type { JobOptions } from '../../jobs/job/contract.ts'
+import type { WorkflowOptions } from '../../jobs/workflow/contract.ts'
+import type { QueueOptions } from '../../messaging/queue/queue.ts'
 import {
   drainMsOf,
   requireBoolean,
@@ -15,22 +18,26 @@ import {
   requireGiven,
   requireNode,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Running, StopOptions } from '../../ports/node.ts'
+import type { HoldfastNode, StopOptions } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type HealthOptions, healthStep } from '../core/health.ts'
 import { callbackMiddleware, type NodeRequest, sendReply } from '../core/node-exchange.ts'
 import { errorReply, isHttpError } from '../core/problems.ts'
 import { type SessionCookieOptions, sessionStep } from '../core/session.ts'
 import { tracedMiddleware } from '../core/traced.ts'
+import type { Application } from './application.ts'
 import {
+  type AsyncRegistration,
   Features,
   featureModule,
   featuresToken,
   type JobRegistration,
   type QueueRegistration,
+  type SchedulesRegistration,
   type WorkflowRegistration,
 } from './features.ts'
 import { load } from './packages.ts'
+import { schedulesModule } from './schedule-sets.ts'
 import { HOLDFAST_NODE, HOLDFAST_OPTIONS } from './tokens.ts'
 import { defineWorkers } from './workers.ts'
 
@@ -56,6 +63,11 @@ export interface HoldfastModuleOptions<Data>
    * @defaultValue true
    */
   readonly autoStart?: boolean
+  /**
+   * With `false`, processors, consumers and cron jobs stay idle, so a web server can load the same modules as its workers.
+   * @defaultValue true
+   */
+  readonly workers?: boolean
 }
 
 export interface HoldfastModuleAsyncOptions<Data> {
@@ -76,6 +88,7 @@ const names = optionNames<HoldfastModuleOptions<unknown>>({
   problems: true,
   traced: true,
   autoStart: true,
+  workers: true,
   drainMs: true,
   ready: true,
   cookie: true,
@@ -121,16 +134,43 @@ export class HoldfastModule {
   static registerWorkflow(...workflows: readonly WorkflowRegistration[]): DynamicModule {
     return featureModule('workflow', workflows)
   }
+
+  /** As `registerQueue`, with options from factories that can inject providers. */
+  static registerQueueAsync(
+    ...queues: readonly AsyncRegistration<QueueOptions<unknown>>[]
+  ): DynamicModule {
+    return featureModule('queue', queues)
+  }
+
+  /** As `registerJob`, with options from factories that can inject providers. */
+  static registerJobAsync(
+    ...jobs: readonly AsyncRegistration<JobOptions<unknown, unknown, unknown>>[]
+  ): DynamicModule {
+    return featureModule('job', jobs)
+  }
+
+  /** As `registerWorkflow`, with options from factories that can inject providers. */
+  static registerWorkflowAsync(
+    ...workflows: readonly AsyncRegistration<WorkflowOptions>[]
+  ): DynamicModule {
+    return featureModule('workflow', workflows)
+  }
+
+  /** Provides sets of `schedules()` to the importing module, for `@InjectSchedules`. */
+  static registerSchedules(...sets: readonly SchedulesRegistration[]): DynamicModule {
+    return schedulesModule(sets)
+  }
 }
 
 function checkedOptions(options: Options): Options {
   requireGiven('options of HoldfastModule', options)
-  const { node, problems = true, traced = false, autoStart = true } = options
+  const { node, problems = true, traced = false, autoStart = true, workers = true } = options
   requireNode(node)
   checkOptionNames(node, 'HoldfastModule', options, names)
   requireBoolean('problems', problems)
   requireBoolean('traced', traced)
   requireBoolean('autoStart', autoStart)
+  requireBoolean('workers', workers)
   drainMsOf(options)
   middlewareOf(node, options) // checks the remaining options
   return options
@@ -216,15 +256,14 @@ function lifecycle(
   discovery: DiscoveryService,
 ): object {
   const drainMs = drainMsOf(options)
-  let workers: readonly Running[] = []
-  const drain = (): Promise<unknown> =>
-    Promise.all(workers.map((worker) => worker.stop({ drainMs })))
+  const runsWorkers = options.workers !== false
+  let application: Application | undefined
   return {
     async onApplicationBootstrap() {
-      workers = await defineWorkers({ node, features, discovery, drain })
+      application = await defineWorkers(discovery, { features, drainMs, runsWorkers })
       if (options.autoStart !== false) await node.start()
     },
-    onModuleDestroy: drain,
+    onModuleDestroy: () => application?.drain(),
     onApplicationShutdown: () => node.stop({ drainMs }),
   }
 }

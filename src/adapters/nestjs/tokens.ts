@@ -32,6 +32,17 @@ export function getWorkflowToken(name: string, version?: number): string {
   return tokenOf('workflow', name) + (version === undefined ? '' : ` version ${version}`)
 }
 
+/** The injection token of a set that `HoldfastModule.registerSchedules` has registered. */
+export function getSchedulesToken(name: string): string {
+  requireText('name of the schedules', name, 80)
+  return `holdfast schedules "${name}"`
+}
+
+/** Injects `Schedules` that this module has registered or imports. */
+export function InjectSchedules(name: string): PropertyDecorator & ParameterDecorator {
+  return injecting(getSchedulesToken(name))
+}
+
 /** Injects a `Queue` that this module has registered or imports. */
 export function InjectQueue(name: string): PropertyDecorator & ParameterDecorator {
   return injecting(getQueueToken(name))

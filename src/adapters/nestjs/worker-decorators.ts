@@ -1,9 +1,11 @@
 /**
- * Decorators for methods that run by themselves: queue consumers and cron jobs. A decorator only marks its method.
+ * Decorators for methods that run by themselves: consumers and cron jobs. A decorator only marks its method.
  * `HoldfastModule` finds the marks and starts the work.
  */
 import { type ScheduleOptions, schedule } from '../../compute/schedule/schedule.ts'
 import { ConfigurationError } from '../../errors.ts'
+import type { JobWorker } from '../../jobs/core/worker/worker.ts'
+import type { JobConsumeOptions } from '../../jobs/job/contract.ts'
 import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
 import {
@@ -12,14 +14,26 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Running } from '../../ports/node.ts'
+import type { Running } from '../../ports/node.ts'
+import type { Application } from './application.ts'
+import type { Process } from './features.ts'
+import { addHandler } from './handlers.ts'
+import { optionsOf, type ProcessorMark, type ProvidedOptions } from './processor.ts'
 
 export const workerMark: string = 'holdfast:worker'
 
-export type Worker = (
-  method: (...values: unknown[]) => Promise<undefined>,
-  application: { readonly node: HoldfastNode; readonly runsCronJobs: boolean },
-) => Running | undefined
+export interface MarkedMethod {
+  readonly application: Application
+  /** `Class.method` */
+  readonly subject: string
+  readonly instance: object
+  /** The name in the `@Processor` of its class. */
+  readonly processorName: string | undefined
+  readonly call: Process
+}
+
+/** Defines on the application what the method does. */
+export type MethodMark = (method: MarkedMethod) => void
 
 export type RunOnceOptions = Omit<ScheduleOptions, 'cron' | 'timeZone' | 'run'>
 
@@ -27,10 +41,34 @@ export type RunOnceOptions = Omit<ScheduleOptions, 'cron' | 'timeZone' | 'run'>
 export function Consume<Payload>(
   queue: Queue<Payload, never>,
   options: ConsumeOptions,
+): MethodDecorator
+/** Makes the method the handler of a job that you have defined outside NestJS. */
+export function Consume<Input>(
+  job: { consume(handler: never, options?: JobConsumeOptions<Input>): JobWorker },
+  options?: JobConsumeOptions<Input>,
+): MethodDecorator
+/** Makes the method the handler of a registered queue, job or workflow, as `@Processor` does for a class. */
+export function Consume<Provider = never, Input = unknown>(
+  name: string,
+  options?: ProvidedOptions<Provider, Input>,
+): MethodDecorator
+export function Consume(
+  source: string | { consume(handler: never, options: never): Running },
+  options?: ProcessorMark['options'],
 ): MethodDecorator {
-  requireFunction('consume of the queue', queue?.consume)
-  requireGiven('options of Consume', options)
-  return marking((method) => queue.consume(method, options))
+  if (typeof source === 'string') {
+    requireText('name of Consume', source, 200)
+    return marking(({ application, subject: method, instance, call }) => {
+      const subject = `@Consume("${source}") of ${method}`
+      const found = optionsOf(subject, options ?? {}, instance)
+      addHandler(application, { subject, name: source, options: found, process: call })
+    })
+  }
+  requireFunction('consume of the queue', source?.consume)
+  if (!('begin' in source)) requireGiven('options of Consume', options as object)
+  return marking(({ application: { runsWorkers, workers }, call }) => {
+    if (runsWorkers) workers.push(source.consume(call as never, options as never))
+  })
 }
 
 /**
@@ -51,15 +89,15 @@ export function RunOnce(name: string, options?: RunOnceOptions): MethodDecorator
       )
     }
     Reflect.deleteMetadata('SCHEDULER_TYPE', method)
-    const worker: Worker = (run, { node, runsCronJobs }) =>
-      runsCronJobs && !given.disabled
-        ? schedule(node, name, { missed: 'skip', ...options, cron, timeZone, run })
-        : undefined
+    const worker: MethodMark = ({ application: { node, runsCronJobs, workers }, call: run }) => {
+      if (runsCronJobs && !given.disabled)
+        workers.push(schedule(node, name, { missed: 'skip', ...options, cron, timeZone, run }))
+    }
     marking(worker)(target, key, descriptor)
   }
 }
 
-function marking(worker: Worker): MethodDecorator {
+export function marking(worker: MethodMark): MethodDecorator {
   return (_target, _key, { value }) => {
     const earlier = Reflect.getMetadata(workerMark, Object(value)) ?? []
     Reflect.defineMetadata(workerMark, [...earlier, worker], Object(value))

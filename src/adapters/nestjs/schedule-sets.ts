@@ -1,0 +1,67 @@
+/**
+ * Sets of `schedules()` as providers. A set names its job or workflow, which any module may register, so it is defined only once
+ * all providers exist.
+ */
+import type { DynamicModule } from '@nestjs/common'
+import { ConfigurationError } from '../../errors.ts'
+import type { Schedules } from '../../jobs/schedules/contract.ts'
+import { schedules } from '../../jobs/schedules/schedules.ts'
+import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
+import { type Features, featuresToken, type SchedulesRegistration } from './features.ts'
+import { getJobToken, getSchedulesToken, getWorkflowToken } from './tokens.ts'
+
+class HoldfastSchedulesModule {}
+
+export function schedulesModule(registrations: readonly SchedulesRegistration[]): DynamicModule {
+  const providers = registrations.map((registration) => {
+    requireGiven('registration of schedules', registration)
+    const { name, to, entries } = registration
+    const provide = getSchedulesToken(name)
+    requireText(`to of schedules "${name}"`, to, 200)
+    requireOptions(`entries of schedules "${name}"`, entries)
+    const useFactory = (features: Features) => provided(features, registration)
+    return { provide, inject: [featuresToken], useFactory }
+  })
+  const exports = providers.map(({ provide }) => provide)
+  return { module: HoldfastSchedulesModule, providers, exports }
+}
+
+function provided(features: Features, registration: SchedulesRegistration): Schedules<unknown> {
+  features.schedules.push(registration)
+  let found: Schedules<unknown> | undefined
+  const set = (): Schedules<unknown> => (found ??= defined(features, registration))
+  return {
+    name: registration.name,
+    set: async (key, schedule) => set().set(key, schedule),
+    find: async (key) => set().find(key),
+    delete: async (key) => set().delete(key),
+    list: (page) => set().list(page),
+  }
+}
+
+const targetOf = (features: Features, name: string) =>
+  features.jobs.get(name) ?? features.newestWorkflow(name)
+
+function defined(features: Features, registration: SchedulesRegistration): Schedules<unknown> {
+  const { name, to, entries: _, ...options } = registration
+  const target = targetOf(features, to)
+  if (target !== undefined) return schedules(features.node, name, { ...options, to: target })
+  throw new ConfigurationError(
+    `schedules "${name}" begin "${to}", which is not registered; import HoldfastModule.registerJob or registerWorkflow with that name`,
+  )
+}
+
+/** @param tokens of all providers of the application. */
+export async function defineSchedules(
+  features: Features,
+  tokens: ReadonlySet<unknown>,
+): Promise<void> {
+  for (const registration of features.schedules) {
+    const { to, entries = {} } = registration
+    const isRegistered = tokens.has(getJobToken(to)) || tokens.has(getWorkflowToken(to))
+    // A test has replaced the job or workflow with a mock.
+    if (isRegistered && targetOf(features, to) === undefined) continue
+    const set = defined(features, registration)
+    for (const [key, entry] of Object.entries(entries)) await set.set(key, entry)
+  }
+}
