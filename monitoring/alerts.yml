@@ -74,6 +74,12 @@ groups:
         annotations:
           summary: Runs of {{ $labels.name }} are parked. They need an operator, or code that fits their history.
 
+      - alert: HoldfastJobLeasesExpired
+        expr: sum by (job, name) (increase(holdfast_job_leases_expired_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Work of {{ $labels.name }} was taken over from a worker that crashed or stalled. Look for restarts and memory limits.
+
       - alert: HoldfastJobLeaseLost
         expr: increase(holdfast_events_total{event="jobLeaseLost"}[10m]) > 0
         labels: { severity: warning }

@@ -64,6 +64,7 @@ tests:
       - { series: 'holdfast_jobs{name="mail",state="failed"}', values: 9x90 }
       - { series: 'holdfast_schedule_lag_seconds_count{name="digest"}', values: 0+1x90 }
       - { series: 'holdfast_schedule_lag_seconds_sum{name="digest"}', values: 0+1x10 600+600x20 12600x60 }
+      - { series: 'holdfast_job_leases_expired_total{name="mail"}', values: 0x20 1x70 }
       - { series: 'holdfast_events_total{event="jobLeaseLost"}', values: 0x20 1x70 }
       - { series: 'holdfast_events_total{event="scheduleBlocked"}', values: 0x10 2+2x20 42x60 }
       - { series: 'holdfast_events_total{event="scheduleSkipped"}', values: 0x20 1x70 }
@@ -81,6 +82,7 @@ tests:
           - { labels: '{alertname="HoldfastJobsFailing", name="nightly"}', value: 1 }
           - { labels: '{alertname="HoldfastWorkflowsFailing", name="order"}', value: 1 }
           - { labels: '{alertname="HoldfastWorkflowsParked", name="order"}', value: 1 }
+          - { labels: '{alertname="HoldfastJobLeasesExpired", name="mail"}', value: 1 }
           - { labels: '{alertname="HoldfastJobLeaseLost", event="jobLeaseLost"}', value: 1 }
           - { labels: '{alertname="HoldfastScheduleLate", name="digest"}', value: 1 }
           - { labels: '{alertname="HoldfastScheduleBlocked"}', value: 1 }

@@ -40,6 +40,8 @@ async function write(engines: object): Promise<void> {
   await exporting.run('ended', { id: 'ended', tags: { customer: 'c7' } })
   await Promise.all(many.map((id) => exporting.begin(id, { id, delayMs: 600_000 })))
   await exporting.begin('debounced', { id: 'debounced', debounce: { key: 'k', delayMs: 600_000 } })
+  await exporting.begin('first', { id: 'moved', debounce: { key: 'm', delayMs: 600_000 } })
+  await exporting.reschedule('moved', { input: 'moved' })
   await digests.set('ann', { everyMs: 600_000, input: 'weekly' })
   await approval.begin('claim', { id: 'open' })
   const store = await node.port('jobs')
@@ -56,7 +58,7 @@ async function read(engines: object): Promise<void> {
   expect(ended?.logs.map(({ line }) => line)).toEqual(many)
   const inputs = []
   for await (const { input } of exporting.list({ status: 'delayed' })) inputs.push(input)
-  expect(inputs.sort()).toEqual([...many, 'debounced'].sort())
+  expect(inputs.sort()).toEqual([...many, 'debounced', 'moved'].sort())
   expect(await digests.find('ann')).toMatchObject({ input: 'weekly' })
   await approval.signal('open', 'approved')
   expect(await approval.wait('open')).toMatchObject({ result: 'claim booked' })
@@ -107,15 +109,17 @@ describe('on SQLite', () => {
     await using own = await ownSqlite()
     await leaveInOutbox(own)
     await using node = nodeOf(own.engines, [newer, older])
-    expect(countOf(await reencrypt(node, { check: true }), 'remaining')).toBe(3)
+    expect(countOf(await reencrypt(node, { check: true }), 'remaining')).toBe(4)
     const report = await reencrypt(node)
-    expect([report.oldSecrets, countOf(report, 'rewritten')]).toEqual(['unused', 3])
+    expect([report.oldSecrets, countOf(report, 'rewritten')]).toEqual(['unused', 4])
 
     await using late = nodeOf(own.engines, [newer])
     const inputs: string[] = []
     job<string, void>(late, 'export').consume((input) => void inputs.push(input))
     await late.start()
-    await expect.poll(() => inputs.sort(), { timeout: 60_000 }).toEqual(['bare', 'tags', 'waits'])
+    await expect
+      .poll(() => inputs.sort(), { timeout: 60_000 })
+      .toEqual(['bare', 'tags', 'unique', 'waits'])
   })
 })
 
@@ -127,6 +131,7 @@ async function leaveInOutbox(own: OwnDatabase): Promise<void> {
   await own.transact(async (tx) => {
     exporting.beginIn(tx, 'bare')
     exporting.beginIn(tx, 'tags', { tags: { customer: 'c7' } })
+    exporting.beginIn(tx, 'unique', { unique: { key: 'k' } })
     exporting.beginIn(tx, 'waits', { debounce: { key: 'k', delayMs: 1 } })
     await node.stop({ drainMs: 0 })
   })

@@ -101,7 +101,7 @@ function parsed(text: string): unknown {
 }
 
 function environmentOf({ name }: CommandPlan, context: JobContext): NodeJS.ProcessEnv {
-  const { id, attempt, group, tags } = context
+  const { id, attempt, attemptsMax, group, tags, createdAtMs, dueAtMs, lastProgress } = context
   return {
     ...process.env,
     HOLDFAST_SECRETS: undefined,
@@ -109,6 +109,10 @@ function environmentOf({ name }: CommandPlan, context: JobContext): NodeJS.Proce
     HOLDFAST_JOB_NAME: name,
     HOLDFAST_JOB_ID: id,
     HOLDFAST_JOB_ATTEMPT: String(attempt),
+    HOLDFAST_JOB_ATTEMPTS_MAX: String(attemptsMax),
+    HOLDFAST_JOB_CREATED_AT_MS: String(createdAtMs),
+    HOLDFAST_JOB_DUE_AT_MS: String(dueAtMs),
+    HOLDFAST_JOB_LAST_PROGRESS: lastProgress === undefined ? undefined : jsonOf(lastProgress),
     HOLDFAST_JOB_GROUP: group,
     HOLDFAST_JOB_TAGS: JSON.stringify(tags),
   }

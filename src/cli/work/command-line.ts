@@ -79,6 +79,18 @@ export const workCommands: readonly Command[] = [
     options: common,
     run: async (values, [id = '']) => (await load()).show(values, id),
   }),
+  command({
+    name: 'work workers',
+    about: 'Lists the live workers of a job or workflow, with the ids that they hold.',
+    notes: storeNotes,
+    operands: [
+      { name: 'KIND', about: 'job or workflow' },
+      { name: 'NAME', about: 'its name' },
+    ],
+    options: common,
+    run: async (values, [kind = '', name = '']) =>
+      (await load()).workers({ ...values, kind, name }),
+  }),
   onEntries('retry', 'Retries failed jobs, runs and sagas, and redrives dead letters.'),
   onEntries('cancel', 'Cancels work that has not ended.'),
   onEntries('discard', 'Deletes ended work and dead letters.'),

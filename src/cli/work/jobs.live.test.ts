@@ -49,7 +49,8 @@ const handler = `
 case $HOLDFAST_JOB_ID in
   echo) echo half >&2; echo '{"percent":50}' >&3; cat ;;
   context) echo "$HOLDFAST_JOB_NAME $HOLDFAST_JOB_GROUP $HOLDFAST_JOB_TAGS [$HOLDFAST_SECRETS$HOLDFAST_STORE]" ;;
-  flaky) [ $HOLDFAST_JOB_ATTEMPT = 2 ] || { echo 'disk full' >&2; exit 3; } ;;
+  flaky) [ $HOLDFAST_JOB_ATTEMPT = $HOLDFAST_JOB_ATTEMPTS_MAX ] || { echo 40 >&3; echo 'disk full' >&2; exit 3; }
+    echo $HOLDFAST_JOB_LAST_PROGRESS ;;
   refused) printf 'no such file' >&2; exit 65 ;;
   huge) head -c 2000000 /dev/zero | tr '\\0' x ;;
   polite*) trap 'exit 0' TERM; echo $$ >&3; sleep 600 & wait ;;
@@ -63,7 +64,7 @@ async function pidOf(jobs, id) {
 }
 
 test('consume runs a command for each attempt, also for a workflow, and stops it', async () => {
-  const { node, start } = application()
+  const { node, start, run } = application()
   const convert = job(node, 'convert')
   const publish = workflow(node, 'publish', {}, (input, flow) => flow.run('file', convert, input))
   await node.start()
@@ -80,7 +81,7 @@ test('consume runs a command for each attempt, also for a workflow, and stops it
     'convert g {"a":"b"} []',
   )
   expect(await found('flaky', 'x'.repeat(500_000))).toMatchObject({
-    ...{ status: 'completed', attempt: 2 },
+    ...{ status: 'completed', attempt: 2, result: 40 },
     attempts: [{ error: { message: 'sh exited with 3: disk full' } }],
   })
   expect(await found('refused')).toMatchObject({
@@ -101,6 +102,7 @@ test('consume runs a command for each attempt, also for a workflow, and stops it
   const ids = ['polite', 'stubborn']
   for (const id of ids) await convert.begin(null, { id })
   const pids = await Promise.all(ids.map((id) => pidOf(convert, id)))
+  expect((await run('workers job convert')).stdout).toMatch(/ 2 of 8 {2}polite {2}stubborn\n$/)
   worker.child.kill('SIGTERM')
   expect(await worker.ended).toMatchObject({ status: 0 })
   expect(pids.map(isAlive)).toEqual([false, false])

@@ -9,6 +9,7 @@ import type {
   WorkRef,
   WorkValue,
 } from '../../console/work/contract.ts'
+import type { LiveWorker } from '../../jobs/core/contract.ts'
 
 const time = (atMs: number | undefined): string =>
   atMs === undefined ? '' : (new Date(atMs).toJSON() ?? 'never')
@@ -23,6 +24,13 @@ export function entryLine(entry: WorkEntry): string {
   const { kind, name, id, status, atMs, tags = {}, summary, error } = entry
   const pairs = Object.entries(tags).map((pair) => pair.join('='))
   const line = joined(kind, name, id, status, time(atMs), pairs.join(), error ?? summary)
+  return line.replaceAll('\n', ' ')
+}
+
+export function workerLine(worker: LiveWorker): string {
+  const { process, machine, release, inFlight, concurrency, startedAtMs, jobIds } = worker
+  const load = `${inFlight} of ${concurrency}`
+  const line = joined(process, machine, release, `since ${time(startedAtMs)}`, load, ...jobIds)
   return line.replaceAll('\n', ' ')
 }
 

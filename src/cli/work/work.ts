@@ -6,6 +6,8 @@ import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/contra
 import { type StoredWork, storedWork } from '../../console/work/stored-work.ts'
 import { storeOf } from '../../console/work/stores.ts'
 import { InvalidArgumentError } from '../../errors.ts'
+import { adminOf } from '../../jobs/core/options.ts'
+import { liveWorkers } from '../../jobs/core/worker/presence.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -13,7 +15,7 @@ import { instantOf } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { openNode } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { detailText, entryLine, harmless } from './lines.ts'
+import { detailText, entryLine, harmless, workerLine } from './lines.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean
@@ -141,6 +143,17 @@ export function show(request: Request, id: string): Promise<number> {
     return entries.length > 0
       ? 0
       : remark(`there is no work with the id ${shownValue(id)}; ${elsewhere}`, 1)
+  })
+}
+
+export function workers(request: NameRequest): Promise<number> {
+  requireOneOf('KIND', request.kind, ['job', 'workflow'])
+  return withWork(request, async (work, node) => {
+    await known(work, node, request)
+    const admin = adminOf(await node.port('jobs'), 'holdfast work workers')
+    const found = await liveWorkers(node, admin, request.name)
+    for (const worker of found) print(request, worker, workerLine(worker))
+    return found.length > 0 ? 0 : remark('there is none; workers of release 0.3 are not listed', 0)
   })
 }
 

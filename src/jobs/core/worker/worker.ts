@@ -17,7 +17,7 @@ import type { JobCore, WorkerOptions } from '../core-contract.ts'
 import { storeClientOf } from '../store/store-client.ts'
 import { dispatcherOf } from './dispatcher.ts'
 import { type FetchRequest, fetchPlanner, retryMaxMs } from './fetch-planner.ts'
-import { newWorkerId } from './lease-names.ts'
+import { hasLostLease, newWorkerId } from './lease-names.ts'
 import { LeasedJobs, type OutgoingWrites } from './leased-jobs.ts'
 import { jobsOfLostTake } from './lost-take.ts'
 import { type Presence, presenceOf } from './presence.ts'
@@ -97,6 +97,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
         // `increase()` does not see the first increment of a new series, which may be a rare job's only failure.
         node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
+        node.observer.count('jobLeasesExpired', { name }, 0)
         // `retainedMax` may have been lowered.
         for (const status of endStatuses) core.internals.retention.trimSoon(status)
         presence = store.admin && presenceOf(node, store.admin)
@@ -198,7 +199,10 @@ function runWorker(
       health.recovered()
       planner.onResponse(sent.fetch, response)
       sent.outgoing.onResponse(response.written)
-      for (const job of response.taken) leased.add(job, sentAtMs)
+      for (const job of response.taken) {
+        if (hasLostLease(job)) node.observer.count('jobLeasesExpired', { name })
+        leased.add(job, sentAtMs)
+      }
       for (const child of response.unreported)
         runtime.tasks.spawn(task, () => core.internals.report(child))
       isInFlight = false
