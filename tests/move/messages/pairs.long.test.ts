@@ -22,7 +22,7 @@ engineSuite(['postgres', 'redis', 'mariadb'], 'dumps', () => {
       for (const target of targets) {
         const items = (await move(source, await sideOf(target))).map((one) => JSON.parse(one)[2])
         expect(items.map(({ type, state }) => state ?? type)).toEqual(
-          expect.arrayContaining(['ready', 'delayed', 'dead', 'id', 'entry', 'checkpoint']),
+          expect.arrayContaining(['ready', 'delayed', 'blocked', 'dead', 'entry', 'checkpoint']),
         )
       }
     })

@@ -10,6 +10,8 @@ import { engines } from '../../workflows/engines.mjs'
 export interface Server {
   readonly engine: string
   url(): string
+  /** Default: that of `engines`. */
+  readonly driver?: object
 }
 
 /** One server for the tests of a suite. */
@@ -33,7 +35,9 @@ export const newNamespace = (): string => `moved${namespaces++}`
 export type Side = Awaited<ReturnType<typeof sideOf>>
 
 export async function sideOf(server: Server, namespace = newNamespace()) {
-  const { driver, end } = await engines[server.engine].connect(server.url())
+  const { driver, end } = server.driver
+    ? server
+    : await engines[server.engine].connect(server.url())
   if (end !== undefined) onTestFinished(end)
   function newNode(options = {}) {
     const node = holdfast({ namespace, otherwise: driver, observe: [], ...options })
