@@ -23,6 +23,7 @@ export type {
   UnreadableValues,
   WatchAllOptions,
 } from './core/contract.ts'
+export type { HistoryOptions, HistoryPeriod, HistoryPoint } from './core/history/contract.ts'
 export type { Beginning } from './core/producer.ts'
 export type { JobWorker } from './core/worker/worker.ts'
 export type {

@@ -72,6 +72,12 @@ export type {
   Written,
 } from './jobs/job-exchange.ts'
 export type {
+  BucketWidthMs,
+  HistoryBucket,
+  HistoryCounts,
+  HistoryRange,
+} from './jobs/job-history.ts'
+export type {
   Added,
   AddResult,
   JobBatchStore,

@@ -18,6 +18,8 @@ import type {
   LiveWorker,
   SharedOptions,
 } from './contract.ts'
+import type { HistoryOptions, HistoryPoint } from './history/contract.ts'
+import type { HistoryRecorder } from './history/recorder.ts'
 import type { Report } from './parents.ts'
 import type { Retention } from './retention.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
@@ -55,6 +57,7 @@ export interface JobCore {
     readonly localHints: Subscribers<'ready' | 'interrupted'>
     readonly report: Report
     readonly retention: Retention
+    readonly recorder: HistoryRecorder
     /** Aborts when the feature has stopped. */
     readonly closed: AbortSignal
     current(): JobStore | undefined
@@ -88,6 +91,7 @@ export interface JobCore {
     options?: ListOptions<StoredStatus>,
   ): AsyncIterable<Listed<JobSummary<unknown, unknown, StoredStatus>>>
   stats(): Promise<JobStats<StoredStatus>>
+  history(options?: HistoryOptions): Promise<HistoryPoint[]>
   workers(): Promise<LiveWorker[]>
   pause(isPaused: boolean): Promise<void>
 

@@ -20,6 +20,8 @@ import { subscribers } from '../../runtime/notifier.ts'
 import { batchesOf } from './batches.ts'
 import type { Begun, JobStats } from './contract.ts'
 import type { CoreOptions, JobCore } from './core-contract.ts'
+import { historyOf } from './history/history.ts'
+import { recorderOf } from './history/recorder.ts'
 import { listedOf, merged, pagesOf, summaryOf } from './listing.ts'
 import { adminOf, requireKey, retainMsOf } from './options.ts'
 import { resolveAlias } from './outbox/aliases.ts'
@@ -56,6 +58,7 @@ export function jobCore(options: CoreOptions): JobCore {
   const localHints = subscribers<'ready' | 'interrupted'>()
   const report = reporter(node, name, opened, { values, write: batches.write })
   const retention = retentionOf(options, opened)
+  const recorder = recorderOf(node)
   const expectedSince = new Map<string, number>()
   const journalPage = pageSize(journalPageMax)
   const outputPage = pageSize(1_000)
@@ -80,7 +83,10 @@ export function jobCore(options: CoreOptions): JobCore {
     if (written.outcome !== 'applied') return written
     const isQueued = written.state === 'waiting' || one.move?.to === 'reschedule'
     localHints.notify(isQueued ? 'ready' : 'interrupted')
-    if (one.move?.to === 'end') retention.trimSoon(one.move.status)
+    if (one.move?.to === 'end') {
+      retention.trimSoon(one.move.status)
+      recorder.count(name, one.move.status)
+    }
     waiters.pollSoon()
     return written
   }
@@ -95,6 +101,7 @@ export function jobCore(options: CoreOptions): JobCore {
       localHints,
       report,
       retention,
+      recorder,
       closed: closed.signal,
       current: () => opened.current,
     },
@@ -149,6 +156,7 @@ export function jobCore(options: CoreOptions): JobCore {
       }
     },
     stats: async () => statsOf(await open(), name, kind),
+    history: (given) => historyOf(core, given),
     workers: async () => liveWorkers(node, adminOf(await open(), `workers() of ${subject}`), name),
     async pause(isPaused) {
       await (await open()).pause(name, isPaused)
@@ -161,7 +169,7 @@ export function jobCore(options: CoreOptions): JobCore {
     changes: (id, waiting) => changes(plan, id, waiting),
     async close(reason) {
       closed.abort(reason)
-      await retention.close()
+      await Promise.all([retention.close(), recorder.flush()])
     },
   }
   const isExpected = (id: string): boolean =>

@@ -37,6 +37,7 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   const read = inputOf(plan, claim)
   if ('lacks' in read) return leaveToOthers(core, claim, read.lacks)
   const context = new AttemptContext(core, claim, attemptsMax)
+  core.internals.recorder.started(name, job)
   if (job.attempt === 1)
     observer.measure('jobWaitedMs', Math.max(0, startedAtMs - context.dueAtMs), { name })
 

@@ -22,6 +22,7 @@ import type {
   SharedOptions,
   WatchAllOptions,
 } from '../core/contract.ts'
+import type { HistoryOptions, HistoryPoint } from '../core/history/contract.ts'
 import type { Beginning } from '../core/producer.ts'
 import type { JobWorker } from '../core/worker/worker.ts'
 
@@ -216,6 +217,11 @@ export interface Job<Payload, Result = unknown, Input = Payload>
   /** Lists jobs by the time at which they got their status. One whose status changes meanwhile may be missed or listed twice. */
   list(options?: ListOptions<JobStatus>): AsyncIterable<Listed<JobSummary<Input, Result>>>
   stats(): Promise<JobStats>
+  /**
+   * Throughput, failures and waiting time in all processes, as evenly spaced points, oldest first. The last point is incomplete.
+   * Other processes' counts arrive within 10 seconds, and a process that crashes loses those of its last 10 seconds.
+   */
+  history(options?: HistoryOptions): Promise<HistoryPoint[]>
   /** The live workers of this name in all processes, oldest first. */
   workers(): Promise<LiveWorker[]>
   /**

@@ -49,6 +49,7 @@ async function recordCrash(plan: AttemptPlan, claim: Claim): Promise<void> {
   if (isFree) claim.refundAttempt()
   // A job that is past its attempts keeps its stored count, so that it cannot start again.
   await claim.write(isFree ? { entries, attempt } : { entries })
+  core.internals.recorder.count(core.options.name, 'failedAttempts')
   plan.events.emit('attemptFailed', () => event)
   if (crashesMax !== undefined && !isFree) await failWithoutAttempt(plan, claim)
 }

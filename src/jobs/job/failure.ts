@@ -59,6 +59,7 @@ export async function fail(
   if (final !== undefined || attempt >= attemptsMax) {
     const ofJob = ofWholeJob(error, attempt > 1 || hasCrashed.has(claim))
     await claim.end(core.values.end(id, { status: 'failed', error: ofJob }), { entries })
+    core.internals.recorder.count(name, 'failedAttempts')
     const ending = isRefusal(thrown) ? 'refused' : 'failed'
     node.observer.event('jobGivenUp', { ...fields, ending })
     events.emit('attemptFailed', event)
@@ -69,6 +70,7 @@ export async function fail(
   node.observer.event('jobAttemptFailed', { ...fields, retryMs })
   node.observer.count('jobsRetried', { name })
   await claim.release(retryMs, { entries })
+  core.internals.recorder.count(name, 'failedAttempts')
   events.emit('attemptFailed', () => ({ ...event(), retryMs }))
 }
 

@@ -108,6 +108,7 @@ function jobPart(
     list: core.list as Job<unknown>['list'],
     watchAll: (watching) => watchAll(core, watching),
     stats: core.stats,
+    history: core.history,
     workers: core.workers,
     cancel: followingAliases(core, cancel),
     retry: followingAliases(core, (id) => retryJob(core, id)),

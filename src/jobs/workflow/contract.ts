@@ -17,6 +17,7 @@ import type {
   LiveWorker,
   SharedOptions,
 } from '../core/contract.ts'
+import type { HistoryOptions, HistoryPoint } from '../core/history/contract.ts'
 import type { Beginning } from '../core/producer.ts'
 import type { AnySignals } from './flow-contract.ts'
 
@@ -237,6 +238,8 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<Result, WorkflowStatus>>
   list(options?: ListOptions<WorkflowStatus>): AsyncIterable<Listed<WorkflowSummary<Input, Result>>>
   stats(): Promise<JobStats<WorkflowStatus>>
+  /** Throughput, failures and waiting time of all runs, as `history` of a job gives them. For the steps of one run, use `find`. */
+  history(options?: HistoryOptions): Promise<HistoryPoint[]>
   /** The processes that execute its runs, oldest first. */
   workers(): Promise<LiveWorker[]>
 

@@ -34,6 +34,12 @@ export const jobs: Section = {
   jobRetentionFailed: warn(
     '{kind} {name}: could not update the retention of ended jobs[: {error}]; retrying later',
   ),
+  jobHistoryNotStored: warn(
+    'the counts of jobs and runs could not be added to their history[: {error}]; retrying while this process runs',
+  ),
+  jobHistoryLost: warn(
+    'the history of jobs and runs may lack some counts of this process[: {error}]; the jobs themselves are not affected',
+  ),
   jobWorkersNotAnnounced: warn(
     'the workers of this process could not be announced[: {error}], so workers() does not list them',
   ),

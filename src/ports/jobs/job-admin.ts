@@ -1,7 +1,8 @@
 /**
- * What a `JobStore` offers beside running jobs: the live workers, and retention. A store without it also ignores `unique`,
+ * What a `JobStore` offers beside running jobs: the live workers, retention and history. A store without it also ignores `unique`,
  * `dueAtMs`, `includesExpired` and the move `reschedule`.
  */
+import type { HistoryBucket, HistoryRange } from './job-history.ts'
 import type { EndStatus } from './stored-job.ts'
 
 export interface JobAdmin {
@@ -25,6 +26,14 @@ export interface JobAdmin {
    * the job is absent for every call except a read with `includesExpired`, and it does not show in `counts` once maintenance has run.
    */
   keepExpired(name: string): Promise<void>
+
+  /**
+   * Adds the counts of different buckets to the stored ones, wholly or not at all, and keeps the greater `waitMaxMs`. It is not
+   * idempotent. Concurrent calls do not deadlock. Buckets that are older than `bucketKeptMs` are deleted in passing.
+   */
+  addHistory(buckets: readonly HistoryBucket[]): Promise<void>
+  /** The stored buckets, in any order. */
+  history(range: HistoryRange): Promise<readonly HistoryBucket[]>
 }
 
 export const lingerMs = 60_000

@@ -26,6 +26,8 @@ export function jobService(jobs: JobStore): LinkService {
         'jobs.leases': jobs.admin.leases,
         'jobs.trim': jobs.admin.trim,
         'jobs.keepExpired': jobs.admin.keepExpired,
+        'jobs.addHistory': jobs.admin.addHistory,
+        'jobs.history': jobs.admin.history,
       }),
     },
     sources: {
@@ -54,6 +56,8 @@ export function remoteJobs(runtime: Runtime, link: Link): JobStore {
       leases: (...values) => link.call('jobs.leases', ...values),
       trim: (...values) => link.call('jobs.trim', ...values),
       keepExpired: (name) => link.call('jobs.keepExpired', name),
+      addHistory: (buckets) => link.call('jobs.addHistory', buckets),
+      history: (range) => link.call('jobs.history', range),
     },
     watch: (name, hint, wake) => followHints(runtime, link, 'jobs.watch', [name, hint], wake),
   }

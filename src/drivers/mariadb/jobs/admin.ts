@@ -2,6 +2,7 @@
  * `JobAdmin` on MariaDB and MySQL.
  */
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
+import { bucketOf, bucketsJson, rangeSql, rangeValues } from '../../shared/jobs/history-rows.ts'
 import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MariadbStatements } from '../client.ts'
@@ -55,6 +56,15 @@ export function jobAdmin(context: AdminContext): JobAdmin {
     },
     async keepExpired(name) {
       await statements.query(keepStatement, [scopeOf(namespace, name)])
+    },
+    async addHistory(buckets) {
+      await context.createTables()
+      await statements.call('holdfast_job_add_history', [namespace, bucketsJson(buckets)])
+    },
+    async history(range) {
+      if (!(await context.hasTables())) return []
+      const sql = rangeSql(range, () => '?')
+      return (await statements.query<Row>(sql, rangeValues(namespace, range))).map(bucketOf)
     },
   }
 }

@@ -17,6 +17,7 @@ import { addDefinitions } from './procedures/add.ts'
 import { adminDefinitions } from './procedures/admin.ts'
 import { attachmentDefinitions } from './procedures/attachments.ts'
 import { exchangeProcedure } from './procedures/exchange.ts'
+import { historyDefinitions } from './procedures/history.ts'
 import { leaseTable, storedJobColumns } from './procedures/leases.ts'
 import { maintenanceProcedures } from './procedures/maintenance.ts'
 import { takeProcedures } from './procedures/take.ts'
@@ -35,6 +36,7 @@ const batches = (server: ServerKind): readonly Definition[] => [
   ...[...attachmentDefinitions, leaseTable, ...uniqueKeyDefinitions, ...adminDefinitions],
   ...[...addDefinitions(server), readJobs, writeProcedure],
   ...[...maintenanceProcedures, ...takeProcedures, exchangeProcedure],
+  ...historyDefinitions,
 ]
 
 const schemaFor = (server: ServerKind): SqlSchema => ({

@@ -3,10 +3,12 @@
  */
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
+import { bucketOf, bucketsJson, rangeSql, rangeValues } from '../../shared/jobs/history-rows.ts'
 import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import type { PostgresArgument } from '../client.ts'
 import { vacuumed } from '../queue/tables.ts'
 import type { ScopeOf } from './calls.ts'
+import { ADD_HISTORY, historyTable } from './history.ts'
 import { isRetained, reader } from './read-functions.ts'
 import { nowMs, planned } from './tables.ts'
 
@@ -47,7 +49,7 @@ create table if not exists holdfast_job_announcement (
 create table if not exists holdfast_job_linger (scope text collate "C" primary key, expires bigint not null);
 -- lowest: the lowest seq that holdfast move has reserved
 create table if not exists holdfast_job_reserved (id int primary key, lowest bigint not null);
-${trimFunction}${leasesFunction}`
+${historyTable}${trimFunction}${leasesFunction}`
 
 const now = `(select ${nowMs})`
 const ANNOUNCE = `
@@ -99,6 +101,13 @@ export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, ask: Ask):
     },
     async keepExpired(name) {
       await ask(KEEP_EXPIRED, [scopeOf(name)])
+    },
+    async addHistory(buckets) {
+      await ask(ADD_HISTORY, [namespace, bucketsJson(buckets)])
+    },
+    async history(range) {
+      const sql = rangeSql(range, (at) => `$${at}`)
+      return (await ask(sql, rangeValues(namespace, range))).map(bucketOf)
     },
   }
 }

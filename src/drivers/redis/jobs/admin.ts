@@ -8,6 +8,7 @@ import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import type { RedisConnection } from '../client.ts'
 import { whenFull } from '../server/when-full.ts'
+import { redisJobHistory } from './history.ts'
 import { expiry, prelude } from './prelude.ts'
 
 const leasesMax = 10_000
@@ -92,6 +93,7 @@ export function redisJobAdmin(
     connection.script(script, [`${tag(name)}name`], values) as Promise<Reply>
 
   return {
+    ...redisJobHistory(connection, tag('')),
     async announce(id, value, ttlMs) {
       await run(announceScript, '', id, value, ttlMs)
     },

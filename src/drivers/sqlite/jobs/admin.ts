@@ -5,12 +5,16 @@ import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import type { EndStatus } from '../../../ports/jobs/stored-job.ts'
 import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { bucketOf, rangeSql, rangeValues } from '../../shared/jobs/history-rows.ts'
 import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { now, nowToReaders } from '../counter.ts'
+import { addingHistory } from './history.ts'
 import type { Plan } from './plan.ts'
 
 // Writes take the scope as ?1. Reads take the clock as ?1 to ?3, and the scope as ?4.
+// A statement must name every parameter.
+export const NO_CLOCK = 'coalesce(?1, ?2, ?3) IS NOT NULL'
 const lingersUntil = (scope: string): string =>
   `coalesce((SELECT expires FROM holdfast_job_linger WHERE scope = ${scope}), 0)`
 
@@ -104,5 +108,14 @@ export function sqliteJobAdmin(
       return newest !== undefined && change(trimming(scope(name), status, newest), [])
     },
     keepExpired: (name) => note({ sql: KEEP_EXPIRED, parameters: [scope(name)] }),
+    async addHistory(buckets) {
+      await tables()
+      await note(...addingHistory(namespace, buckets))
+    },
+    async history(range) {
+      if (!(await opensTables())) return []
+      const sql = `${rangeSql(range, (at) => `?${at + 3}`)} AND ${NO_CLOCK}`
+      return (await read(sql, ...rangeValues(namespace, range))).map(bucketOf)
+    },
   }
 }

@@ -25,7 +25,7 @@ import type { SqliteStoresOptions } from '../store-files.ts'
 import { topicOf } from '../topic.ts'
 import { adding } from './add.ts'
 import { addingIn } from './add-in.ts'
-import { expiredCounts, sqliteJobAdmin } from './admin.ts'
+import { expiredCounts, NO_CLOCK, sqliteJobAdmin } from './admin.ts'
 import { inSequence, nothing, type Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
@@ -37,8 +37,7 @@ const DECLARE = `
   ON CONFLICT DO UPDATE SET kind = kind RETURNING kind`
 const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 
-// Reads take the clock as ?1 to ?3, and the scope as ?4. A statement must name every parameter.
-const NO_CLOCK = 'coalesce(?1, ?2, ?3) IS NOT NULL'
+// Reads take the clock as ?1 to ?3, and the scope as ?4.
 const NAMES = `SELECT name, kind, paused FROM holdfast_job_name WHERE namespace = ?4 AND ${NO_CLOCK} ORDER BY name`
 const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowToReaders})`
 const visible = (includesExpired = false): string =>

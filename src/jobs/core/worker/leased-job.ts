@@ -248,6 +248,7 @@ export class LeasedJob implements Claim {
     if (move.to === 'end') {
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
       internals.retention.trimSoon(move.status)
+      internals.recorder.count(options.name, move.status)
     }
     const late = this.#pending
     this.#leave()

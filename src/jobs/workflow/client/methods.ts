@@ -116,6 +116,7 @@ export function methodsOf(
     watch: (id, options) => core.watch(id, options),
     list: (options) => core.list(options),
     stats: () => core.stats(),
+    history: (options) => core.history(options),
     workers: () => core.workers(),
     async signal(id, signal, ...[payload, options]) {
       const own = checked('signal', options, signalNames).id

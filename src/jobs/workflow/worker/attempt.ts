@@ -177,6 +177,7 @@ export class Attempt {
     if (this.#context.claim.stopped !== undefined) return
     failure ??= this.#completed(result)
     if (failure === undefined) return
+    this.#context.core.internals.recorder.count(about.workflow, 'failedAttempts')
     span.set('error.type', jobErrorOf(failure.thrown).name ?? 'Error')
     await this.#failed(failure.thrown)
   }

@@ -116,6 +116,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
         isInDoubt,
         readInput,
       }
+      core.internals.recorder.started(workflow, job)
       const options = causedBy(claim.meta, 'consumer', { workflow, id: job.id, version })
       try {
         await observer.span(`run ${workflow}`, options, () => execute(context))

@@ -8,6 +8,7 @@ import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { adminCases } from './admin.conformance.ts'
 import { batchCases } from './batches.conformance.ts'
+import { historyCases } from './history.conformance.ts'
 import { ended, idsOf, jobCase } from './job-fixture.ts'
 import { keepsLaterCases, outputCases } from './output.conformance.ts'
 import { schedulingCases } from './scheduling.conformance.ts'
@@ -252,4 +253,5 @@ export const jobStoreCases: readonly ConformanceCase<JobStore>[] = [
   ...uniqueCases,
   ...schedulingCases,
   ...adminCases,
+  ...historyCases,
 ]

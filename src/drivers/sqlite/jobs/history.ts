@@ -1,0 +1,44 @@
+/**
+ * The history of names on SQLite.
+ */
+import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
+import {
+  bucketKeptMs,
+  bucketWidthsMs,
+  type HistoryBucket,
+} from '../../../ports/jobs/job-history.ts'
+import type { SqlStatement } from '../../../runtime/sql.ts'
+import {
+  addingCounts,
+  bucketColumns,
+  bucketsJson,
+  countColumns,
+} from '../../shared/jobs/history-rows.ts'
+import { now } from '../counter.ts'
+
+export const historyTable: readonly string[] = [
+  `CREATE TABLE IF NOT EXISTS holdfast_job_history (
+    namespace TEXT NOT NULL, width INTEGER NOT NULL, start_ms INTEGER NOT NULL, name TEXT NOT NULL,
+    ${countColumns.map((column) => `${column} INTEGER NOT NULL`).join(', ')},
+    PRIMARY KEY (namespace, width, start_ms, name)) STRICT, WITHOUT ROWID`,
+  'CREATE INDEX IF NOT EXISTS holdfast_job_history_name ON holdfast_job_history (namespace, name, width, start_ms)',
+]
+
+const ADD = `
+  INSERT INTO holdfast_job_history (namespace, ${bucketColumns.join(', ')})
+  SELECT ?1, ${bucketColumns.map((column) => `value ->> '$.${column}'`).join(', ')} FROM json_each(?2) WHERE true
+  ON CONFLICT DO UPDATE SET ${addingCounts((column) => `excluded.${column}`, 'max')}`
+const DELETE_OLD = `
+  DELETE FROM holdfast_job_history WHERE namespace = ?1 AND width = ?2 AND (start_ms, name) IN (
+    SELECT start_ms, name FROM holdfast_job_history WHERE namespace = ?1 AND width = ?2 AND start_ms < ${now} - ?3 LIMIT ${tendedMax})`
+
+export const addingHistory = (
+  namespace: string,
+  buckets: readonly HistoryBucket[],
+): SqlStatement[] => [
+  { sql: ADD, parameters: [namespace, bucketsJson(buckets)] },
+  ...bucketWidthsMs.map((widthMs) => ({
+    sql: DELETE_OLD,
+    parameters: [namespace, widthMs, bucketKeptMs(widthMs)],
+  })),
+]

@@ -1,0 +1,76 @@
+/**
+ * Reads the stored history as evenly spaced points, oldest first. The last point is the interval that is not over yet.
+ */
+import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import {
+  type BucketWidthMs,
+  type HistoryBucket,
+  minuteMs,
+  quarterHourMs,
+} from '../../../ports/jobs/job-history.ts'
+import type { HistoryPeriod, HistoryPoint } from './contract.ts'
+import { addCounts, noCounts, startOf } from './counts.ts'
+
+interface Spacing {
+  readonly widthMs: BucketWidthMs
+  readonly stepMs: number
+  readonly length: number
+}
+
+const spacings: Readonly<Record<HistoryPeriod, Spacing>> = {
+  hour: { widthMs: minuteMs, stepMs: minuteMs, length: 60 },
+  day: { widthMs: quarterHourMs, stepMs: quarterHourMs, length: 96 },
+  week: { widthMs: quarterHourMs, stepMs: 4 * quarterHourMs, length: 168 },
+}
+
+export const historyPeriods: readonly HistoryPeriod[] = ['hour', 'day', 'week']
+
+export async function readHistory(
+  admin: JobAdmin,
+  name: string,
+  period: HistoryPeriod,
+  nowMs: number,
+): Promise<HistoryPoint[]> {
+  const spacing = spacings[period]
+  return pointsOf(await admin.history({ name, ...rangeOf(spacing, nowMs) }), spacing, nowMs)
+}
+
+/** The last hour of all jobs and workflows, in one call. A name without activity in that hour is absent. */
+export async function readLastHour(
+  admin: JobAdmin,
+  nowMs: number,
+): Promise<Map<string, HistoryPoint[]>> {
+  const byName = new Map<string, HistoryBucket[]>()
+  for (const bucket of await admin.history(rangeOf(spacings.hour, nowMs))) {
+    const buckets = byName.get(bucket.name) ?? []
+    byName.set(bucket.name, buckets)
+    buckets.push(bucket)
+  }
+  return new Map([...byName].map(([name, own]) => [name, pointsOf(own, spacings.hour, nowMs)]))
+}
+
+const rangeOf = ({ widthMs, stepMs, length }: Spacing, nowMs: number) => ({
+  widthMs,
+  fromMs: startOf(nowMs, stepMs) - (length - 1) * stepMs,
+  toMs: startOf(nowMs, widthMs),
+})
+
+function pointsOf(
+  buckets: readonly HistoryBucket[],
+  spacing: Spacing,
+  nowMs: number,
+): HistoryPoint[] {
+  const { stepMs, length } = spacing
+  const { fromMs } = rangeOf(spacing, nowMs)
+  const totals = Array.from({ length }, noCounts)
+  for (const bucket of buckets) {
+    const total = totals[Math.floor((bucket.startMs - fromMs) / stepMs)]
+    if (total !== undefined) addCounts(total, bucket)
+  }
+  return totals.map(({ waitSumMs, waitMaxMs, ...counts }, index) => ({
+    atMs: fromMs + index * stepMs,
+    ...counts,
+    waitMeanMs: counts.started === 0 ? 0 : Math.round(waitSumMs / counts.started),
+    waitMaxMs,
+  }))
+}

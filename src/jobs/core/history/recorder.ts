@@ -1,0 +1,132 @@
+/**
+ * Counts what a node does with jobs and runs, and adds the counts of all names to the store's history in one call.
+ *
+ * Begins are not counted: a short process that only begins a job would pay a statement for it.
+ */
+import { errorFields } from '../../../errors/describe-error.ts'
+import { outcomeOf } from '../../../errors.ts'
+import { bucketWidthsMs, type HistoryBucket, minuteMs } from '../../../ports/jobs/job-history.ts'
+import type { EndStatus, StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import type { Timer } from '../../../runtime/clock.ts'
+import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+import { addCounts, type Counts, noCounts, startOf } from './counts.ts'
+
+export interface HistoryRecorder {
+  started(name: string, job: StoredJob): void
+  count(name: string, what: EndStatus | 'failedAttempts'): void
+  /** Stores the counts now. It never rejects, and waits at most two seconds. */
+  flush(): Promise<void>
+}
+
+/** By the start of the minute, then by name. */
+type Minutes = Map<number, Map<string, Counts>>
+
+const flushEveryMs = 10_000
+const flushWaitMs = 2_000
+/** While the store is unavailable, the oldest minutes are dropped beyond this number of counts of a name and minute. */
+const keptMax = 5_000
+
+const recorders = new WeakMap<HoldfastNode, HistoryRecorder>()
+
+export function recorderOf(node: HoldfastNode): HistoryRecorder {
+  const found = recorders.get(node) ?? recorder(node)
+  recorders.set(node, found)
+  return found
+}
+
+function recorder(node: HoldfastNode): HistoryRecorder {
+  const { clock, timers } = node.runtime
+  let pending: Minutes = new Map()
+  let timer: Timer | undefined
+  let sending: Promise<void> | undefined
+  let isFailing = false
+  node.signal.addEventListener('abort', () => timer?.cancel(), { once: true })
+
+  function sendLater(): void {
+    if (timer !== undefined || node.signal.aborted) return
+    timer = timers.schedule(flushEveryMs, () => withoutContext(timers, send), { background: true })
+  }
+
+  function countsOf(name: string, nowMs: number): Counts {
+    sendLater()
+    return countsIn(pending, startOf(nowMs, minuteMs), name)
+  }
+
+  async function store(): Promise<void> {
+    timer?.cancel()
+    timer = undefined
+    if (pending.size === 0) return
+    const sent = pending
+    pending = new Map()
+    try {
+      await (await node.port('jobs')).admin?.addHistory(bucketsOf(sent))
+      isFailing = false
+    } catch (error) {
+      // After any other outcome, a repeat could count twice or would fail again.
+      const isKept = outcomeOf(error) === 'not-applied' && keep(sent)
+      if (!isKept) node.observer.event('jobHistoryLost', errorFields(error))
+      else if (!isFailing) node.observer.event('jobHistoryNotStored', errorFields(error))
+      isFailing = true
+    }
+  }
+
+  /** @returns whether all of them fit. */
+  function keep(minutes: Minutes): boolean {
+    let room = keptMax
+    sendLater()
+    for (const [startMs, names] of [...minutes].sort(([one], [other]) => other - one)) {
+      room -= names.size
+      if (room < 0) return false
+      for (const [name, counts] of names) addCounts(countsIn(pending, startMs, name), counts)
+    }
+    return true
+  }
+
+  /** One call is in flight at a time. */
+  function send(): Promise<void> {
+    if (sending !== undefined) return sending.then(() => sending ?? send())
+    sending = store().then(() => {
+      sending = undefined
+    })
+    return sending
+  }
+
+  return {
+    started(name, { readyAtMs }) {
+      const nowMs = clock.wallMs()
+      const waitMs = Math.max(0, Math.round(nowMs - (readyAtMs ?? nowMs)))
+      const counts = countsOf(name, nowMs)
+      counts.started += 1
+      counts.waitSumMs += waitMs
+      counts.waitMaxMs = Math.max(counts.waitMaxMs, waitMs)
+    },
+    count(name, what) {
+      countsOf(name, clock.wallMs())[what] += 1
+    },
+    async flush() {
+      if (pending.size > 0 || sending !== undefined)
+        await settledWithin(timers, flushWaitMs, send())
+    },
+  }
+}
+
+function countsIn(byStart: Minutes, startMs: number, name: string): Counts {
+  if (!byStart.has(startMs)) byStart.set(startMs, new Map())
+  const names = byStart.get(startMs) as Map<string, Counts>
+  if (!names.has(name)) names.set(name, noCounts())
+  return names.get(name) as Counts
+}
+
+function bucketsOf(minutes: Minutes): HistoryBucket[] {
+  return bucketWidthsMs.flatMap((widthMs) => {
+    const merged: Minutes = new Map()
+    for (const [startMs, names] of minutes)
+      for (const [name, counts] of names)
+        addCounts(countsIn(merged, startOf(startMs, widthMs), name), counts)
+    return [...merged].flatMap(([startMs, names]) =>
+      [...names].map(([name, counts]) => ({ name, widthMs, startMs, ...counts })),
+    )
+  })
+}
