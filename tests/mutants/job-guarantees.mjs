@@ -18,7 +18,7 @@ export const jobGuarantees = [
   ),
   mutant(
     'job-backoff-without-its-cap',
-    'job/consumer',
+    'job/failure',
     'capMs: 60_000',
     'capMs: 600_000',
     'a retry waits for up to ten minutes',

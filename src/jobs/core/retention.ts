@@ -4,11 +4,12 @@
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { lingerMs } from '../../ports/jobs/job-admin.ts'
-import type { JobStore } from '../../ports/jobs/job-store.ts'
+import type { JobKind, JobStore } from '../../ports/jobs/job-store.ts'
 import type { EndStatus } from '../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { CoreOptions } from './core-contract.ts'
+import type { SharedOptions } from './contract.ts'
 
 export interface Retention {
   /** Deletes the oldest jobs of this status soon, if there are too many. */
@@ -18,13 +19,19 @@ export interface Retention {
   close(): Promise<void>
 }
 
+interface RetentionOptions extends SharedOptions {
+  readonly node: HoldfastNode
+  readonly name: string
+  readonly kind: JobKind
+}
+
 /** A trim reads past all jobs that it keeps, so the next waits for a multiple of the time that it took. */
 const trimPause = { minMs: 50, factor: 10, afterFailureMs: 5_000 } as const
 const renewEveryMs = lingerMs / 2
 const lastTrimMs = 2_000
 
 export function retentionOf(
-  { node, name, kind, retainedMax, retainedFailedMax = retainedMax }: CoreOptions,
+  { node, name, kind, retainedMax, retainedFailedMax = retainedMax }: RetentionOptions,
   open: () => Promise<JobStore>,
 ): Retention {
   const { clock, timers } = node.runtime
