@@ -37,6 +37,7 @@ export function OnWorkerEvent(
         `${subject} listens to no job; put it in a @Processor, or write @OnWorkerEvent("${event}", { job })`,
       )
     }
+    method.drainBeforeDestroy()
     jobOf(method, name)?.on(event, (told) => application.track(async () => call(told)))
   })
 }
@@ -52,6 +53,7 @@ export function OnJobChange(name: string): MethodDecorator {
     const { node, drained } = application
     const changes = jobOf(method, name)?.watchAll({ signal: drained })
     if (changes === undefined) return
+    method.drainBeforeDestroy()
     node.runtime.tasks.spawn(`the listener ${subject}`, async () => {
       for await (const change of changes) {
         await application

@@ -30,6 +30,8 @@ export interface MarkedMethod {
   /** The name in the `@Processor` of its class. */
   readonly processorName: string | undefined
   readonly call: Process
+  /** Makes the provider's `onModuleDestroy` wait for the drain. Older decorators do not, because that hook may be what ends their work. */
+  drainBeforeDestroy(): void
 }
 
 /** Defines on the application what the method does. */
@@ -58,7 +60,8 @@ export function Consume(
 ): MethodDecorator {
   if (typeof source === 'string') {
     requireText('name of Consume', source, 200)
-    return marking(({ application, subject: method, instance, call }) => {
+    return marking(({ application, subject: method, instance, call, drainBeforeDestroy }) => {
+      drainBeforeDestroy()
       const subject = `@Consume("${source}") of ${method}`
       const found = optionsOf(subject, options ?? {}, instance)
       addHandler(application, { subject, name: source, options: found, process: call })

@@ -31,17 +31,17 @@ export async function defineWorkers(
     const type: unknown = instance.constructor
     const mark: ProcessorMark | undefined =
       typeof type === 'function' ? Reflect.getMetadata(processorMark, type) : undefined
-    const hasMethods = addMethods(application, provider, mark?.name)
+    const drainsFirst = addMethods(application, provider, mark?.name)
     if (mark !== undefined) addProcessor(application, provider, mark)
-    if (isSingleton(provider) && (hasMethods || mark !== undefined))
-      drainBeforeDestroy(application, provider)
+    if (isSingleton(provider) && (drainsFirst || mark !== undefined))
+      delayDestroy(application, provider)
   }
   await addWorkflowWorkers(application)
   await defineSchedules(plan.features, tokens)
   return application
 }
 
-/** @returns whether it has a marked method. */
+/** @returns whether one of them needs the drain to end before the provider is destroyed. */
 function addMethods(
   application: Application,
   provider: Provider,
@@ -54,6 +54,10 @@ function addMethods(
     const marks: readonly MethodMark[] = Reflect.getMetadata(workerMark, prototype[name]) ?? []
     return marks.map((mark) => ({ name, mark }))
   })
+  let drainsFirst = false
+  function drainBeforeDestroy(): void {
+    drainsFirst = true
+  }
   for (const { name, mark } of marked) {
     const subject = `${provider.name}.${name}`
     if (!isSingleton(provider)) {
@@ -61,9 +65,10 @@ function addMethods(
         `${subject} is a consumer or cron job in a scoped provider; expected a singleton provider, also for a listener`,
       )
     }
-    mark({ application, subject, instance, processorName, call: instance[name].bind(instance) })
+    const call = instance[name].bind(instance)
+    mark({ application, subject, instance, processorName, call, drainBeforeDestroy })
   }
-  return marked.length > 0
+  return drainsFirst
 }
 
 function addProcessor(application: Application, provider: Provider, mark: ProcessorMark): void {
@@ -82,7 +87,7 @@ function addProcessor(application: Application, provider: Provider, mark: Proces
 }
 
 /** NestJS destroys a module before those that it imports, so the drain ends before they close their connections. */
-function drainBeforeDestroy({ drain }: Application, { instance }: Provider): void {
+function delayDestroy({ drain }: Application, { instance }: Provider): void {
   const { onModuleDestroy } = instance
   instance.onModuleDestroy = async (): Promise<void> => {
     await drain()
