@@ -152,6 +152,7 @@ export const areas = {
       'ports',
       'drivers/sqlite',
       'drivers/shared/stored-values',
+      'drivers/shared/transfer/addition-digest',
       'primitives/encryption',
       'primitives/join',
       'runtime/nodejs',
@@ -162,6 +163,11 @@ export const areas = {
     about: 'main entry point',
     floor: 'entry',
     imports: ['errors', 'node', 'ports'],
+  },
+  move: {
+    about: 'copies a namespace to another engine',
+    floor: 'entry',
+    imports: foundation,
   },
   migrations: { about: 'all schemas', floor: 'entry', imports: ['*'] },
   adapters: {
@@ -253,6 +259,7 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 export const packagesOf = {
   'src/compat/restored/seal/': /^@noble\/hashes\//,
   'src/compat/data/': /^@noble\/hashes\//,
+  'src/drivers/shared/transfer/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
   'src/runtime/dns/': /^dns-packet$/,

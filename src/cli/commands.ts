@@ -15,6 +15,7 @@ import { doctor } from './doctor/command-line.ts'
 import { lab } from './lab/command-line.ts'
 import { logs } from './logs/command-line.ts'
 import { migrate } from './migrate/command-line.ts'
+import { move } from './move/command-line.ts'
 import { policy } from './policy/command-line.ts'
 import { reencrypt } from './reencrypt/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
@@ -40,6 +41,7 @@ export const commands: readonly Command[] = [
   ...clusterCommands,
   ...transactionCommands,
   migrate,
+  move,
   tables,
   reencrypt,
   policy,

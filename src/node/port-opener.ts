@@ -3,7 +3,7 @@
  * closes all together.
  */
 
-import { errorMessage } from '../errors/describe-error.ts'
+import { errorFields, errorMessage } from '../errors/describe-error.ts'
 import {
   CapabilityMissingError,
   ClosedError,
@@ -37,6 +37,7 @@ export interface PortOpenerOptions extends PortDrivers {
 }
 
 interface Opened extends Partial<Stores> {
+  readonly moveMark?: string | undefined
   close(): Promise<void>
 }
 
@@ -45,6 +46,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   const ownFile = openOnce(() => defaultFile(context))
   const names = sharedNames(context, { driverOf: namedFor, open })
   let closed = false
+  let leftBehind: Promise<void> | undefined
   /** The engine behind each port that was asked for. */
   const served: Partial<Record<Port, string>> = {}
   const capabilities: Partial<Record<Port, unknown>> = {}
@@ -106,7 +108,13 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
         { details: { driver: driver.name, port: name } },
       )
     }
-    const store = (await open(driver))[name] as Stores[typeof name] | undefined
+    if (isServer(driver)) leftBehind ??= warnOfDefaultFile(context, namedFor)
+    const stores = await open(driver)
+    let store = stores[name] as Stores[typeof name] | undefined
+    if (store !== undefined && stores.moveMark !== undefined) {
+      const { movedStore } = await import('./moved/stores.ts')
+      store = movedStore(context, stores.moveMark, name, store)
+    }
     served[name] = driver.name
     capabilities[name] = Object(store).capabilities
     withdrawals ??= [
@@ -131,14 +139,15 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
       requireOpen(name)
       const named = namedFor(name)
       // The default file counts only if the registry is in it, which reports the fallback by itself.
-      const isServer = named !== undefined && named.name !== 'sqlite'
-      if (!isServer && named !== namedFor('registry')) return undefined
+      const isShared = named !== undefined && named.name !== 'sqlite'
+      if (!isShared && named !== namedFor('registry')) return undefined
       const driver = named ?? (await driverOf('registry'))
       return Object.hasOwn(driver.offers, name) ? storeOf(name, driver) : undefined
     },
     async close() {
       closed = true
       for (const withdraw of withdrawals ?? []) withdraw()
+      if (leftBehind) await leftBehind
       const results = await Promise.allSettled(
         [...opened.values()].map(async (opening) => {
           const stores = await opening.catch(() => undefined)
@@ -185,8 +194,35 @@ function checkFallback(context: DriverContext, options: PortOpenerOptions, port:
   reportMisuse(context, { event: 'portFellBack', key: port, message, fields: { port, engine } })
 }
 
+const defaultPath = (namespace: string): string => `.holdfast/${encodeURIComponent(namespace)}.db`
+
+/** One that `holdfast move` can move the default file to. */
+const isServer = (driver: Driver<never> | undefined): boolean =>
+  driver?.transfer !== undefined && driver.name !== 'sqlite'
+
+/** Never rejects. */
+async function warnOfDefaultFile(
+  context: DriverContext,
+  namedFor: (name: Port) => Driver<never> | undefined,
+): Promise<void> {
+  const { runtime, namespace, observer } = context
+  const path = defaultPath(namespace)
+  const ports = (['jobs', 'queues', 'logs', 'records'] as const).filter((name) =>
+    isServer(namedFor(name)),
+  )
+  try {
+    // A process that may not look at its working directory has no file there.
+    if (ports.length === 0 || !(await runtime.disk.stat(path).catch(() => undefined))) return
+    const { unfinishedWork } = await import('../drivers/sqlite/transfer/unfinished-work.ts')
+    const work = (await unfinishedWork(context, path, ports)).join(', and ')
+    if (work !== '') observer.event('workLeftBehind', { path, work, namespace })
+  } catch (error) {
+    observer.event('defaultFileNotChecked', { path, ...errorFields(error) })
+  }
+}
+
 async function defaultFile({ runtime, namespace }: DriverContext): Promise<Driver<never>> {
   const { sqlite } = await import('../drivers/sqlite/index.ts')
   await runtime.disk.makeDirectory('.holdfast')
-  return sqlite(`.holdfast/${encodeURIComponent(namespace)}.db`)
+  return sqlite(defaultPath(namespace))
 }

@@ -81,6 +81,8 @@ export type DriverStores<Offered extends Port = never> = {
 } & {
   /** For `migrate()`, which opens a driver with no ports. SQL engines are migrated through `database` instead. */
   readonly migrations?: MigrationTarget
+  /** What `holdfast move` had stored about the namespace when the driver opened. */
+  readonly moveMark?: string | undefined
   close(): Promise<void>
 }
 

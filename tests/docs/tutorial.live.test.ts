@@ -188,4 +188,18 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'the tutorial', () =
     expect(await second.closed).toEqual([0, null])
     expect(second.output).toMatch(/^shutting down$.*^billed order-2$.*^stopped$/ms)
   })
+
+  test('the jobs of the first step move from SQLite to Postgres', async () => {
+    await run('dist/waiting.js')
+    const [, line] = /npx holdfast (move .*)/.exec(page)
+    const words = line.replace('"$DATABASE_URL"', server.url).split(' ')
+    const summary = await run(join(root, 'dist/cli/main.js'), ...words)
+    expect(summary.stdout).toContain('1 name, 2 jobs and runs')
+
+    const options = { cwd: folder, env: { ...process.env, DATABASE_URL: server.url } }
+    const moved = await promisify(execFile)(process.execPath, ['dist/moved.js'], options)
+    expect(page).toContain(`\`\`\`text\n${moved.stdout}\`\`\``)
+    expect(moved.stderr).toBe('')
+    await expect(run('dist/first.js')).rejects.toThrow('were moved to postgres://')
+  })
 })

@@ -27,6 +27,7 @@ import { mariadbRecords } from './records.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from './schema.ts'
 import { mariadbError, type Product } from './server/errors.ts'
 import { examineServer } from './server/examine.ts'
+import { readMoveMark, requireUnaffected } from './server/move-mark.ts'
 import { corePool } from './server/mysql2.ts'
 import { urlPool } from './server/url-pool.ts'
 
@@ -109,14 +110,27 @@ export function mysql2Driver(
       const { timers } = runtime
       const { pool, release } = await retain(timers)
       const { outages, close: endReports } = driverOutages(context)
+      let wasDown = false
       const connection = mariadbConnection(pool, {
         ...{ runtime, product, outages, context },
-        prepare: (kind) =>
-          ensureSchema(context, database, kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema),
+        async prepare(kind) {
+          if (wasDown) await requireUnaffected(database, context)
+          await ensureSchema(
+            context,
+            database,
+            kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
+          )
+        },
       })
       const database: DatabaseStore = { ...mariadbDatabase(connection.connections), migrate }
       // A server that is down does not stop the node from starting. The first call reads the settings again, and fails.
-      if (context.ports?.length) await connection.settings().catch(() => {})
+      const reading = context.ports?.length ? connection.settings() : undefined
+      const moveMark = await reading
+        ?.then(() => readMoveMark(database, context))
+        .catch(() => {
+          wasDown = true
+          return undefined
+        })
       const records = mariadbRecords(connection, { timers, namespace })
       const queues = mariadbQueues(connection, { runtime, namespace })
       const logs = mariadbLogs(connection, { runtime, namespace })
@@ -139,6 +153,7 @@ export function mysql2Driver(
         rates: mariadbRates(connection, { timers, namespace }),
         jobs,
         database,
+        moveMark,
         async close() {
           endReports()
           withdraw?.()

@@ -118,6 +118,7 @@ export function redis(
         rates: redisRates(connection, shared),
         jobs: redisJobs(connection, shared),
         migrations,
+        moveMark: opened.moveMark,
         async close() {
           endReports()
           unguard()

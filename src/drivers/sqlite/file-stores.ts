@@ -12,6 +12,7 @@ import { sqliteLeases } from './leases/leases.ts'
 import { sqliteLogs } from './logs/logs.ts'
 import { sqliteQueues } from './queues/queues.ts'
 import { sqliteRates } from './rates/rates.ts'
+import { markStatement } from './records/record-statements.ts'
 import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
 import { sqliteStoreSchema } from './schema.ts'
@@ -33,8 +34,16 @@ export async function storesOfFile(
   const jobs = sqliteJobs(file, database, options)
   offerStoredValues({ queues, logs, jobs }, database, options.namespace)
   for (const store of [queues, records]) storeFiles.set(store, { ...options, file })
+  let moveMark: string | undefined
+  const leases = await sqliteLeases(file, options, {
+    statement: markStatement(options.namespace),
+    answered(result) {
+      moveMark = result?.rows[0]?.value as string | undefined
+    },
+  })
   return {
-    leases: await sqliteLeases(file, options),
+    leases,
+    moveMark,
     registry: sqliteRegistry(file, options),
     records,
     queues,

@@ -25,6 +25,12 @@ export const node: Section = {
   optionUnknown: warn('an option is ignored[: {message}]'),
   listenerUnused: warn('a listener will not be called[: {message}]'),
   portFellBack: warn('a local file is used[: {message}]'),
+  workLeftBehind: warn(
+    'this node uses another engine, but {path} still holds {work}; stop the service and run "npx holdfast move --from {path} --to URL --namespace {namespace}", or delete the file',
+  ),
+  defaultFileNotChecked: warn(
+    'this node uses another engine, and could not check whether {path} still holds work: {error}',
+  ),
   namespacesCollided: error(
     'the {kind} "{name}" shares its rows with "{otherName}" of the namespace "{otherNamespace}", so each can take or drop the data of the other; rename one of them',
   ),

@@ -1,7 +1,8 @@
 /**
- * A namespace on one engine, opened for `holdfast move` as its source or its target. Only `prepare` and writes change the store.
+ * A namespace on one engine, opened for `holdfast move` as its source or its target. Only `prepare`, `swapMark`, `clear` and the
+ * writes of collections change the store. The other calls also work on a store without tables.
  */
-import type { Collection, TransferItem } from './collection.ts'
+import type { Collection, TransferItem, TransferPage } from './collection.ts'
 
 /** Named after their ports. */
 export type CollectionKind = 'jobs' | 'queues' | 'logs' | 'records'
@@ -9,9 +10,72 @@ export type CollectionKind = 'jobs' | 'queues' | 'logs' | 'records'
 export type Collections = { readonly [Kind in CollectionKind]?: Collection<TransferItem> }
 
 export interface Transfer {
-  /** `names` works at any time; `read` and `write` need `prepare`. */
+  /** `names`, and `read` of records, work at any time. The rest needs `prepare`. */
   readonly collections: Collections
-  /** Creates or migrates the file, tables and marks of these kinds. */
+  /** Equal for two addresses of one store. */
+  readonly identity: string
+  /** The largest text that it can store, where that is less than another engine may hold. */
+  readonly valueBytesMax: { readonly [Kind in CollectionKind]?: number }
+  /** Whether it can lose acknowledged writes of records, which some features refuse. Default: `false`. */
+  readonly forgetsRecords?: boolean
+  /** All that have data in this store. */
+  namespaces(): Promise<readonly string[]>
+  /** What processes of the namespace keep alive. Those that have crashed leave it until it expires. */
+  activity(): Promise<readonly Activity[]>
+  /** The store's clock. Fencing tokens, record versions and incarnations are at least `numbersPerMs` times this. */
+  nowMs(): Promise<number>
+  /** The highest stored fencing token, record version or incarnation, or 0. */
+  highestNumber(): Promise<bigint>
+  /** The ids that `RecordStore.add` remembers. It may include those of other namespaces. */
+  additions(after: string | undefined): Promise<TransferPage<RememberedAddition>>
+  /** Data of the namespace that no collection has. */
+  leftovers(): Promise<readonly Leftover[]>
+  /** The namespace's `MoveMark` as JSON. */
+  readMark(): Promise<string | undefined>
+
+  /** Creates or migrates the file, tables and marks of these kinds, and those that `swapMark` needs. */
   prepare(kinds: readonly CollectionKind[]): Promise<void>
+  /** Compare-and-set. @returns whether the stored mark was `expected`. */
+  swapMark(expected: string | undefined, next: string): Promise<boolean>
+  /** Deletes the namespace's data of this kind. Safe to repeat after a crash. */
+  clear(kind: CollectionKind): Promise<void>
   close(): Promise<void>
+}
+
+export const numbersPerMs = 1_024n
+
+export interface Activity {
+  /** For messages: `a consumer of a queue`. */
+  readonly what: string
+  /** A running process shows as a new id, or as a later `endsAtMs`. */
+  readonly id: string
+  /** By the store's clock. Absent: it is an open connection, which ends with its process. */
+  readonly endsAtMs?: number | undefined
+}
+
+export interface Leftover {
+  /** For messages: `inbox entries`. */
+  readonly what: string
+  /** At most `leftoversCountedMax`. */
+  readonly count: number
+  /** What leaving it means, if it is more than a cold start. */
+  readonly consequence?: string | undefined
+}
+
+export const leftoversCountedMax = 100_000
+
+export interface RecordItem extends TransferItem {
+  readonly type: 'record'
+  readonly key: string
+  readonly value: string
+  readonly dueAtMs?: number | undefined
+  /** In decimal digits. The target stores it as it is. */
+  readonly local: { readonly version: string }
+}
+
+export interface RememberedAddition {
+  /** Of `additionDigest`. */
+  readonly digest: string
+  readonly answer: string
+  readonly expiresAtMs: number
 }

@@ -12,6 +12,5 @@ export function mariadbCollections(context: MariadbTransferContext): Collections
     jobs: mariadbJobCollection(context),
     queues: mariadbQueueTransfer(context),
     logs: mariadbLogTransfer(context),
-    // records
   }
 }

@@ -1,26 +1,151 @@
+/**
+ * Opens a MariaDB or MySQL database for `holdfast move`.
+ */
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import { scopeOf } from '../../shared/names.ts'
+import {
+  type ActivitySearch,
+  namespacesIn,
+  sqlActivity,
+} from '../../shared/transfer/sql-activity.ts'
+import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
+import { sqlMark } from '../../shared/transfer/sql-records.ts'
+import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { type Mysql2Pool, mariadbConnection } from '../client.ts'
 import { mariadbDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
+import { nowUs } from '../procedure.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import type { Product } from '../server/errors.ts'
 import { serverKindOf } from '../server/findings.ts'
 import { mariadbCollections } from './index.ts'
+import { mariadbAdditions, mariadbRecordItems } from './records.ts'
 
-export function mariadbTransfer(
+const ofJobs: Deletions = [
+  ['job_entry', 'job in (select seq from holdfast_job where scope = ?)'],
+  ['job_tag', 'job in (select seq from holdfast_job where scope = ?)'],
+  [
+    'job_output_value',
+    'output_id in (select output_id from holdfast_job_output where job_scope = ?)',
+  ],
+  ...['job_output', 'job_lease'].map((table) => [table, 'job_scope = ?'] as const),
+  ...['job', 'job_rate', 'job_debounce', 'job_unique'].map(
+    (table) => [table, 'scope = ?'] as const,
+  ),
+]
+
+const searches: readonly ActivitySearch[] = [
+  {
+    ...{ what: 'a worker', table: 'holdfast_job_announcement', id: 'id', endsAtMs: 'expires' },
+    ...{ from: 'holdfast_job_announcement where namespace = ?', by: 'namespace' },
+  },
+  {
+    ...{
+      what: 'a running job',
+      table: 'holdfast_job',
+      id: 'j.seq',
+      endsAtMs: 'j.due',
+      by: 'namespace',
+    },
+    from: `holdfast_job_name n join holdfast_job j on j.scope = n.scope and j.state = 'running' where n.namespace = ?`,
+  },
+  {
+    ...{
+      what: 'a running job',
+      table: 'holdfast_job_lease',
+      id: 'concat(job_scope, job_id)',
+      endsAtMs: 'expires',
+    },
+    ...{ from: 'holdfast_job_lease where job_scope >= ? and job_scope < ?', by: 'scope' },
+  },
+  {
+    ...{
+      what: 'a held lock',
+      table: 'holdfast_lease_holder',
+      id: 'concat(name, token)',
+      endsAtMs: 'ends div 1000',
+    },
+    ...{ from: 'holdfast_lease_holder where name >= ? and name < ?', by: 'scope' },
+  },
+  {
+    ...{
+      what: 'a consumer of a queue',
+      table: 'holdfast_queue_consumer',
+      id: 'c.id',
+      endsAtMs: 'c.alive_until div 1000',
+      by: 'joined',
+    },
+    from: 'holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue where q.name >= ? and q.name < ?',
+  },
+  {
+    ...{
+      what: 'a consumer of a topic',
+      table: 'holdfast_log_member',
+      id: 'concat(m.group_id, m.name)',
+      endsAtMs: 'm.ends div 1000',
+      by: 'joined',
+    },
+    from: `holdfast_log_member m join holdfast_log_group g on g.id = m.group_id join holdfast_log l on l.id = g.log
+      where l.name >= ? and l.name < ?`,
+  },
+]
+
+const SERVER = `select concat_ws(' ', @@hostname, @@port, @@datadir, database()) as server`
+/** With the default packet, every value of every engine fits. */
+const packetBytesDefault = 16 * 2 ** 20
+const statementBytes = 16_384
+
+export async function mariadbTransfer(
   { pool, release }: { readonly pool: Mysql2Pool; release(): Promise<void> },
   context: DriverContext,
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
-): Transfer {
-  const { runtime } = context
+): Promise<Transfer> {
+  const { runtime, namespace } = context
   const connection = mariadbConnection(pool, { runtime, product, answerWithinMs: 120_000 })
+  const close = (): Promise<void> => connection.close().finally(release)
   const database = { ...mariadbDatabase(connection.connections), migrate }
+  const ask: SqlStore['ask'] = connection.query
+  const store = sqlStore(database, namespace, {
+    ask,
+    change: async (text, values) => Number(Reflect.get(await ask(text, values), 'affectedRows')),
+  })
+  const nowMs = async (): Promise<number> =>
+    Number((await ask(`select ${nowUs} div 1000 as now`))[0]?.now)
+  const [row] = await ask(SERVER).catch(async (error: unknown) => {
+    await close()
+    throw error
+  })
+  const settings = await connection.settings()
+  const packetBytes = Number(settings.max_allowed_packet ?? packetBytesDefault)
+  const max = packetBytes - statementBytes
   return {
-    collections: mariadbCollections({ ...context, connection, database }),
+    collections: {
+      ...mariadbCollections({ runtime, namespace, connection, database }),
+      records: mariadbRecordItems(store, nowMs),
+    },
+    ...{ identity: `mysql ${row?.server}`, nowMs, close },
+    valueBytesMax:
+      packetBytes < packetBytesDefault ? { jobs: max, queues: max, logs: max, records: max } : {},
+    namespaces: () => namespacesIn(store),
+    activity: async () => sqlActivity(store, searches, await nowMs()),
+    async highestNumber() {
+      const highest = (table: string, number: string, name: string) =>
+        store.askIfExists(
+          table,
+          `select cast(max(${number}) as char) as number from ${table} where ${name} >= ? and ${name} < ?`,
+          prefixRange(scopeOf(namespace, '')),
+        )
+      const versions = await highest('holdfast_record', 'version', 'space')
+      return highestOf([...versions, ...(await highest('holdfast_lease', 'token', 'name'))])
+    },
+    additions: mariadbAdditions(store),
+    leftovers: () => sqlLeftovers(store),
+    ...sqlMark(store, 'holdfast_record'),
     async prepare(kinds) {
-      const server = serverKindOf((await connection.settings()).version)
+      const server = serverKindOf(settings.version)
       await ensureSchema(
         context,
         database,
@@ -28,6 +153,6 @@ export function mariadbTransfer(
       )
       if (kinds.includes('jobs')) await ensureSchema(context, database, mysqlJobSchemas[server])
     },
-    close: () => connection.close().finally(release),
+    clear: (kind) => clearSql(store, kind, ofJobs),
   }
 }

@@ -8,6 +8,7 @@ import {
   objectsOf,
   type SqlSchema,
 } from '../../../runtime/migrations/sql-schema.ts'
+import { scopeOf } from '../../shared/names.ts'
 import type { PostgresConnection } from '../client.ts'
 import type { ServerFacts } from './preflight.ts'
 import { format, postgresStoreSchema } from './schema.ts'
@@ -15,12 +16,15 @@ import { format, postgresStoreSchema } from './schema.ts'
 export interface StoredState {
   /** `false`: `ensureSchema` must look, and migrate or say what is wrong. */
   wasUpToDate(schema: SqlSchema): boolean
+  /** What `holdfast move` has stored about the namespace. */
+  readonly moveMark: string | undefined
 }
 
 interface StateRow {
   readonly format?: number | null
   /** `schema/name`, separated by spaces. */
   readonly migrations?: string | null
+  readonly move?: string | null
 }
 
 /** Each is selected if its table exists and the role may read it. */
@@ -30,6 +34,10 @@ const columns: readonly { readonly table: string; readonly column: string }[] = 
     table: ledger,
     column: `(select string_agg(schema_name || '/' || name, ' ') from ${ledger}) as migrations`,
   },
+  {
+    table: 'holdfast_record',
+    column: `(select value from holdfast_record where space = $1 and key = 'move') as move`,
+  },
 ]
 
 const setOf = (names: string | null | undefined): ReadonlySet<string> => new Set(names?.split(' '))
@@ -37,13 +45,18 @@ const setOf = (names: string | null | undefined): ReadonlySet<string> => new Set
 export async function storedState(
   connection: PostgresConnection,
   facts: Pick<ServerFacts, 'tables' | 'functions'>,
+  namespace: string,
 ): Promise<StoredState> {
   const [tables, functions] = [setOf(facts.tables), setOf(facts.functions)]
   const selected = columns.filter(({ table }) => tables.has(table)).map(({ column }) => column)
+  const values = tables.has('holdfast_record') ? [scopeOf(namespace, '')] : []
   const [row] =
-    selected.length === 0 ? [] : await connection.plain<StateRow>(`select ${selected.join(', ')}`)
+    selected.length === 0
+      ? []
+      : await connection.query<StateRow>(`select ${selected.join(', ')}`, values)
   const applied = setOf(row?.migrations)
   return {
+    moveMark: row?.move ?? undefined,
     wasUpToDate: (schema) =>
       (schema !== postgresStoreSchema || row?.format === format) &&
       objectsOf(schema.baseline.postgres).every(

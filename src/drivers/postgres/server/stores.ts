@@ -88,7 +88,7 @@ export async function openStores(
     const shared = (await opened.sessions.isOwn()) ? [] : [sharedClientFinding]
     reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...shared])
     if (direct !== undefined) await requireSameDatabase(opened)
-    state = await storedState(opened, facts)
+    state = await storedState(opened, facts, namespace)
     if (ports?.some((port) => !onDemand.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema))
         hasOffsets = await ensureStoreTables(context, database)
@@ -126,6 +126,7 @@ export async function openStores(
     rates: postgresRates(connection, { timers, namespace }),
     search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
     cache: postgresCache(connection, { runtime, namespace, ensure: () => ensure(cacheSchema) }),
+    moveMark: state.moveMark,
     async close() {
       withdraw()
       await Promise.all([queues.close(), logs.close(), jobs.close(), advisory?.close()])

@@ -12,6 +12,5 @@ export function postgresCollections(context: PostgresTransferContext): Collectio
     jobs: postgresJobCollection(context),
     queues: postgresQueueTransfer(context),
     logs: postgresLogTransfer(context),
-    // records
   }
 }

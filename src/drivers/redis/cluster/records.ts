@@ -30,7 +30,7 @@ interface Bucket {
 }
 
 /** Part of the stored format. */
-const bucketCount = 16
+export const bucketCount = 16
 /** When `take` should be called again if a bucket did not answer. */
 const retryMs = 1_000
 

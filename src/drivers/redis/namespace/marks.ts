@@ -27,6 +27,10 @@ export function markKeys(namespace: string): readonly [format: string, note: str
   return [format, `${format}:keys`]
 }
 
+/** Holds the `MoveMark` of `holdfast move`. */
+export const moveMarkKey = (namespace: string): string =>
+  `{holdfast:move:${scopeOf(namespace, '')}}`
+
 const readScript = `return { redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2]) }`
 
 /** ARGV: format, note. The last write changes nothing, and shows that the server takes writes. */

@@ -35,6 +35,7 @@ import { healthCheck } from './health-check.ts'
 import {
   markKeys,
   markNamespace,
+  moveMarkKey,
   placementFindings,
   placementOf,
   storedFormatFault,
@@ -55,6 +56,7 @@ export interface OpenNamespace {
   /** Whether new topics and spaces of records are spread over slots. */
   readonly spreads: boolean
   readonly migrations: MigrationTarget
+  readonly moveMark: string | undefined
   close(): void
 }
 
@@ -147,11 +149,14 @@ export function openNamespace(
     const mark = (): Promise<void> => markNamespace(connection, namespace, placement)
     const health = healthCheck(connection, context, () => mark().then(settings.restore))
     const own = redisTarget(context, connection)
+    let moveMark: string | undefined
     if (ports?.length !== 0) {
-      const [findings] = await Promise.all([
+      const [findings, moved] = await Promise.all([
         findingsOf(primaries, use, namespace, placement.keyPrefix),
+        connection.command('GET', connection.keyPrefix + moveMarkKey(namespace)),
         mark(),
       ])
+      moveMark = typeof moved === 'string' ? moved : undefined
       const placed = placementFindings(placement, namespace, keyPrefix)
       reportFindings(observer, 'redis', [...findings, ...slots, ...placed])
       await runMigrations(own, context, options.migrate)
@@ -161,6 +166,7 @@ export function openNamespace(
     return {
       connection,
       settings,
+      moveMark,
       // Release 0.2 can work on a cluster with one primary through a plain client, and reads only what is not spread.
       spreads: isClusterClient(client) || primaries.length > 1,
       migrations: withPrefixMove(own, plain, { namespace, keyPrefix }),

@@ -12,6 +12,5 @@ export function redisCollections(context: RedisTransferContext): Collections {
     jobs: redisJobCollection(context.connection, context.namespace),
     queues: redisQueueTransfer(context),
     logs: redisLogTransfer(context),
-    // records
   }
 }

@@ -1,32 +1,142 @@
+/**
+ * Opens a Redis server or a Redis Cluster for `holdfast move`.
+ */
 import type { DriverContext } from '../../../ports/driver.ts'
-import type { Transfer } from '../../../ports/transfer/transfer.ts'
+import type { CollectionKind, Leftover, Transfer } from '../../../ports/transfer/transfer.ts'
+import { leftoversCountedMax } from '../../../ports/transfer/transfer.ts'
 import { runMigrations } from '../../../runtime/migrations/migrator.ts'
+import { scopeOf } from '../../shared/names.ts'
+import type { RedisConnection } from '../client.ts'
 import { isClusterClient } from '../cluster/clients.ts'
-import { markNamespace, placementOf, withKeyPrefix } from '../namespace/marks.ts'
-import { type RedisTarget, withServers } from '../namespace/open.ts'
+import {
+  markNamespace,
+  moveMarkKey,
+  placementOf,
+  storedFormatFault,
+  withKeyPrefix,
+} from '../namespace/marks.ts'
+import { type RedisTarget, storedNamespaces, withServers } from '../namespace/open.ts'
+import { isKeyOf, literal } from '../namespace/prefix-move.ts'
 import { storedSettings } from '../namespace/settings.ts'
 import { redisTarget } from '../server/migrations.ts'
+import { serverFault } from '../server/preflight.ts'
+import { redisActivity } from './activity.ts'
 import { redisCollections } from './index.ts'
+import { clock, redisRecordItems } from './records.ts'
+import { scanKeys } from './scan.ts'
+
+const swapScript = `
+if (redis.call('GET', KEYS[1]) or '') ~= ARGV[1] then return 0 end
+redis.call('SET', KEYS[1], ARGV[2])
+return 1`
+
+/** Returns the token of a plain lock, or the last one of a shared lock, or the last incarnation. */
+const numberScript = `
+local kind = redis.call('TYPE', KEYS[1]).ok
+if kind == 'string' then return string.match(redis.call('GET', KEYS[1]), '^%a?(%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d)') or '0' end
+local highest = 0
+for _, note in ipairs(kind == 'hash' and redis.call('HVALS', KEYS[1]) or {}) do
+  highest = math.max(highest, tonumber(string.match(note, '^%d+')) or 0)
+end
+return string.format('%.0f', highest)`
 
 export function redisTransfer(
-  { client, keyPrefix }: RedisTarget,
+  target: RedisTarget,
   context: DriverContext,
   migrate: boolean,
 ): Promise<Transfer> {
   const { runtime, namespace } = context
   const { timers } = runtime
-  return withServers(client, { timers }, async (plain, primaries) => {
-    const placement = await placementOf(plain, namespace, keyPrefix)
+  return withServers(target.client, { timers }, async (plain, primaries): Promise<Transfer> => {
+    const placement = await placementOf(plain, namespace, target.keyPrefix)
     const connection = withKeyPrefix(plain, placement.keyPrefix)
+    const fault =
+      primaries.map(({ facts }) => serverFault(facts, false)).find(Boolean) ??
+      (await storedFormatFault(connection, namespace))
+    if (fault) throw fault
     const settings = storedSettings(connection)
-    const spreads = isClusterClient(client) || primaries.length > 1
+    const spreads = isClusterClient(target.client) || primaries.length > 1
+    const own = { connection, runtime, timers, namespace, settings, spreads }
+    const records = redisRecordItems(own)
+    const markKey = [moveMarkKey(namespace)]
+    const { server, facts } = primaries[0] ?? {}
+    // Where the server tells neither, the move finds its own mark on the other side instead.
+    const client = await server?.command('CLIENT', 'INFO').catch(() => '')
+    const [database = runtime.random.id('database')] = / db=\d+/.exec(String(client)) ?? []
     return {
-      collections: redisCollections({ connection, runtime, timers, namespace, settings, spreads }),
+      collections: { ...redisCollections(own), records },
+      identity: `redis ${facts?.get('run_id') ?? runtime.random.id('server')}${database} ${placement.keyPrefix}`,
+      valueBytesMax: {},
+      forgetsRecords: true,
+      namespaces: () => storedNamespaces(target, { runtime }),
+      activity: redisActivity(connection, namespace),
+      nowMs: async () => Number(await connection.script(`${clock} return now`, markKey, [])),
+      highestNumber: async () =>
+        highestNumber(connection, namespace, await records.highestVersion()),
+      additions: records.additions,
+      leftovers: () => leftovers(connection, namespace),
+      readMark: async () =>
+        ((await connection.command('GET', connection.keyPrefix + markKey)) as string | null) ??
+        undefined,
       async prepare() {
         await markNamespace(connection, namespace, placement)
         await runMigrations(redisTarget(context, connection), context, migrate)
       },
+      swapMark: async (expected, next) =>
+        (await connection.script(swapScript, markKey, [expected ?? '', next])) === 1,
+      clear: (kind) => clear(connection, namespace, kind),
       close: async () => plain.close(),
     }
   })
+}
+
+async function highestNumber(
+  connection: RedisConnection,
+  namespace: string,
+  atLeast: bigint,
+): Promise<bigint> {
+  const scope = scopeOf(namespace, '')
+  let highest = atLeast
+  async function include(key: string): Promise<void> {
+    const number = BigInt(String(await connection.script(numberScript, [key], [])))
+    if (number > highest) highest = number
+  }
+  await include(`{holdfast:registry:${scope}}:last`)
+  for await (const keys of scanKeys(connection, `holdfast:lease:{${literal(scope)}*`)) {
+    await Promise.all(keys.map(include))
+  }
+  return highest
+}
+
+async function leftovers(connection: RedisConnection, namespace: string): Promise<Leftover[]> {
+  const patterns = {
+    'cache entries': `holdfast:cache:{${literal(scopeOf(namespace, ''))}*`,
+    'counts of rate limits': `{${literal(namespace)}:rates}:*`,
+  }
+  const found: Leftover[] = []
+  for (const [what, pattern] of Object.entries(patterns)) {
+    let count = 0
+    for await (const keys of scanKeys(connection, pattern)) count += keys.length
+    if (count > 0) found.push({ what, count: Math.min(count, leftoversCountedMax) })
+  }
+  return found
+}
+
+async function clear(
+  connection: RedisConnection,
+  namespace: string,
+  kind: CollectionKind,
+): Promise<void> {
+  const starts = {
+    jobs: ['{holdfast:jobs:'],
+    queues: [`{${namespace}:queue:`],
+    logs: [`{${namespace}:log:`, '{holdfast:partition-'],
+    records: ['{holdfast:records'],
+  }[kind]
+  for await (const keys of scanKeys(connection, `*${literal(namespace)}:*`)) {
+    const own = keys.filter(
+      (key) => isKeyOf(namespace, key) && starts.some((start) => key.startsWith(start)),
+    )
+    await Promise.all(own.map((key) => connection.command('UNLINK', connection.keyPrefix + key)))
+  }
 }

@@ -5,7 +5,7 @@
  */
 import { isHoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlFile, SqlOutcome, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 
 const tokensPerMs = 1_024
 const reserve = 60_000 * tokensPerMs
@@ -30,18 +30,28 @@ export interface LeaseTokens {
   run(count: number, statements: (nowMs: number) => readonly SqlStatement[]): Promise<Granted>
 }
 
+/** A read that shares the first batch, which saves a starting process a round trip. */
+export interface OpeningRead {
+  readonly statement: SqlStatement
+  answered(result: SqlResult | undefined): void
+}
+
 /** Ends all leases of earlier boots. */
 export async function leaseTokens(
   file: SqlFile,
   { clock, tasks }: Pick<Runtime, 'clock' | 'tasks'>,
+  openingRead?: OpeningRead,
 ): Promise<LeaseTokens> {
   const { bootId } = clock
   const clockToken = (): number => Math.floor(clock.wallMs()) * tokensPerMs
-  let reserving: Promise<unknown> | undefined
+  let reserving: Promise<SqlOutcome> | undefined
 
-  function reserveMore(): Promise<unknown> {
+  function reserveMore(...also: SqlStatement[]): Promise<SqlOutcome> {
     reserving ??= file
-      .run({ statements: reserveStatements(bootId, clockToken()), durability: 'full' })
+      .run({
+        statements: [...reserveStatements(bootId, clockToken()), ...also],
+        durability: 'full',
+      })
       .finally(() => {
         reserving = undefined
       })
@@ -55,7 +65,8 @@ export async function leaseTokens(
     })
   }
 
-  await reserveMore()
+  const { results } = await (openingRead ? reserveMore(openingRead.statement) : reserveMore())
+  openingRead?.answered(results.at(-1))
   return {
     async run(count, statements) {
       for (let attempt = 0; attempt < attemptsMax; attempt += 1) {

@@ -40,7 +40,7 @@ import {
   withdrawStatements,
 } from './lease-statements.ts'
 import { askAgainMaxMs, turnMs } from './lease-tables.ts'
-import { leaseTokens } from './lease-tokens.ts'
+import { leaseTokens, type OpeningRead } from './lease-tokens.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -68,11 +68,12 @@ export interface SqliteLeasesOptions {
 export async function sqliteLeases(
   file: SqlFile,
   { namespace, runtime, outages = unreported }: SqliteLeasesOptions,
+  openingRead?: OpeningRead,
 ): Promise<LeaseStore> {
   requireName('namespace', namespace, 100)
   const { clock } = runtime
   const keyOf = (name: string): string => scopeOf(namespace, name)
-  const tokens = await leaseTokens(file, runtime)
+  const tokens = await leaseTokens(file, runtime, openingRead)
   const line = leaseLine(file, runtime)
   const locks: LockBatch = lockBatch({ file, clock, tokens, keyOf, wake: line.wake })
 

@@ -4,6 +4,7 @@
  */
 import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { scopeOf } from '../../shared/names.ts'
 import { now, nowToReaders } from '../counter.ts'
 import { type ClockReading, clockParameters } from '../due-clock.ts'
 
@@ -13,7 +14,7 @@ const version = (behind: string): string => `(SELECT next_number - ${behind} FRO
 const later = (ms: string): string => `${now} + ${ms}`
 
 /** A longer value has a row of its own: who only shows that it lives does not write it again. */
-const inlineLengthMax = 2_000
+export const inlineLengthMax = 2_000
 
 const alive = `(expires_ms IS NULL OR expires_ms > ${now})`
 
@@ -194,4 +195,10 @@ export function listStatement(
 ): SqlStatement {
   const sql = `${found} AND d.key > ?5 ORDER BY d.key LIMIT ?6 + 0`
   return statement(sql, ...clockParameters(reading), space, after, limit)
+}
+
+/** Reads what `holdfast move` has stored about the namespace. */
+export function markStatement(namespace: string): SqlStatement {
+  const sql = "SELECT value FROM holdfast_document WHERE space = ?1 AND key = 'move'"
+  return statement(sql, scopeOf(namespace, ''))
 }

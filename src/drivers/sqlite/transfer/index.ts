@@ -12,6 +12,5 @@ export function sqliteCollections(context: SqliteTransferContext): Collections {
     jobs: sqliteJobCollection(context),
     queues: sqliteQueueTransfer(context),
     logs: sqliteLogTransfer(context),
-    // records
   }
 }

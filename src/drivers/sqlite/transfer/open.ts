@@ -1,21 +1,72 @@
+/**
+ * Opens a SQLite file for `holdfast move`.
+ */
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
+import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
+import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
+import { highestOf, type SqlStore } from '../../shared/transfer/sql-store.ts'
 import { databaseOfFile } from '../database.ts'
 import { sqliteJobSchema } from '../jobs/tables.ts'
-import { openFile } from '../migrations.ts'
 import { sqliteStoreSchema } from '../schema.ts'
+import { guardedFile } from './guarded-file.ts'
 import { sqliteCollections } from './index.ts'
+import { sqliteRecordItems, sqliteStore } from './records.ts'
+
+/** Triggers delete what belongs to a job. */
+const ofJobs: Deletions = ['job', 'job_rate', 'job_linger'].map((table) => [table, 'scope = ?'])
+
+/** A power cut can take back `last`, but not `reserved`. */
+const HIGHEST = `
+  SELECT CAST(next_number AS TEXT) AS number FROM holdfast_counter
+  UNION ALL SELECT CAST(incarnation AS TEXT) FROM holdfast_registry_counter
+  UNION ALL SELECT CAST(CASE WHEN boot = ? THEN last ELSE max(last, reserved) END AS TEXT) FROM holdfast_lease_token`
 
 export async function sqliteTransfer(path: string, context: DriverContext): Promise<Transfer> {
-  const file = await openFile(context.runtime, path)
+  const { runtime, namespace } = context
+  const file = await guardedFile(runtime, path)
   const database = databaseOfFile(file)
+  const own = { runtime, namespace, file, database }
+  const store = sqliteStore(own)
+  const records = sqliteRecordItems(own)
+  const isOld = (): boolean => file.oldNamespaces().includes(namespace)
   return {
-    collections: sqliteCollections({ ...context, file, database }),
+    collections: {
+      ...sqliteCollections(own),
+      // The names in such a file are known only after its upgrade.
+      records: { ...records, names: async () => (isOld() ? ['(release 0.1)'] : records.names()) },
+    },
+    identity: `sqlite ${(await runtime.disk.stat(path))?.id ?? path}`,
+    valueBytesMax: { records: 1_000_000 },
+    namespaces: async () => [...file.oldNamespaces(), ...(await namespacesOf(store))],
+    activity: async () =>
+      (await file.isOpenElsewhere())
+        ? [{ what: 'a process that has the file open', id: 'file' }]
+        : [],
+    nowMs: async () => Math.floor(runtime.clock.wallMs()),
+    highestNumber: async () => highestOf(await store.ask(HIGHEST, [runtime.clock.bootId])),
+    additions: sqlAdditions(store, 'holdfast_document_addition', 'forget_ms'),
+    leftovers: () => sqlLeftovers(store),
+    ...sqlMark(store, 'holdfast_document'),
     async prepare(kinds) {
+      await file.prepare()
       await ensureSchema(context, database, sqliteStoreSchema)
       if (kinds.includes('jobs')) await ensureSchema(context, database, sqliteJobSchema)
     },
-    close: () => file.close(),
+    clear: (kind) => clearSql(store, kind, ofJobs),
+    close: file.close,
   }
+}
+
+async function namespacesOf({ ask, askIfExists }: SqlStore): Promise<readonly string[]> {
+  const spaces = await ask('SELECT DISTINCT space FROM holdfast_document')
+  const found = spaces.flatMap(({ space }) => namespaceOfScope(String(space)) ?? [])
+  for (const table of ['holdfast_queue', 'holdfast_log', 'holdfast_job_name']) {
+    const rows = await askIfExists(table, `SELECT DISTINCT namespace FROM ${table}`)
+    found.push(...rows.map(({ namespace }) => String(namespace)))
+  }
+  return [...new Set(found)]
 }

@@ -1,0 +1,55 @@
+/**
+ * The store that `--from` or `--to` names. No message repeats what was given before it is known to have no password.
+ */
+import { existsSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { InvalidArgumentError } from '../../errors.ts'
+import type { StoreAddress } from '../../move/store.ts'
+import { schemeOf, serverDriver } from '../store/drivers.ts'
+import { storeForms } from '../store/store-options.ts'
+
+export async function addressOf(
+  option: 'from' | 'to',
+  given: string,
+  schema: string | undefined,
+): Promise<StoreAddress> {
+  const store = given.trim()
+  if (schema !== undefined && !schemeOf(store)?.startsWith('postgres')) {
+    throw new InvalidArgumentError(
+      `--${option}-schema was given, and --${option} is not on Postgres`,
+    )
+  }
+  // The driver refuses a URL in which the login could be taken for the host or the path.
+  const driver = await serverDriver(store, { schema })
+  if (driver !== undefined) return { driver, place: placeOf(store, schema) }
+
+  const path = store.replace(/^(sqlite|file):(\/\/)?/, '')
+  const looksLikeFile = path !== store || /\.(db|sqlite3?)$/.test(path)
+  if (
+    !existsSync(path) &&
+    (!looksLikeFile || /:\/|:.*@|password=/i.test(path.replace(/^[a-z]:/i, '')))
+  ) {
+    throw new InvalidArgumentError(
+      `--${option} is neither a known URL nor a file; expected ${storeForms}, whose name ends in .db or follows "sqlite:"`,
+    )
+  }
+  const needed = resolve(option === 'from' ? path : dirname(path))
+  if (!existsSync(needed)) {
+    throw new InvalidArgumentError(
+      `the ${option === 'from' ? 'file' : 'folder'} ${needed} of --${option} does not exist`,
+    )
+  }
+  const { sqlite } = await import('../../drivers/sqlite/index.ts')
+  return { driver: sqlite(resolve(path)), place: resolve(path) }
+}
+
+/** Without the login, and without the parameters, which can hold a password too. */
+function placeOf(url: string, schema: string | undefined): string {
+  const [, scheme, authority = '', path, query] =
+    /^(\w+):\/\/([^/?]*)([^?]*)\??(.*)$/s.exec(url) ?? []
+  const keyPrefix = new URLSearchParams(query).get('keyPrefix')
+  const within = schema === undefined ? keyPrefix && `key prefix ${keyPrefix}` : `schema ${schema}`
+  const hosts = authority.slice(authority.lastIndexOf('@') + 1)
+  // A list of hosts may repeat the scheme and the login.
+  return `${scheme}://${hosts}${path?.includes('@') ? '' : path}${within ? `, ${within}` : ''}`
+}

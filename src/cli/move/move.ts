@@ -1,0 +1,62 @@
+/**
+ * `holdfast move`: finds the two stores, and prints the progress and the summary.
+ */
+import process from 'node:process'
+import { InvalidArgumentError } from '../../errors.ts'
+import { moveNamespace, unlockSource } from '../../move/move.ts'
+import type { MovablePort } from '../../ports/transfer/move-mark.ts'
+import { nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { progress } from '../progress.ts'
+import { defaultFile } from '../store/sqlite-store.ts'
+import { addressOf } from './address.ts'
+import { reportText } from './report.ts'
+
+export interface MoveValues
+  extends Readonly<Record<'from' | 'to' | 'from-schema' | 'to-schema', string | undefined>> {
+  readonly namespace: string
+  readonly ports: readonly MovablePort[] | undefined
+  readonly replace: boolean
+  readonly unlock: boolean
+}
+
+export async function runMove(values: MoveValues): Promise<number> {
+  const { namespace, ports, replace, unlock } = values
+  const { HOLDFAST_MOVE_FROM, HOLDFAST_MOVE_TO } = process.env
+  if (unlock && (replace || values.to !== undefined)) {
+    throw new InvalidArgumentError(
+      '--unlock changes only the store of --from; expected no --to or --replace',
+    )
+  }
+  const target = values.to ?? (HOLDFAST_MOVE_TO || undefined)
+  if (!unlock && target === undefined) {
+    throw new InvalidArgumentError('there is no target; expected --to STORE, or HOLDFAST_MOVE_TO')
+  }
+  const source = values.from ?? (HOLDFAST_MOVE_FROM || defaultFile(namespace))
+  const from = await addressOf('from', source, values['from-schema'])
+  const runtime = nodeRuntime()
+  if (unlock || target === undefined) {
+    const [first, ...more] = await unlockSource({ runtime, namespace, from, ports })
+    const text = first
+      ? `Nodes can work on the ${[first, ...more].map(({ port }) => port).join(', ')} of "${namespace}" in ${from.place} again. ` +
+        `The copy in ${first.peer} stays; work that runs on both is done twice.`
+      : `No port of "${namespace}" is locked in ${from.place}.`
+    process.stdout.write(`${text}\n`)
+    return 0
+  }
+  const to = await addressOf('to', target, values['to-schema'])
+  const startMs = runtime.clock.monotonicMs()
+  let step = 'connecting'
+  const onStep = (text: string): void => {
+    step = text
+  }
+  const report = await progress(
+    'moving',
+    () => moveNamespace({ runtime, namespace, from, to, ports, replace, progress: onStep }),
+    () => step,
+  )
+  const seconds = (runtime.clock.monotonicMs() - startMs) / 1_000
+  process.stdout.write(
+    `${reportText(report, { namespace, from: from.place, to: to.place, seconds })}\n`,
+  )
+  return 0
+}

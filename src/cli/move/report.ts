@@ -1,0 +1,68 @@
+/**
+ * The summary that `holdfast move` prints.
+ */
+import type { MoveReport } from '../../move/move.ts'
+import { type Leftover, leftoversCountedMax } from '../../ports/transfer/transfer.ts'
+
+const nameWords = { jobs: 'name', queues: 'queue', logs: 'topic', records: 'space' }
+/** The types of items that a user would count. The others are settings and bookkeeping. */
+const itemWords: Readonly<Record<string, readonly [one: string, many: string]>> = {
+  'jobs job': ['job or run', 'jobs and runs'],
+  'queues message': ['message or dead letter', 'messages and dead letters'],
+  'logs entry': ['entry', 'entries'],
+  'logs checkpoint': ['position of a group', 'positions of groups'],
+  'records record': ['record', 'records'],
+}
+/** Less could be the time between the two readings. */
+const skewMsMax = 2_000
+
+const counted = (count: number, one: string, many = `${one}s`): string =>
+  `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
+
+function leftoverLine({ what, count, consequence }: Leftover): string {
+  const number = `${count.toLocaleString('en-US')}${count >= leftoversCountedMax ? ' or more' : ''}`
+  return `  ${what}: ${number}${consequence ? `; ${consequence}` : ''}`
+}
+
+export function reportText(
+  { ports, summaries, leftovers, missingPorts, unsupported, skewMs }: MoveReport,
+  about: {
+    readonly namespace: string
+    readonly from: string
+    readonly to: string
+    readonly seconds: number
+  },
+): string {
+  const { namespace, from, to, seconds } = about
+  const lines = [
+    summaries === undefined
+      ? `"${namespace}" was already moved from ${from} to ${to}.`
+      : `Moved "${namespace}" from ${from} to ${to} in ${seconds.toFixed(1)} s. Both sides are equal.`,
+  ]
+  for (const { kind, names, counts } of summaries ?? []) {
+    const items = Object.entries(counts).flatMap(([type, count]) => {
+      const words = itemWords[`${kind} ${type}`]
+      return words ? [counted(count, ...words)] : []
+    })
+    lines.push(`  ${kind.padEnd(8)} ${[counted(names, nameWords[kind]), ...items].join(', ')}`)
+  }
+  if (leftovers.length > 0) lines.push('Left in the source:', ...leftovers.map(leftoverLine))
+  if (missingPorts.length > 0) {
+    lines.push(
+      `The target does not offer ${missingPorts.join(', ')}. If you use one of these ports, name another engine for it.`,
+    )
+  }
+  if (unsupported.length > 0) {
+    lines.push(
+      `The target can lose writes, so ${unsupported.join(', ')} refuse to run on it. If you use them, move the records on with --ports records.`,
+    )
+  }
+  if (Math.abs(skewMs) > skewMsMax) {
+    const [side, effect] = skewMs < 0 ? ['behind', 'later'] : ['ahead', 'earlier']
+    lines.push(
+      `The target's clock is ${Math.round(Math.abs(skewMs) / 1_000)} s ${side}, so due times and expiries come that much ${effect}.`,
+    )
+  }
+  lines.push(`Name the target as the engine of ${ports.join(', ')}, and start your services.`)
+  return lines.join('\n')
+}

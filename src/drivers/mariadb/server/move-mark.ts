@@ -1,0 +1,49 @@
+/**
+ * Reads what `holdfast move` has stored about a namespace on MariaDB or MySQL.
+ */
+import { ConfigurationError } from '../../../errors.ts'
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { DriverContext } from '../../../ports/driver.ts'
+import { scopeOf } from '../../shared/names.ts'
+import { errnoOf } from './errors.ts'
+
+/** No such table, or no right to read it yet. The first call of a store creates it, or says what is missing. */
+const unreadable: readonly unknown[] = [1146, 1142, 1046]
+
+export async function readMoveMark(
+  database: DatabaseStore,
+  { namespace, ports }: DriverContext,
+): Promise<string | undefined> {
+  if (ports?.every((port) => port === 'database' || port === 'rates')) return undefined
+  const text = `select value from holdfast_record where space = ? and name = 'move'`
+  try {
+    const [row] = (await database.run({ text, values: [scopeOf(namespace, '')] })).rows
+    return row && String(row.value)
+  } catch (error) {
+    if (unreadable.includes(errnoOf(error))) return undefined
+    throw error
+  }
+}
+
+/** For a node that got its stores while the server was down, and so without the mark. @throws {ConfigurationError} */
+export async function requireUnaffected(
+  database: DatabaseStore,
+  context: DriverContext,
+): Promise<void> {
+  const text = await readMoveMark(database, context)
+  if (text === undefined) return
+  const { movedError, parseMark } = await import('../../../ports/transfer/move-mark.ts')
+  for (const [port, mark] of Object.entries(parseMark(text).ports)) {
+    if (context.ports?.some((one) => one === port) === false) continue
+    const refusal = movedError(context.namespace, port, mark)
+    if (refusal) throw refusal
+    if (
+      mark.offset !== undefined ||
+      (mark.additionsUntilMs ?? 0) > context.runtime.clock.wallMs()
+    ) {
+      throw new ConfigurationError(
+        `the ${port} of "${context.namespace}" were moved here, which this process could not read while the server was down; restart it`,
+      )
+    }
+  }
+}

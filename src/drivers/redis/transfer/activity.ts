@@ -1,0 +1,78 @@
+/**
+ * Finds the processes of a namespace on Redis. Since release 0.3, the health check of every process counts up a key, also if the
+ * process is idle. Those of 0.2 show only by their locks and consumers.
+ */
+import type { Activity } from '../../../ports/transfer/transfer.ts'
+import { scopeOf } from '../../shared/names.ts'
+import type { RedisConnection } from '../client.ts'
+import { isKeyOf, literal } from '../namespace/prefix-move.ts'
+import { clock } from './records.ts'
+import { scanKeys } from './scan.ts'
+
+/** A health check comes every 5 s. */
+const quietMs = 6_500
+const keysMax = 1_000
+
+/** Returns the count, and until when the next check would come. `OBJECT` fails under an LFU policy. */
+const probeScript = `${clock}
+local idle = redis.pcall('OBJECT', 'IDLETIME', KEYS[1])
+return { call('HGET', KEYS[1], 'count') or '', now + ${quietMs} - (type(idle) == 'number' and idle * 1000 or 0) }`
+
+/** Returns when the last holder of a lock or member of a set ends, or 0. A free lock begins with `f` or `F`. */
+const endScript = `${clock}
+local kind = call('TYPE', KEYS[1]).ok
+if kind == 'zset' then return tonumber(call('ZRANGE', KEYS[1], -1, -1, 'WITHSCORES')[2]) end
+if kind == 'string' and string.lower(call('GETRANGE', KEYS[1], 0, 0)) == 'h' then return now + call('PTTL', KEYS[1]) end
+return 0`
+
+function ownerOf(key: string): string | undefined {
+  if (key.startsWith('{holdfast:probe-')) return 'a process'
+  if (/^holdfast:lease:.*\}$/s.test(key)) return 'a held lock'
+  if (/^\{holdfast:registry:.*\}:sessions$/s.test(key)) return 'a registered process'
+  if (key.startsWith('{holdfast:')) return undefined
+  if (key.endsWith('}:consumers')) return 'a consumer of a queue'
+  return key.includes('}:members:') ? 'a consumer of a topic' : undefined
+}
+
+export function redisActivity(
+  connection: RedisConnection,
+  namespace: string,
+): () => Promise<readonly Activity[]> {
+  let watched: Map<string, string> | undefined
+  /** Reading a key resets its idle time, so only the first reading counts. */
+  const probeEnds = new Map<string, number>()
+
+  async function findKeys(): Promise<Map<string, string>> {
+    const found = new Map([[`{holdfast:probe-0:${scopeOf(namespace, '')}}`, 'a process']])
+    for await (const keys of scanKeys(connection, `*${literal(namespace)}:*`)) {
+      for (const key of keys) {
+        const what = isKeyOf(namespace, key) ? ownerOf(key) : undefined
+        if (what === 'a process' || (what && found.size < keysMax)) found.set(key, what)
+      }
+    }
+    return found
+  }
+
+  async function activityOf(key: string, what: string): Promise<Activity> {
+    if (what !== 'a process') {
+      return { what, id: key, endsAtMs: Number(await connection.script(endScript, [key], [])) }
+    }
+    const [count, endsAtMs] = (await connection.script(probeScript, [key], [])) as [string, number]
+    if (!probeEnds.has(key)) probeEnds.set(key, count === '' ? 0 : endsAtMs)
+    return { what, id: `${key} ${count}`, endsAtMs: probeEnds.get(key) }
+  }
+
+  return async () => {
+    if (watched === undefined && (await isAlone(connection))) return []
+    watched ??= await findKeys()
+    return Promise.all([...watched].map(([key, what]) => activityOf(key, what)))
+  }
+}
+
+/** Whether no other client is connected, which saves the wait. */
+async function isAlone(connection: RedisConnection): Promise<boolean> {
+  const lists = (await connection.primaries()).map(
+    (primary) => primary.command('CLIENT', 'LIST', 'TYPE', 'normal').catch(() => ''), // often denied; the keys then decide
+  )
+  return (await Promise.all(lists)).every((list) => String(list).match(/^id=/gm)?.length === 1)
+}

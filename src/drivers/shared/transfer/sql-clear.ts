@@ -1,0 +1,69 @@
+/**
+ * Deletes one kind of a namespace's data from SQL tables. The row of a name goes last, so a repeat finds what a crash has left.
+ */
+import type { CollectionKind } from '../../../ports/transfer/transfer.ts'
+import { scopeOf } from '../names.ts'
+import { prefixRange, type SqlStore, type Value } from './sql-store.ts'
+
+/** Tables without their prefix, in the order of deletion, each with a condition that has one parameter. */
+export type Deletions = readonly (readonly [table: string, condition: string])[]
+
+const rowsMax = 20_000
+const by = (condition: string, ...tables: string[]): Deletions =>
+  tables.map((table) => [table, condition])
+
+const ofQueue: Deletions = [
+  ['queue_in_flight', 'number in (select number from holdfast_queue_message where queue = ?)'],
+  ...by('queue = ?', 'queue_ready', 'queue_delayed', 'queue_lane', 'queue_parked', 'queue_dead'),
+  ...by('queue = ?', 'queue_message', 'queue_key', 'queue_seen', 'queue_consumer'),
+  ['queue', 'id = ?'],
+]
+const ofLog: Deletions = [
+  ...by('group_id in (select id from holdfast_log_group where log = ?)', 'log_member', 'log_claim'),
+  ...by('log = ?', 'log_group', 'log_entry', 'log_partition'),
+  ['log', 'id = ?'],
+]
+
+/** @param ofJobs for the scope of a job name. */
+export async function clearSql(
+  store: SqlStore,
+  kind: CollectionKind,
+  ofJobs: Deletions,
+): Promise<void> {
+  const { dialect, namespace } = store
+  async function remove(name: string, condition: string, values: readonly Value[]): Promise<void> {
+    const table = `holdfast_${name}`
+    if (!(await store.has(table))) return
+    const text = {
+      sqlite: `delete from ${table} where ${condition}`,
+      mysql: `delete from ${table} where ${condition} limit ${rowsMax}`,
+      postgres: `delete from ${table} where ctid = any(array(select ctid from ${table} where ${condition} limit ${rowsMax}))`,
+    }[dialect]
+    for (let removed = rowsMax; removed >= rowsMax; ) removed = await store.change(text, values)
+  }
+  if (kind === 'records') {
+    // Not the mark. The remembered ids on MariaDB have no namespace, and stay until they expire.
+    const tables = {
+      sqlite: ['document', 'document_addition'],
+      postgres: ['record', 'record_addition'],
+      mysql: ['record'],
+    }
+    const range = prefixRange(scopeOf(namespace, ''))
+    for (const table of tables[dialect]) await remove(table, 'space > ? and space < ?', range)
+    return
+  }
+  const [table, id, deletions] = (
+    {
+      jobs: ['holdfast_job_name', 'scope', [...ofJobs, ['job_name', 'scope = ?']]],
+      queues: ['holdfast_queue', 'id', ofQueue],
+      logs: ['holdfast_log', 'id', ofLog],
+    } as const
+  )[kind]
+  const select = `select ${id} as id from ${table} where`
+  const names = await (kind === 'jobs' || dialect === 'sqlite'
+    ? store.askIfExists(table, `${select} namespace = ?`, [namespace])
+    : store.askIfExists(table, `${select} name >= ? and name < ?`, prefixRange(`${namespace}:`)))
+  for (const row of names) {
+    for (const [name, condition] of deletions) await remove(name, condition, [row.id as Value])
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Counts the rows of a namespace that a move leaves in a SQL store: those of the ports `database`, `search`, `cache` and `rates`.
+ */
+import { type Leftover, leftoversCountedMax } from '../../../ports/transfer/transfer.ts'
+import { scopeOf } from '../names.ts'
+import { prefixRange, type SqlStore } from './sql-store.ts'
+
+const keep = 'keep this store as the engine of the port `database`'
+const repeats = `they stop a repeated effect only while you ${keep}`
+const needed = `${keep}, or copy the table`
+
+/** These rows commit with the user's own, so they belong where those are. Their names begin with the namespace and a slash. */
+const joined: readonly (readonly [table: string, column: string, what: string, more: string])[] = [
+  [
+    'outbox',
+    'outbox',
+    'unsent outbox messages and their dead letters',
+    `they are sent only if you ${keep}`,
+  ],
+  [
+    'half_message',
+    'sender',
+    'outcomes of transactional messages',
+    `pending messages are confirmed only if you ${keep}`,
+  ],
+  ['inbox', 'inbox', 'inbox entries', repeats],
+  ['workflow_step', 'scope', 'results of transactional workflow steps', repeats],
+  ['answer', 'id', 'transactional answers of idempotency keys', repeats],
+  ['effects', 'scope', 'effects of participants', repeats],
+  ['event', 'aggregate', 'commits of event stores', needed],
+  ['projection', 'projection', 'checkpoints of projections', needed],
+  ['audit', 'name', 'audit log entries', needed],
+  ['sequence', 'name', 'gapless sequences', `they start at 1 again unless you ${keep}`],
+]
+
+export async function sqlLeftovers(store: SqlStore): Promise<readonly Leftover[]> {
+  const { dialect, namespace } = store
+  const found: Leftover[] = []
+  async function count(
+    table: string,
+    column: string,
+    range: readonly [string, string],
+    about: Omit<Leftover, 'count'>,
+  ): Promise<void> {
+    const name = dialect === 'postgres' ? `${column} collate "C"` : column
+    const [row] = await store.askIfExists(
+      `holdfast_${table}`,
+      `select count(*) as count from (
+        select 1 as one from holdfast_${table} where ${name} >= ? and ${name} < ? limit ${leftoversCountedMax}) as found`,
+      range,
+    )
+    if (Number(row?.count) > 0) found.push({ ...about, count: Number(row?.count) })
+  }
+  for (const [table, column, what, consequence] of joined) {
+    await count(table, column, prefixRange(`${namespace}/`), { what, consequence })
+  }
+  const scope = prefixRange(scopeOf(namespace, ''))
+  const exactly = [namespace, `${namespace}\u0001`] as const
+  await count('fence', 'space', exactly, { what: 'fences', consequence: needed })
+  await count('search_index', 'name', scope, {
+    what: 'search indexes',
+    consequence: 'index the documents again, or keep this store as the engine of the port `search`',
+  })
+  await count('cache', 'space', scope, { what: 'cache entries' })
+  const rates = { what: 'counts of rate limits' }
+  if (dialect === 'sqlite') await count('rate', 'namespace', exactly, rates)
+  else await count('rate', dialect === 'mysql' ? 'name' : 'key', scope, rates)
+  return found
+}

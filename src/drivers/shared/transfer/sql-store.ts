@@ -1,0 +1,46 @@
+/**
+ * Statements for a transfer that SQLite, Postgres and MariaDB share. Parameters are `?`.
+ */
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+
+export type Value = string | number | null
+export type Row = Readonly<Record<string, unknown>>
+
+export interface SqlStore {
+  readonly dialect: DatabaseStore['dialect']
+  readonly namespace: string
+  ask(text: string, values?: readonly Value[]): Promise<readonly Row[]>
+  /** @returns the number of rows that it changed. */
+  change(text: string, values?: readonly Value[]): Promise<number>
+  /** As `ask`, but gives no rows if the table does not exist. */
+  askIfExists(table: string, text: string, values?: readonly Value[]): Promise<readonly Row[]>
+  has(table: string): Promise<boolean>
+}
+
+export function sqlStore(
+  database: DatabaseStore,
+  namespace: string,
+  { ask, change }: Pick<SqlStore, 'ask' | 'change'>,
+): SqlStore {
+  const has = (table: string): Promise<boolean> => hasTable(database, table)
+  return {
+    ...{ dialect: database.dialect, namespace, ask, change, has },
+    askIfExists: async (table, text, values) => ((await has(table)) ? ask(text, values) : []),
+  }
+}
+
+/** For `column >= ? and column < ?` under a binary collation. The prefix ends with an ASCII character. */
+export const prefixRange = (prefix: string): [from: string, to: string] => [
+  prefix,
+  prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1),
+]
+
+export const numberOrAbsent = (value: unknown): number | undefined =>
+  value === null || value === undefined ? undefined : Number(value)
+
+export const highestOf = (rows: readonly Row[]): bigint =>
+  rows.reduce((most, { number }) => {
+    const one = BigInt(String(number ?? 0))
+    return one > most ? one : most
+  }, 0n)

@@ -1,0 +1,134 @@
+/**
+ * A SQLite file that is neither created nor upgraded before `prepare`. Until then a plain connection reads it. An empty database in
+ * memory stands in for a file that is missing, or that release 0.1 wrote.
+ */
+import { namespaces as oldNamespaces } from '../../../compat/data/sqlite/upgrade-script.ts'
+import { ConfigurationError, FormatTooNewError } from '../../../errors.ts'
+import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
+import { checkHeader } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { SqlFile } from '../../../runtime/sql.ts'
+import { batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
+import { failureKind, openFailed } from '../../../runtime/sqlite/sql-failure.ts'
+import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
+import { migrations, openFile } from '../migrations.ts'
+
+export interface GuardedFile extends SqlFile {
+  prepare(): Promise<void>
+  /** Until `prepare`, those of a file of release 0.1. */
+  oldNamespaces(): readonly string[]
+  /** Whether another connection has it open. No batch may be running. */
+  isOpenElsewhere(): Promise<boolean>
+}
+
+const namesOf = (database: SyncDatabase, sql: string): string[] =>
+  database
+    .prepare(sql)
+    .run([])
+    .rows.map((row) => String(Object.values(row)[0]))
+
+/** @throws {ConfigurationError | CorruptDataError | FormatTooNewError} it is not a store that this release can read. */
+export async function guardedFile(runtime: Runtime, path: string): Promise<GuardedFile> {
+  const exists = async (): Promise<boolean> => (await runtime.disk.stat(path)) !== undefined
+  let old: readonly string[] = []
+  let isPrepared = false
+  let current: Promise<Pick<SqlFile, 'run' | 'close'>> | undefined
+
+  /** @returns whether the attached file has the current tables. */
+  function isCurrent(database: SyncDatabase): boolean {
+    const tables = namesOf(database, 'SELECT name FROM store.sqlite_master')
+    if (tables.includes('holdfast_format')) {
+      const found = Number(namesOf(database, 'PRAGMA store.user_version'))
+      if (found <= migrations.length) return found === migrations.length
+      throw new FormatTooNewError(`"${path}" was written by a newer release; upgrade this one`)
+    }
+    if (tables.includes('holdfast_work_queue')) {
+      old = namesOf(database, `${oldNamespaces} UNION SELECT namespace FROM holdfast_work_queue`)
+    } else if (tables.length > 0) {
+      throw new ConfigurationError(
+        `"${path}" is another application's SQLite database; name a file for Holdfast alone`,
+      )
+    }
+    return false
+  }
+
+  /** It attaches the file, because some libraries keep a closed connection and its lock until its statements are collected. */
+  async function reader(): Promise<Pick<SqlFile, 'run' | 'close'>> {
+    const isThere = await exists()
+    const database = loadSqlite().open(':memory:')
+    let isAttached = false
+    function detach(): void {
+      if (isAttached) database.exec('DETACH store')
+      isAttached = false
+    }
+    async function close(): Promise<void> {
+      detach()
+      database.close()
+    }
+    try {
+      if (isThere) {
+        checkHeader(path)
+        database.exec('PRAGMA busy_timeout = 2000')
+        database.prepare('ATTACH ?1 AS store').run([path])
+        isAttached = true
+        if (!isCurrent(database)) detach()
+      }
+      if (!isAttached) database.exec(migrations.join(''))
+      database.exec('PRAGMA query_only = ON')
+    } catch (cause) {
+      await close()
+      throw openFailed(path, cause)
+    }
+    const batches = batchRunner(database)
+    return {
+      async run(batch) {
+        const verdict = batches.runBare(batch)
+        if (verdict.kind === 'failed') throw verdict.error
+        return verdict.outcome
+      },
+      close,
+    }
+  }
+
+  function opened(): NonNullable<typeof current> {
+    current ??= isPrepared ? openFile(runtime, path) : reader()
+    return current
+  }
+
+  async function close(): Promise<void> {
+    const closing = current
+    current = undefined
+    await (await closing?.catch(() => undefined))?.close() // its user got the error
+  }
+
+  await opened()
+  return {
+    run: async (batch) => (await opened()).run(batch),
+    listen: () => () => {},
+    close,
+    oldNamespaces: () => (isPrepared ? [] : old),
+    async prepare() {
+      if (isPrepared) return
+      await close()
+      isPrepared = true
+    },
+    async isOpenElsewhere() {
+      await close()
+      return (await exists()) && isLocked(path)
+    },
+  }
+}
+
+/** Every connection to a database with a write-ahead log holds a shared lock until it closes. */
+function isLocked(path: string): boolean {
+  const database = loadSqlite().open(path)
+  try {
+    database.exec('PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; ROLLBACK')
+    return false
+  } catch (cause) {
+    if (failureKind(cause) === sqliteCodes.busy) return true
+    throw openFailed(path, cause)
+  } finally {
+    database.close()
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Keeps a second process out of a move. The one that works on it rewrites the target's mark twice a second, always by
+ * compare-and-set. Another takes over only after the mark has stayed the same for a while, and the first then fails at its next write.
+ */
+import { StoreBusyError } from '../errors.ts'
+import { parseMark } from '../ports/transfer/move-mark.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { sleep } from '../runtime/sleep.ts'
+import type { Store, TargetMark } from './store.ts'
+
+const heartbeatMs = 500
+const pollMs = 100
+
+const busy = ({ title }: Store): StoreBusyError =>
+  new StoreBusyError(`another "holdfast move" is writing to ${title}; wait until it has ended`)
+
+/** @returns the target's mark, once no process works on it. @throws {StoreBusyError} */
+export async function idleMark(
+  { timers }: Runtime,
+  target: Store,
+  silenceMs: number,
+): Promise<string | undefined> {
+  const text = await target.readMark()
+  if ((parseMark(text) as TargetMark).run?.heartbeat === undefined) return text
+  for (let waitedMs = 0; waitedMs < silenceMs; waitedMs += pollMs) {
+    await sleep(timers, pollMs)
+    if ((await target.readMark()) !== text) throw busy(target)
+  }
+  return text
+}
+
+export interface Claim {
+  /** The last that was stored. */
+  mark(): TargetMark
+  /** @throws {StoreBusyError} another process has taken over. After any failure, all later calls fail too. */
+  update(change: (mark: TargetMark) => TargetMark): Promise<void>
+  /** Lets the next process continue at once, if the target answers. */
+  release(): Promise<void>
+}
+
+/** The first `update` takes the claim. @param text what `idleMark` returned. */
+export function claimOf(
+  { timers, random }: Runtime,
+  target: Store,
+  text: string | undefined,
+): Claim {
+  const owner = random.id('move')
+  let stored = text
+  let writes = 0
+  let last: Promise<void> = Promise.resolve()
+  let isReleased = false
+
+  function update(change: (mark: TargetMark) => TargetMark): Promise<void> {
+    last = last.then(async () => {
+      const { run, ...rest } = change(parseMark(stored))
+      writes += 1
+      const heartbeat = isReleased ? undefined : `${owner} ${writes}`
+      const next = JSON.stringify({ ...rest, run: run && { ...run, heartbeat } })
+      if (next === stored) return
+      if (!(await target.swapMark(stored, next))) throw busy(target)
+      stored = next
+    })
+    return last
+  }
+
+  function beat(): void {
+    const renewing = writes === 0 ? last : update((mark) => mark)
+    // The next checkpoint reports a failure.
+    renewing.then(later, () => {})
+  }
+  function later(): void {
+    if (!isReleased) timer = timers.schedule(heartbeatMs, beat, { background: true })
+  }
+  let timer = timers.schedule(heartbeatMs, beat, { background: true })
+
+  return {
+    mark: () => parseMark(stored),
+    update,
+    async release() {
+      isReleased = true
+      timer.cancel()
+      // If this fails, the next process waits for the silence.
+      await (writes === 0 ? last : update((mark) => mark)).catch(() => {})
+    },
+  }
+}

@@ -1,0 +1,352 @@
+/**
+ * Moves a namespace from one engine to another: checks, marks both sides so that no node starts, copies, compares, and opens the
+ * target. Every step is safe to repeat, so the same call continues after a crash.
+ */
+import { errorMessage } from '../errors/describe-error.ts'
+import {
+  ConfigurationError,
+  CorruptDataError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  StoreBusyError,
+} from '../errors.ts'
+import {
+  type MovablePort,
+  type MoveMark,
+  type PortMark,
+  parseMark,
+} from '../ports/transfer/move-mark.ts'
+import { type CollectionKind, type Leftover, numbersPerMs } from '../ports/transfer/transfer.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { sleep } from '../runtime/sleep.ts'
+import {
+  requireFreeTarget,
+  requireSourceData,
+  requireStopped,
+  requireValuesFit,
+  type Stores,
+} from './checks.ts'
+import { type Claim, claimOf, idleMark } from './claim.ts'
+import { compareAll, type KindSummary } from './compare.ts'
+import { copyAdditions, copyAll } from './copy.ts'
+import { type Plan, planOf, portsIn } from './plan.ts'
+import {
+  type Checkpoint,
+  kindsOf,
+  namesOf,
+  openStore,
+  type Store,
+  type StoreAddress,
+  type TargetMark,
+} from './store.ts'
+
+export interface MoveOptions {
+  readonly runtime: Runtime
+  readonly namespace: string
+  readonly from: StoreAddress
+  readonly to: StoreAddress
+  /** Default: all that both engines offer. */
+  readonly ports?: readonly MovablePort[] | undefined
+  /** Deletes the data that the target has in these ports. */
+  readonly replace?: boolean | undefined
+  /** Gets a description of the current step, after each page. */
+  readonly progress?: ((text: string) => void) | undefined
+  /** How long the leases of a process that may have crashed are watched. Default: 15_000. */
+  readonly watchMs?: number | undefined
+  /** After so long without a heartbeat, another move counts as crashed. Default: 3_000. */
+  readonly silenceMs?: number | undefined
+}
+
+export interface MoveReport {
+  readonly ports: readonly MovablePort[]
+  /** Absent if an earlier call had copied and compared everything. */
+  readonly summaries?: readonly KindSummary[] | undefined
+  readonly leftovers: readonly Leftover[]
+  /** Those that only the source offers. */
+  readonly missingPorts: readonly string[]
+  /** Features that have moved records, and refuse the target's engine. */
+  readonly unsupported: readonly string[]
+  /** The target's clock minus the source's. */
+  readonly skewMs: number
+}
+
+interface Move extends Stores {
+  readonly options: MoveOptions
+  readonly ports: readonly MovablePort[]
+  readonly id: string
+  progress(text: string): void
+}
+
+/** A target whose clock is behind by less is waited for, so that its numbers need no offset. */
+const waitMsMax = 2_000n
+
+/** @throws {OutcomeUnknownError} it has begun, and is unfinished. Any other error is a refusal, after which no data has changed. */
+export async function moveNamespace(options: MoveOptions): Promise<MoveReport> {
+  const source = await openStore('the source', options.from, options)
+  try {
+    const target = await openStore('the target', options.to, options)
+    return await moveBetween(source, target, options).finally(target.close)
+  } finally {
+    await source.close()
+  }
+}
+
+async function moveBetween(
+  source: Store,
+  target: Store,
+  options: MoveOptions,
+): Promise<MoveReport> {
+  const { runtime, namespace, replace = false, silenceMs = 3_000, progress = () => {} } = options
+  if (source.identity === target.identity) throw sameStore()
+  const targetText = await idleMark(runtime, target, silenceMs)
+  const sourceText = await source.readMark()
+  const marks = {
+    sourceMark: parseMark(sourceText),
+    targetMark: parseMark(targetText) as TargetMark,
+  }
+  const plan = planOf({ namespace, source, target, ...marks, ports: options.ports, replace })
+  const { ports } = plan
+  const id = 'id' in plan ? plan.id : runtime.random.id('move')
+  const move: Move = {
+    options,
+    namespace,
+    source,
+    target,
+    ports,
+    kinds: kindsOf(ports),
+    id,
+    progress,
+  }
+  let summaries: MoveReport['summaries']
+  if (plan.step === 'finish') {
+    await source.prepare([])
+    await markSource(move, 'left')
+  } else if (plan.step !== 'none') {
+    await check(move, plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined)
+    const claim = claimOf(runtime, target, targetText)
+    summaries = await run(move, plan, claim, sourceText).finally(claim.release)
+  }
+  const { offers } = target.driver
+  return {
+    ...{ ports, summaries, leftovers: await source.leftovers() },
+    unsupported: await unsupportedFeatures(move),
+    missingPorts: Object.keys(source.driver.offers).filter((port) => !Object.hasOwn(offers, port)),
+    skewMs: await Promise.all([target.nowMs(), source.nowMs()]).then(([one, other]) => one - other),
+  }
+}
+
+/** The features that need records which are never forgotten, by their spaces. */
+const needLastingRecords = new Map([
+  ['counter', 'counters'],
+  ['sequence', 'sequences'],
+  ['snowflake', 'snowflake ids'],
+  ['http-fence', 'HTTP fences'],
+])
+
+async function unsupportedFeatures({ target, kinds }: Move): Promise<readonly string[]> {
+  const spaces =
+    target.forgetsRecords && kinds.includes('records') ? await namesOf(target, 'records') : []
+  return spaces.flatMap((space) => needLastingRecords.get(space) ?? [])
+}
+
+const sameStore = (): Error =>
+  new InvalidArgumentError('the source and the target are the same store; expected two')
+
+async function check(move: Move, hasBegun: boolean): Promise<void> {
+  const { namespace, source, target, kinds, options, progress } = move
+  const { runtime, watchMs = 15_000, replace = false } = options
+  progress('checking both sides')
+  if (!hasBegun) {
+    await requireSourceData(move)
+    await requireFreeTarget(move, replace)
+    if (kinds.includes('records')) await requireValuesFit(move, 'records')
+  }
+  const watch = { namespace, watchMs, waiting: progress }
+  const watched = hasBegun ? [source] : [source, target]
+  const verdicts = await Promise.allSettled(
+    watched.map((store) => requireStopped(runtime, store, watch)),
+  )
+  for (const verdict of verdicts) if (verdict.status === 'rejected') throw verdict.reason
+  // It creates no tables of jobs in a source without jobs.
+  const hasJobs =
+    kinds.includes('jobs') && ((await source.collections.jobs?.names())?.length ?? 0) > 0
+  await source.prepare(kinds.filter((kind) => kind !== 'jobs' || hasJobs))
+  for (const kind of kinds) if (!hasBegun && kind !== 'records') await requireValuesFit(move, kind)
+  await target.prepare(kinds)
+}
+
+async function run(
+  move: Move,
+  plan: Plan,
+  claim: Claim,
+  sourceText: string | undefined,
+): Promise<readonly KindSummary[]> {
+  const { id, ports, source } = move
+  const before = claim.mark().run
+  await claim.update((mark) => ({
+    ...mark,
+    run: plan.step === 'continue' ? before : { id, ports },
+  }))
+  if (plan.step === 'begin') {
+    const marked = withPorts(parseMark(sourceText), move, 'leaving', move.target.place)
+    if (!(await source.swapMark(sourceText, JSON.stringify(marked)))) {
+      const isSame = (parseMark(await source.readMark()) as TargetMark).run?.id === id
+      await claim.update((mark) => ({ ...mark, run: before }))
+      throw isSame
+        ? sameStore()
+        : new StoreBusyError(`another "holdfast move" has just begun on ${source.title}`)
+    }
+  }
+  try {
+    if (claim.mark().run?.checkpoint === undefined) await markTarget(move, claim)
+    return await transfer(move, claim)
+  } catch (cause) {
+    throw new OutcomeUnknownError(
+      `${errorMessage(cause)}. The move is unfinished, and no node starts on either side: run the same command again, ` +
+        'or go back to the source with --unlock',
+      { cause },
+    )
+  }
+}
+
+function withPorts<Mark extends MoveMark>(
+  mark: Mark,
+  { ports, id }: Move,
+  state: PortMark['state'],
+  peer: string,
+  more: (port: MovablePort) => Partial<PortMark> = () => ({}),
+): Mark {
+  const marked = ports.map((port) => [
+    port,
+    { ...mark.ports[port], state, id, peer, ...more(port) },
+  ])
+  return { ...mark, ports: { ...mark.ports, ...Object.fromEntries(marked) } }
+}
+
+/** @throws {ConfigurationError} the source was unlocked meanwhile. */
+async function markSource(move: Move, state: 'leaving' | 'left'): Promise<void> {
+  const { source, target, ports, id } = move
+  const text = await source.readMark()
+  const mark = parseMark(text)
+  const isOurs = ports.every(
+    (port) => mark.ports[port]?.id === id && mark.ports[port].state !== 'open',
+  )
+  const next = JSON.stringify(withPorts(mark, move, state, target.place))
+  if (isOurs && (next === text || (await source.swapMark(text, next)))) return
+  throw new ConfigurationError(`${source.title} was unlocked during the move`)
+}
+
+/** No node starts on the source any more, so its numbers are final. */
+async function markTarget(move: Move, claim: Claim): Promise<void> {
+  const { source, target, options } = move
+  const sourceMark = parseMark(await source.readMark())
+  const larger = (one: bigint, other: bigint): bigint => (one > other ? one : other)
+  const highest = larger(
+    await source.highestNumber(),
+    BigInt((await source.nowMs()) + 1) * numbersPerMs,
+  )
+  const behind = highest - BigInt(await target.nowMs()) * numbersPerMs
+  const gap = behind > waitMsMax * numbersPerMs ? behind : 0n
+  const checkpoint = {
+    highest: String(highest),
+    gap: String(gap),
+    mustClear: options.replace ?? false,
+  }
+  await claim.update((mark) => {
+    const marked = withPorts(mark, move, 'arriving', source.place, (port) => {
+      const { offset: inherited = '0', additionsUntilMs } = sourceMark.ports[port] ?? {}
+      const offset = larger(BigInt(inherited) + gap, BigInt(mark.ports[port]?.offset ?? 0))
+      const hasNumbers = port === 'records' || port === 'leases' || port === 'registry'
+      return { offset: hasNumbers && offset > 0n ? String(offset) : undefined, additionsUntilMs }
+    })
+    return { ...marked, run: { id: move.id, ports: move.ports, checkpoint } }
+  })
+}
+
+async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[]> {
+  const { source, target, kinds, progress, options } = move
+  const checkpoint = claim.mark().run?.checkpoint as Checkpoint
+  const save = (change: Partial<Checkpoint>): Promise<void> =>
+    claim.update(({ run, ...mark }) => ({
+      ...mark,
+      run: run && { ...run, checkpoint: { ...(run.checkpoint as Checkpoint), ...change } },
+    }))
+  function counting(verb: string) {
+    let total = 0
+    return (kind: CollectionKind, name: string, count: number): void => {
+      total += count
+      progress(`${verb} ${total.toLocaleString('en-US')} items, now at ${kind} "${name}"`)
+    }
+  }
+
+  if (checkpoint.mustClear) {
+    progress('deleting the old data of the target')
+    for (const kind of kinds) await target.clear(kind)
+    await save({ mustClear: false })
+  }
+  const gap = BigInt(checkpoint.gap)
+  await copyAll(move, {
+    from: checkpoint.position,
+    gap,
+    save: (position) => save({ position }),
+    copied: counting('copied'),
+  })
+  const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move) : 0
+
+  const { summaries, difference } = await compareAll(move, counting('compared'))
+  if (difference !== undefined) {
+    await save({ mustClear: true, position: undefined })
+    throw new CorruptDataError(
+      `the two sides differ: ${difference}. A process may still be using one of them; the next attempt copies everything again`,
+    )
+  }
+  const behindMs =
+    Number((BigInt(checkpoint.highest) - gap) / numbersPerMs) + 1 - (await target.nowMs())
+  if (behindMs > 0) {
+    progress("waiting for the target's clock to pass the source's fencing tokens")
+    await sleep(options.runtime.timers, behindMs)
+  }
+  await markSource(move, 'leaving')
+  await claim.update((mark) => ({
+    ...withPorts(mark, move, 'arrived', source.place, (port) => {
+      const untilMs = Math.max(additionsUntilMs, mark.ports.records?.additionsUntilMs ?? 0)
+      return port === 'records' && untilMs > 0 ? { additionsUntilMs: untilMs } : {}
+    }),
+    run: undefined,
+  }))
+  await markSource(move, 'left')
+  return summaries
+}
+
+/** Lets nodes work on the source of a move again. @returns the ports that were locked, and where they went. */
+export async function unlockSource(
+  options: Pick<MoveOptions, 'runtime' | 'namespace' | 'from' | 'ports'>,
+): Promise<readonly { readonly port: MovablePort; readonly peer: string }[]> {
+  const source = await openStore('the source', options.from, options)
+  try {
+    const text = await source.readMark()
+    const mark = parseMark(text)
+    const [incomplete] = portsIn(mark, 'arriving')
+    if (incomplete) {
+      throw new ConfigurationError(
+        `${source.title} is the target of an unfinished move from ${mark.ports[incomplete]?.peer}, and its data is incomplete; finish that move, or unlock its source`,
+      )
+    }
+    // An unfinished move is given up as a whole.
+    const left = portsIn(mark, 'left').filter((port) => options.ports?.includes(port) ?? true)
+    const locked = [...portsIn(mark, 'leaving'), ...left]
+    if (locked.length === 0) return []
+    const opened = locked.map((port) => [port, { ...mark.ports[port], state: 'open' }])
+    await source.prepare([])
+    const next = JSON.stringify({
+      ...mark,
+      ports: { ...mark.ports, ...Object.fromEntries(opened) },
+    })
+    if (!(await source.swapMark(text, next))) {
+      throw new StoreBusyError(`a "holdfast move" has just changed ${source.title}; run this again`)
+    }
+    return locked.map((port) => ({ port, peer: mark.ports[port]?.peer ?? '' }))
+  } finally {
+    await source.close()
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Decides from the marks of both sides whether a command begins a move, continues one, or has nothing to do.
+ */
+import { CapabilityMissingError, ConfigurationError } from '../errors.ts'
+import { type MovablePort, type MoveMark, movablePorts } from '../ports/transfer/move-mark.ts'
+import type { Store, TargetMark } from './store.ts'
+
+export type Plan =
+  | { readonly step: 'begin'; readonly ports: readonly MovablePort[] }
+  /** `finish`: only the source's last mark is missing. */
+  | {
+      readonly step: 'continue' | 'finish'
+      readonly ports: readonly MovablePort[]
+      readonly id: string
+    }
+  | { readonly step: 'none'; readonly ports: readonly MovablePort[] }
+
+export interface Situation {
+  readonly namespace: string
+  readonly source: Store
+  readonly target: Store
+  readonly sourceMark: MoveMark
+  readonly targetMark: TargetMark
+  readonly ports: readonly MovablePort[] | undefined
+  readonly replace: boolean
+}
+
+export const portsIn = (mark: MoveMark, state: string): readonly MovablePort[] =>
+  movablePorts.filter((port) => mark.ports[port]?.state === state)
+
+/** @throws {ConfigurationError | CapabilityMissingError} */
+export function planOf(situation: Situation): Plan {
+  const { namespace, source, target, sourceMark, targetMark, replace } = situation
+  const wanted = wantedPorts(situation)
+  const peerOf = (mark: MoveMark, port: MovablePort): string => mark.ports[port]?.peer ?? ''
+  const hasArrived = (port: MovablePort): boolean =>
+    targetMark.ports[port]?.state === 'arrived' &&
+    targetMark.ports[port].id === sourceMark.ports[port]?.id
+
+  const [incomplete] = portsIn(sourceMark, 'arriving')
+  if (incomplete) {
+    throw new ConfigurationError(
+      `${source.title} is itself the target of an unfinished move from ${peerOf(sourceMark, incomplete)}; finish that first`,
+    )
+  }
+  const leaving = portsIn(sourceMark, 'leaving')
+  if (leaving[0] !== undefined) {
+    const id = sourceMark.ports[leaving[0]]?.id ?? ''
+    const isSame = situation.ports === undefined || leaving.every((port) => wanted.includes(port))
+    const isWhole =
+      situation.ports?.every((port) => leaving.includes(port) || hasArrived(port)) ?? true
+    if (isSame && isWhole && leaving.every(hasArrived))
+      return { step: 'finish', ports: leaving, id }
+    if (isSame && isWhole && targetMark.run?.id === id)
+      return { step: 'continue', ports: leaving, id }
+    throw new ConfigurationError(
+      `another move of "${namespace}" (${leaving.join(', ')}) from ${source.place} to ${peerOf(sourceMark, leaving[0])} is ` +
+        'running or unfinished; let that command finish, or give it up with --unlock',
+    )
+  }
+
+  const left = portsIn(sourceMark, 'left').filter((port) => wanted.includes(port))
+  const ports = wanted.filter((port) => !left.includes(port))
+  const elsewhere = left.find((port) => !hasArrived(port))
+  if (elsewhere && (situation.ports !== undefined || kindsAreGone(ports))) {
+    throw new ConfigurationError(
+      `the ${elsewhere} of "${namespace}" were already moved from ${source.place} to ${peerOf(sourceMark, elsewhere)}; ` +
+        'move them on from there, or use the old copy again with --unlock',
+    )
+  }
+  if (ports.length === 0) return { step: 'none', ports: left }
+
+  const arriving = portsIn(targetMark, 'arriving')
+  const [departing] = portsIn(targetMark, 'leaving')
+  if (departing) {
+    throw new ConfigurationError(
+      `${target.title} is itself the source of an unfinished move to ${peerOf(targetMark, departing)}; finish that, or give it up with --unlock`,
+    )
+  }
+  if (arriving[0] !== undefined && !(replace && arriving.every((port) => ports.includes(port)))) {
+    throw new ConfigurationError(
+      `${target.title} holds another move of "${namespace}" (${arriving.join(', ')}), from ${peerOf(targetMark, arriving[0])}, ` +
+        'which is running or unfinished; let that command finish, or delete its data with --replace',
+    )
+  }
+  return { step: 'begin', ports }
+}
+
+const kindsAreGone = (ports: readonly MovablePort[]): boolean =>
+  ports.every((port) => port === 'leases' || port === 'registry')
+
+function wantedPorts({ source, target, ports }: Situation): readonly MovablePort[] {
+  const lacking = (port: MovablePort): Store | undefined =>
+    [source, target].find(({ driver }) => !Object.hasOwn(driver.offers, port))
+  for (const port of ports ?? []) {
+    const store = lacking(port)
+    if (store) throw new CapabilityMissingError(`${store.title} does not offer the port ${port}`)
+  }
+  return movablePorts.filter((port) => ports?.includes(port) ?? !lacking(port))
+}

@@ -1,0 +1,116 @@
+/**
+ * The source or the target of a move, and what the move stores in the target while it runs.
+ */
+import { errorMessage } from '../errors/describe-error.ts'
+import { CapabilityMissingError, HoldfastError, isHoldfastError } from '../errors.ts'
+import { silentObserver } from '../observability/observer.ts'
+import type { Driver } from '../ports/driver.ts'
+import type { Collection, TransferItem } from '../ports/transfer/collection.ts'
+import { additionSpace, type MovablePort, type MoveMark } from '../ports/transfer/move-mark.ts'
+import type { CollectionKind, Transfer } from '../ports/transfer/transfer.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+
+export interface StoreAddress {
+  readonly driver: Driver<never>
+  /** For messages and marks, so it must have no credentials. */
+  readonly place: string
+}
+
+export interface Store extends StoreAddress, Transfer {
+  /** `the source (data/shop.db)` */
+  readonly title: string
+}
+
+export interface TargetMark extends MoveMark {
+  readonly run?: Run | undefined
+}
+
+/** A move that has not finished. */
+export interface Run {
+  readonly id: string
+  readonly ports: readonly MovablePort[]
+  /** Changes with every write of a process that works on the move. Absent: none does. */
+  readonly heartbeat?: string | undefined
+  /** Absent until both sides are marked. */
+  readonly checkpoint?: Checkpoint | undefined
+}
+
+export interface Checkpoint {
+  /** The highest number of the source, and how much of it the ports' offsets make up for. */
+  readonly highest: string
+  readonly gap: string
+  /** Whether the target's data must be deleted first. */
+  readonly mustClear: boolean
+  /** Everything before this name is copied. */
+  readonly position?: Position | undefined
+}
+
+export interface Position {
+  readonly kind: CollectionKind
+  readonly name: string
+  /** Of the next page. Absent: the name is complete. */
+  readonly after?: string | undefined
+  readonly state?: string | undefined
+}
+
+export const allKinds: readonly CollectionKind[] = ['jobs', 'queues', 'logs', 'records']
+
+export const kindsOf = (ports: readonly MovablePort[]): readonly CollectionKind[] =>
+  allKinds.filter((kind) => ports.includes(kind))
+
+export async function openStore(
+  role: string,
+  address: StoreAddress,
+  { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
+): Promise<Store> {
+  const { driver, place } = address
+  const title = `${role} (${place})`
+  if (driver.transfer === undefined) {
+    throw new CapabilityMissingError(
+      `${title} is on ${driver.name}; expected SQLite, Postgres, MariaDB, MySQL or Redis`,
+    )
+  }
+  try {
+    const transfer = await driver.transfer({ runtime, namespace, observer: silentObserver })
+    return { ...transfer, ...address, title }
+  } catch (cause) {
+    // Opening only reads, so nothing has happened, whatever became of its statements.
+    const isKnown = isHoldfastError(cause) && cause.outcome !== 'unknown'
+    const { code, outcome } = isKnown
+      ? cause
+      : ({ code: 'unavailable', outcome: 'not-applied' } as const)
+    throw new HoldfastError(code, outcome, `${title} cannot be opened: ${errorMessage(cause)}`, {
+      cause,
+    })
+  }
+}
+
+export function collectionOf(store: Store, kind: CollectionKind): Collection<TransferItem> {
+  const collection = store.collections[kind]
+  if (collection !== undefined) return collection
+  throw new CapabilityMissingError(`${store.title} cannot transfer ${kind}`)
+}
+
+/** Sorted, which is the order of copying. */
+export const namesOf = async (store: Store, kind: CollectionKind): Promise<readonly string[]> =>
+  [...new Set(await collectionOf(store, kind).names())].sort()
+
+/** Remembered ids expire within days, and on MariaDB they include those of other namespaces, which may be running. */
+export const isAdditionSpace = (kind: CollectionKind, name: string): boolean =>
+  kind === 'records' && name === additionSpace
+
+/** Reads the next page while the caller works on the last one. */
+export async function* pagesOf<Item>(
+  read: (
+    after: string | undefined,
+  ) => Promise<{ readonly items: readonly Item[]; readonly next?: string | undefined }>,
+  after?: string,
+): AsyncIterable<{ readonly items: readonly Item[]; readonly next?: string | undefined }> {
+  for (let page = await read(after); ; ) {
+    const following = page.next === undefined ? undefined : read(page.next)
+    following?.catch(() => {}) // awaited below, unless the caller has failed
+    yield page
+    if (following === undefined) return
+    page = await following
+  }
+}

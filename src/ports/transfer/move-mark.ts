@@ -1,0 +1,55 @@
+/**
+ * What `holdfast move` stores in its source and its target, one JSON document for each namespace. A driver reads it when it opens.
+ * This is a stored format.
+ */
+import { ConfigurationError } from '../../errors.ts'
+
+export const movablePorts = ['jobs', 'queues', 'logs', 'records', 'leases', 'registry'] as const
+export type MovablePort = (typeof movablePorts)[number]
+
+export interface MoveMark {
+  readonly ports: { readonly [Name in MovablePort]?: PortMark }
+}
+
+export interface PortMark {
+  /** Nodes work on a port that is `open` or `arrived`. */
+  readonly state: 'leaving' | 'left' | 'arriving' | 'arrived' | 'open'
+  /** Of the move, the same on both sides. */
+  readonly id: string
+  /** The other side, without credentials. */
+  readonly peer: string
+  /**
+   * A node adds this to the port's fencing tokens, versions or incarnations. The engine takes them from its clock, which was
+   * behind the numbers of the source. In decimal digits.
+   */
+  readonly offset?: string | undefined
+  /** Until then, `additionSpace` has ids that were added on the source. */
+  readonly additionsUntilMs?: number | undefined
+}
+
+/**
+ * MariaDB and MySQL keep only a digest of each remembered id, so no target could store it in its own form. Every move stores them
+ * as records of this space instead, with the digest as key and the answer as value.
+ */
+export const additionSpace = 'moved-additions'
+
+export const parseMark = (text: string | undefined): MoveMark =>
+  text === undefined ? { ports: {} } : (JSON.parse(text) as MoveMark)
+
+/** @returns why a node must not use this port. */
+export function movedError(
+  namespace: string,
+  port: string,
+  { state, peer }: PortMark,
+): ConfigurationError | undefined {
+  const subject = `the ${port} of the namespace "${namespace}"`
+  const unlock = `"npx holdfast move --unlock --from THIS_STORE --namespace ${namespace}"`
+  const messages: Partial<Record<PortMark['state'], string>> = {
+    left: `${subject} were moved to ${peer}; name that engine. To work on the old copy here, run ${unlock}`,
+    leaving: `${subject} are being moved to ${peer}. If that was interrupted, run the same "holdfast move" again, or give it up with ${unlock}`,
+    arriving: `${subject} are being moved here from ${peer}, and are incomplete. If that was interrupted, run the same "holdfast move" again`,
+  }
+  const message = messages[state]
+  if (message === undefined) return undefined
+  return new ConfigurationError(message, { details: { namespace, port, state, peer } })
+}

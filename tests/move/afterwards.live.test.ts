@@ -1,0 +1,187 @@
+/** What nodes find on both sides after a move, and what the command says. */
+import { execFile } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { DatabaseSync } from '@photostructure/sqlite'
+import { counter, lock, sequence } from 'holdfast/coordination'
+import { job } from 'holdfast/jobs'
+import { test } from 'vitest'
+import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
+import { expectRecords, golden, namespace as oldNamespace } from '../golden/0.1/fixture.ts'
+import { project, runSql } from '../golden/stores.mjs'
+import { command, move, storeFactory, suiteOn, withNode, wordsOf } from './stores.ts'
+
+const newStore = storeFactory()
+
+function runtimeAhead(byMs: number) {
+  const real = nodeRuntime()
+  return { ...real, clock: { ...real.clock, wallMs: () => real.clock.wallMs() + byMs } }
+}
+
+/** A new fencing token, record version and incarnation. */
+async function numbersOf(node): Promise<bigint[]> {
+  const token = await lock(node, 'invoice', { ttlMs: 5_000 }).run('42', (held) => held.token)
+  const records = await node.port('records')
+  const stored = await records.get('own', 'key')
+  if (stored)
+    await records.put({ space: 'own', key: 'key', expected: stored.version, expiresInMs: 0 })
+  const version = await records.put({ space: 'own', key: 'key', expected: 'absent', value: '1' })
+  const session = await (await node.port('registry')).openSession({ ttlMs: 5_000, owner: 'test' })
+  await session.close()
+  return [token, version, session.incarnation]
+}
+
+suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
+  for (const aheadMs of [1_500, 3_600_000]) {
+    test(`numbers go on rising on engines whose clocks are ${aheadMs} ms behind`, async ({
+      expect,
+    }) => {
+      const stores = [
+        await newStore('sqlite'),
+        await newStore('redis'),
+        await newStore('postgres'),
+        await newStore('sqlite'),
+      ]
+      let before = await withNode(stores[0], numbersOf, { runtime: runtimeAhead(aheadMs) })
+      for (const [at, store] of stores.slice(1).entries()) {
+        await move(stores[at], store)
+        const kept = await withNode(store, async (node) =>
+          (await node.port('records')).get('own', 'key'),
+        )
+        expect(kept.version).toBe(before[1])
+        const after = await withNode(store, numbersOf)
+        for (const [index, number] of after.entries()) expect(number).toBeGreaterThan(before[index])
+        before = after
+      }
+    })
+  }
+
+  test('counters, their remembered ids and sequences go on, and records expire', async ({
+    expect,
+  }) => {
+    const stores = [
+      await newStore('postgres'),
+      await newStore('sqlite'),
+      await newStore('postgres-schema'),
+    ]
+    const count = async (node) => [
+      await counter(node, 'stock').add('soap', 3, { id: 'delivery-1' }),
+      await sequence(node, 'customer', { step: 1 }).next(),
+    ]
+    const write = { space: 'own', expected: 'absent', value: '1' }
+    await withNode(stores[0], async (node) => {
+      await count(node)
+      const records = await node.port('records')
+      await records.put({ ...write, key: 'due', dueInMs: 0 })
+      await records.put({ ...write, key: 'later', dueInMs: 3_600_000 })
+      const expiring = Array.from({ length: 100 }, (_, at) => ({
+        space: 'short',
+        key: `${at}`,
+        expiresInMs: 20 * (at + 1),
+      }))
+      await Promise.all(expiring.map((one) => records.put({ ...write, ...one })))
+    })
+    await move(stores[0], stores[1])
+    await move(stores[1], stores[2])
+    await withNode(stores[2], async (node) => {
+      expect((await count(node)).map(Number)).toEqual([3, 2])
+      const records = await node.port('records')
+      const taken = await records.take('own', { limit: 10, holdMs: 7_200_000 })
+      expect(taken.records.map(({ key }) => key)).toEqual(['due'])
+      expect(taken.nextInMs).toBeGreaterThan(3_000_000)
+      await expect.poll(() => records.list('short', { limit: 1 })).toEqual([])
+    })
+  })
+
+  test('the source names the target without its password, until --unlock', async ({ expect }) => {
+    const [from, server] = [await newStore('sqlite'), await newStore('postgres')]
+    const to = { ...server, store: `${server.store}?application_name=hunter2` }
+    const find = (store) => withNode(store, (node) => job(node, 'mail').find('one'))
+    await withNode(from, (node) => job(node, 'mail').begin('hello', { id: 'one' }))
+    const first = await command(wordsOf(from, to))
+    expect(first.stdout).toMatch(/Both sides are equal.\n {2}jobs +1 name, 1 job or run\n/)
+    const { host, pathname } = new URL(to.store)
+    await expect(find(from)).rejects.toThrow(
+      `were moved to postgres://${host}${pathname}; name that engine`,
+    )
+
+    await withNode(to, async (node) => {
+      await job(node, 'mail').cancel('one')
+      const again = await command([...wordsOf(from, to), '--replace'])
+      expect(again).toMatchObject({ code: 0, stdout: expect.stringContaining('was already moved') })
+    })
+    expect(await find(to)).toMatchObject({ status: 'cancelled' })
+    expect(await command(['--unlock', '--from', from.store, '--namespace', 'shop'])).toMatchObject({
+      code: 0,
+    })
+    expect(await find(from)).toMatchObject({ status: 'waiting' })
+  })
+
+  test('the summary names what stays, and what the target cannot do', async ({ expect }) => {
+    const [from, to] = [await newStore('postgres'), await newStore('redis')]
+    await withNode(from, (node) => counter(node, 'stock').add('soap', 1))
+    await runSql(
+      from,
+      `CREATE TABLE holdfast_outbox (outbox TEXT); INSERT INTO holdfast_outbox VALUES ('shop/mail'), ('shop2/mail')`,
+    )
+    const { stdout } = await command(wordsOf(from, to))
+    expect(stdout).toContain(
+      'unsent outbox messages and their dead letters: 1; they are sent only if',
+    )
+    expect(stdout).toContain('does not offer search, database')
+    expect(stdout).toContain('counters refuse to run on it')
+    await withNode(from, (node) => node.port('database'))
+  })
+
+  test('a file of release 0.1 has moved', async ({ expect }) => {
+    const [from, to] = [await newStore('sqlite'), await newStore('postgres')]
+    const [, writtenAtMs] = /holdfast_record_sequence" VALUES\('.+?',\d+,(\d+)/.exec(golden.stores)
+    const database = new DatabaseSync(from.store)
+    database.exec(
+      `${golden.stores.replace(/\b17\d{11}\b/g, (ms) => Number(ms) - writtenAtMs + Date.now() - 60_000)}; PRAGMA user_version = 1`,
+    )
+    await expect(move(from, to)).rejects.toThrow(`it has the namespaces`)
+    expect(database.prepare('PRAGMA user_version').get().user_version).toBe(1)
+    database.close()
+    await move(from, to, { namespace: oldNamespace })
+    await withNode(to, (node) => expectRecords(node, golden.tokens.sqlite), {
+      namespace: oldNamespace,
+    })
+  })
+
+  test('a node on another engine warns of work in the default file, until it has moved', async ({
+    expect,
+  }) => {
+    const to = await newStore('postgres')
+    const cwd = to.address.folder
+    mkdirSync(join(cwd, '.holdfast'))
+    const script = `
+      const load = (path) => import(${JSON.stringify(join(project, 'dist/'))} + path)
+      const [{ holdfast }, { job }, { postgres }] = await Promise.all(['index.js', 'jobs/index.js', 'drivers/postgres/index.js'].map(load))
+      const node = holdfast({ namespace: 'shop', otherwise: postgres(process.argv[1]) })
+      await Promise.all([job(node, 'mail').find('one'), node.port('records')])
+      await node.stop()`
+    const warnings = async () =>
+      (
+        await promisify(execFile)(
+          process.execPath,
+          ['--input-type=module', '-e', script, to.store],
+          { cwd },
+        )
+      ).stderr
+    const file = { ...(await newStore('sqlite')), store: join(cwd, '.holdfast/shop.db') }
+    await withNode(file, async (node) => {
+      await job(node, 'mail').begin('ended', { id: 'ended' })
+      await job(node, 'mail').cancel('ended')
+    })
+    expect(await warnings()).not.toContain('.holdfast')
+    await withNode(file, (node) => job(node, 'mail').begin('hello'))
+    expect((await warnings()).match(/still holds jobs or workflow runs/g)).toHaveLength(1)
+    const { code, stderr } = await command(['--to', to.store, '--namespace', 'shop', '--replace'], {
+      cwd,
+    })
+    expect(code, stderr).toBe(0)
+    expect(await warnings()).not.toContain('.holdfast')
+  })
+})

@@ -1,0 +1,53 @@
+/**
+ * The programs of `tests/golden` store one of each kind of thing, and exit with work in flight. Here their reader runs on another
+ * engine, after a move.
+ */
+import type { ExpectStatic } from 'vitest'
+import { loadDump } from '../golden/dumps.mjs'
+import { expectedOf } from '../golden/expected.mjs'
+import { kindsOf } from '../golden/program/kinds.mjs'
+import { project, runProgram } from '../golden/stores.mjs'
+import { addressIn, command, move, type TestStore, transferOf, wordsOf } from './stores.ts'
+
+const movedPorts = ['jobs', 'queues', 'logs', 'records', 'leases', 'registry']
+
+/** The kinds that both engines support. Webhooks need a fixed port, which tests that run at once cannot share. */
+async function movableKinds(...stores: TestStore[]): Promise<string[]> {
+  const drivers = await Promise.all(stores.map(async (store) => (await addressIn(store)).driver))
+  const isMoved = (port) => movedPorts.includes(port) && drivers.every(({ offers }) => offers[port])
+  return Object.entries(await kindsOf())
+    .filter(([name, { needs }]) => needs.every(isMoved) && !name.includes('webhooks'))
+    .filter(([, { not }]) => !stores.some(({ engine }) => not?.includes(engine)))
+    .map(([name]) => name)
+}
+
+/** @param release whose dump is the source. Default: today's build writes it. */
+export async function expectProgramsGoOn(
+  expect: ExpectStatic,
+  from: TestStore,
+  to: TestStore,
+  release?: string,
+): Promise<void> {
+  const only = await movableKinds(from, to)
+  const optionsOf = ({ schema }: TestStore) => (schema ? { options: { schema } } : {})
+  const written = release
+    ? await loadDump(release, from)
+    : { facts: await runProgram(project, 'write', from, { only, ...optionsOf(from) }) }
+  const facts = Object.fromEntries(
+    Object.entries(written.facts).filter(([name]) => only.includes(name)),
+  )
+
+  const { code, stdout, stderr } = await command(wordsOf(from, to))
+  expect(code, stderr).toBe(0)
+  expect(stdout).toContain('Both sides are equal')
+  const transfer = await transferOf(from)
+  const namespaces = await transfer.namespaces().finally(transfer.close)
+  for (const namespace of namespaces.filter((one) => one !== 'shop')) {
+    await move(from, to, { namespace }).catch((error) =>
+      expect(error.message).toContain('has no jobs'),
+    )
+  }
+
+  const read = await runProgram(project, 'read', to, { ...written, facts, ...optionsOf(to) })
+  expect(read).toEqual(expectedOf(facts))
+}
