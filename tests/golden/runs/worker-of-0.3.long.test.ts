@@ -114,3 +114,34 @@ for (const [name, { before = () => {}, options, after }] of Object.entries(featu
     expect(again.work).toEqual([expect.stringMatching(/^ship /)])
   })
 }
+
+it('leaves a job with its own attempts alone, also past its own limit', async () => {
+  const store = await newStore('sqlite')
+  onTestFinished(store.stop)
+  const attempts: string[] = []
+  async function deploy(build: string, lastAttempt: number) {
+    const node = nodeOf(build, join(store.address.folder, 'jobs.db'))
+    onTestFinished(node.stop)
+    const mail = node.job('mail')
+    const handler = (_, { attempt }) => {
+      attempts.push(`${build === project ? 'present' : '0.3'} ${attempt}`)
+      if (attempt === lastAttempt) void node.stop()
+      throw new Error('down')
+    }
+    mail.consume(handler, { attemptsMax: 1 })
+    await node.start()
+    return { mail, ...node }
+  }
+  const first = await deploy(project, 2)
+  await first.mail.begin(null, { id: 'a', attemptsMax: 4, backoff: { baseMs: 50, capMs: 50 } })
+  await expect.poll(() => attempts.length).toBe(2)
+  await first.stop()
+
+  const old = await deploy(release, 0)
+  await expect.poll(() => old.events.map(({ reason }) => reason).join()).toContain('version -1')
+  await old.stop()
+
+  const { mail } = await deploy(project, 0)
+  expect(await mail.wait('a')).toMatchObject({ status: 'failed', error: { message: 'down' } })
+  expect(attempts).toEqual([1, 2, 3, 4].map((attempt) => `present ${attempt}`))
+})
