@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import process from 'node:process'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import { type HoldfastOptions, holdfast } from '../../node/index.ts'
+import { holdfast } from '../../node/index.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
@@ -56,10 +56,7 @@ async function engines(values: StoreValues) {
   return { drivers, found: (await found) || [] }
 }
 
-export async function openNode(
-  values: StoreValues,
-  options: Pick<HoldfastOptions, 'strict'> = {},
-): Promise<HoldfastNode> {
+export async function openNode(values: StoreValues): Promise<HoldfastNode> {
   const { drivers, found } = await engines(values)
   const all = new Set(found)
   for (const port of ['queues', 'jobs', 'database'] as const) {
@@ -70,5 +67,5 @@ export async function openNode(
     Object.assign(drivers, { [port]: driver })
   }
   const namespace = chosenNamespace(values.namespace, [...all])
-  return holdfast({ namespace, secrets: secretsOfEnvironment(), ...drivers, ...options })
+  return holdfast({ namespace, secrets: secretsOfEnvironment(), ...drivers })
 }

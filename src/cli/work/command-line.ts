@@ -6,7 +6,6 @@ import { type Command, command, type Operand } from '../command-line/command.ts'
 import { flag, type OptionTable, optional, required, withDefault } from '../command-line/option.ts'
 import { text, wholeNumber } from '../command-line/value-kinds.ts'
 import { storeForms, storeNotes, storeOptions } from '../store/store-options.ts'
-import { consumeCommand } from './consume-command-line.ts'
 import { json, tags } from './value-kinds.ts'
 
 const common = {
@@ -109,5 +108,4 @@ export const workCommands: readonly Command[] = [
   onEntries('force', 'Fails parked runs, without further compensation.', { reason }),
   onName('pause', 'Pauses a name for all processes.'),
   onName('resume', 'Resumes a paused name.'),
-  consumeCommand,
 ]

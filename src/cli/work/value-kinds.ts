@@ -28,9 +28,3 @@ export const json: ValueKind<unknown> = {
     }
   },
 }
-
-export const jsonObject: ValueKind<object> = {
-  placeholder: 'JSON',
-  expected: 'a JSON object',
-  parse: (given) => (given.trimStart().startsWith('{') ? (json.parse(given) as object) : undefined),
-}
