@@ -46,7 +46,11 @@ const buffers = (globalThis as { readonly Buffer?: Buffers }).Buffer
 const reducers = {
   Buffer: (value: unknown) => buffers?.isBuffer(value) && [value.toString('base64')],
 }
-const revivers = { Buffer: ([text]: [string]) => buffers?.from(text, 'base64') }
+const revivers = {
+  Buffer: ([text]: [string]) => buffers?.from(text, 'base64'),
+  /** Written by `holdfast_begin_job` in Postgres, for JSON that could be taken for an envelope. */
+  Json: (text: string): unknown => JSON.parse(text),
+}
 
 function isEnvelope(value: unknown): value is { readonly [mark]: string } {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, mark)) return false

@@ -5,6 +5,7 @@ import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { addFunctions } from './add-functions.ts'
 import { adminTables } from './admin.ts'
 import { baselineFunctions } from './baseline.ts'
+import { beginFunction } from './begin-function.ts'
 import { exchangeFunctions } from './exchange-functions.ts'
 import { readFunctions } from './read-functions.ts'
 import { jobTables } from './tables.ts'
@@ -24,6 +25,7 @@ export const postgresJobSchema: SqlSchema = {
           addFunctions +
           exchangeFunctions +
           readFunctions +
+          beginFunction +
           ownedSequence +
           tagsAndOutput,
       ],

@@ -12,6 +12,8 @@ export function jobScopeOf(namespace: string, name: string): string {
   return `${whole.length}:${whole}:`
 }
 
+export const hintChannel = 'holdfast_job'
+
 export const planned =
   'set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off'
 export const nowMs = 'floor(extract(epoch from clock_timestamp()) * 1000)::bigint'
