@@ -30,6 +30,11 @@ export interface DatabaseStore {
   listen(topic: string, wake: () => void): () => void
   /** Never fails: who listens looks by itself now and then. */
   notify(topic: string): void
+  /**
+   * On Postgres: `notify` when the transaction with this `txid_current()` has ended. Once the result has settled, that happens even
+   * if this process stops. It never rejects.
+   */
+  notifyAfter?(transactionId: string, topic: string): Promise<void> | undefined
 }
 
 /** A database that can take part in a two-phase commit: `postgres(pool)`, `mariadb(pool)`, `sqlite(connection)`. */

@@ -170,6 +170,7 @@ export function postgresConnection(
     ...{ timers, pollMs, sessions: directSessions ?? sessions },
     outage: outages('the LISTEN connection to Postgres'),
     notify: (text) => run(text, undefined),
+    query: run,
     lost: connections.closeIdle,
     tested(isHeard) {
       if (!isHeard) options.polls?.()

@@ -13,7 +13,7 @@ import { beginInterruptible } from './branches/interrupt.ts'
 import type { PostgresClient, PostgresConnection } from './client.ts'
 import { postgresError } from './server/errors.ts'
 
-const channel = 'holdfast_database'
+export const databaseChannel = 'holdfast_database'
 
 export function postgresDatabase(
   connection: PostgresConnection,
@@ -32,10 +32,14 @@ export function postgresDatabase(
     },
     listen: (topic, wake) =>
       keptSubscription(timers, wake, (missed) =>
-        connection.listen(channel, { message: (told) => told === topic && missed(), missed }),
+        connection.listen(databaseChannel, {
+          message: (told) => told === topic && missed(),
+          wants: (told) => told === topic,
+          missed,
+        }),
       ),
     notify(topic) {
-      connection.query('select pg_notify($1, $2)', [channel, topic]).catch(() => {}) // listeners poll, too
+      connection.query('select pg_notify($1, $2)', [databaseChannel, topic]).catch(() => {}) // listeners poll, too
     },
   }
 }

@@ -69,11 +69,7 @@ export function postgresQueues(
   options: PostgresQueuesOptions,
 ): ClosableQueueStore {
   const { runtime } = options
-  const sleepers = wakeUps(
-    connection,
-    runtime.timers,
-    `holdfast_queue_${runtime.random.id('channel')}`,
-  )
+  const sleepers = wakeUps(connection, runtime, `holdfast_queue_${runtime.random.id('channel')}`)
   const send = exchanges(connection, runtime.timers, sleepers.countConsumers)
   const wait = alignedWaits(runtime)
 
@@ -109,6 +105,7 @@ export function postgresQueues(
     },
     forgetIds: (_, count) => connection.query(forgetIdsStatement, [count]),
     wake: (queue) => sleepers.wake(queue.id),
+    ensureWake: (queue) => sleepers.ensureWake(queue.id),
     consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, sleepers, send, wait }),
     async stats(queue) {
       const [row] = await ask<QueueStats>(statements.stats, queue)

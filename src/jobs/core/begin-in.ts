@@ -67,16 +67,21 @@ export function joining(core: JobCore): Joining {
     const { addIn } = store
     requireSupport(store, name, job)
     if (addIn !== undefined && store.database?.dialect === dialect && apart?.dialect !== dialect) {
-      return join(
+      let wakeUp: Promise<void> | undefined
+      const waitFor = (sending: Promise<void>): void => {
+        wakeUp = sending
+      }
+      const added = join(
         tx,
         function* (): TransactionPart<BegunInTransaction> {
-          const begun = core.begun(job, yield* addIn(name, job))
+          const begun = core.begun(job, yield* addIn(name, job, waitFor))
           core.expect(begun.id)
           wakes.written()
           return begun
         },
         node.databaseSchema,
       )
+      return sync ? added : Promise.resolve(added).finally(() => wakeUp)
     }
     if (apart?.dialect !== dialect) {
       throw new CapabilityMissingError(

@@ -1,8 +1,10 @@
 /**
  * Wake-ups after a commit that nobody reports: a joined part hears when it has written, not when the transaction ends.
- * So the relay is woken a few times with growing pauses; what commits later is found by its own slow poll.
+ * Unless the database can tell, the relay is woken a few times with growing pauses; what commits later is found by its own slow poll.
  */
+import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 
 /** Most transactions end within the first. */
 const pausesMs = [5, 20, 100, 500, 2_000]
@@ -17,8 +19,9 @@ export function commitWakes(timers: Timers, wake: () => void): CommitWakes {
   let timer: Timer | undefined
   let pause = 0
 
+  /** The first wake keeps the process alive, so that a script that ends after its commit still sends it. */
   function schedule(): void {
-    timer = timers.schedule(pausesMs[pause] ?? 0, fire, { background: true })
+    timer = timers.schedule(pausesMs[pause] ?? 0, fire, { background: pause > 0 })
   }
   function fire(): void {
     timer = undefined
@@ -39,5 +42,46 @@ export function commitWakes(timers: Timers, wake: () => void): CommitWakes {
       timer?.cancel()
       pause = pausesMs.length
     },
+  }
+}
+
+export interface RelayWakes {
+  /** @returns what the sender must wait for before it commits. It never rejects. */
+  written(transactionId: unknown): Promise<void> | undefined
+  stop(): void
+}
+
+/** The database may be waiting for a connection, or a lock, that the sender's transaction holds. */
+const openWithinMs = 250
+
+export function relayWakes(
+  timers: Timers,
+  open: () => Promise<DatabaseStore>,
+  topic: string,
+): RelayWakes {
+  let opened: DatabaseStore | undefined
+  let mayWait = true
+  // A sender that cannot open the database cannot tell the relay, which polls.
+  const withDatabase = (use: (database: DatabaseStore) => unknown): Promise<unknown> =>
+    open().then(use, () => {})
+  const repeated = commitWakes(timers, () => withDatabase((database) => database.notify(topic)))
+
+  function notifyAfter(database: DatabaseStore, id: string): Promise<void> | undefined {
+    opened = database
+    if (database.notifyAfter === undefined) repeated.written()
+    return database.notifyAfter?.(id, topic)
+  }
+
+  return {
+    written(id) {
+      if (typeof id !== 'string') return void repeated.written()
+      if (opened !== undefined) return notifyAfter(opened, id)
+      const notifying = withDatabase((database) => notifyAfter(database, id))
+      if (!mayWait) return undefined
+      return settledWithin(timers, openWithinMs, notifying).then(() => {
+        mayWait = false
+      })
+    },
+    stop: repeated.stop,
   }
 }

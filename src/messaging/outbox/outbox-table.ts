@@ -93,6 +93,12 @@ export function insertRow(
   }
 }
 
+/** On Postgres. */
+export const withTransactionId = ({ text, values }: PartStatement): PartStatement => ({
+  text: `${text} RETURNING CAST(txid_current() AS text) AS transaction`,
+  values,
+})
+
 /** The oldest, but for those to `paused` targets. */
 export function oldestRows(
   outbox: string,

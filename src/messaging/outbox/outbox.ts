@@ -29,7 +29,7 @@ import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
-import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
@@ -42,10 +42,17 @@ import { checkPage } from '../queue/dead-letters.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { inBatch, storeOfBatches } from './batch-database.ts'
-import { commitWakes } from './commit-wakes.ts'
+import { relayWakes } from './commit-wakes.ts'
 import { type DatabaseIdentity, databaseIdentity } from './database-identity.ts'
 import { addressOf, type Destination, type SentLater } from './destination.ts'
-import { deadRows, insertRow, moveRow, outboxSchema, rowOf } from './outbox-table.ts'
+import {
+  deadRows,
+  insertRow,
+  moveRow,
+  outboxSchema,
+  rowOf,
+  withTransactionId,
+} from './outbox-table.ts'
 import { relayLoop } from './relay-loop.ts'
 import { checkLaterOptions, prepareMessage } from './stored-message.ts'
 
@@ -156,13 +163,7 @@ function outboxPart(
   const path = `${node.namespace}/${name}`
   const own = batches && storeOfBatches(batches)
   const store = (): Promise<DatabaseStore> => (own ? Promise.resolve(own) : node.port('database'))
-  const wakes = commitWakes(runtime.timers, () => {
-    // Who cannot open the database cannot tell the relay; it looks by itself.
-    store().then(
-      (database) => database.notify(path),
-      () => {},
-    )
-  })
+  const wakes = relayWakes(runtime.timers, store, path)
   let identity: DatabaseIdentity | undefined
   let leases: LeaseHolder | undefined
   let relaying: Promise<void> | undefined
@@ -228,20 +229,22 @@ function outboxPart(
         }
         throw error
       }
-      function* write(): TransactionPart<void> {
+      let wakeUp: Promise<void> | undefined
+      function* write(dialect: SqlDialect): TransactionPart<void> {
         const known = identity
-        const { changed } = yield insertRow(path, row, known?.id)
+        const insert = insertRow(path, row, known?.id)
+        const { changed, rows } = yield dialect === 'postgres' ? withTransactionId(insert) : insert
         if (known !== undefined && changed === 0) {
           throw known.mismatch(`so the outbox "${name}" would never send this message`)
         }
-        if (stream === undefined) wakes.written()
+        if (stream === undefined) wakeUp = wakes.written(rows[0]?.transaction)
       }
       const { checking } = row
       const schema = own ? undefined : node.databaseSchema
-      if (checking === undefined || !isAsync(tx)) return join(tx, write, schema)
+      if (!isAsync(tx)) return join(tx, write, schema)
       // The insert does not wait for the schema: it must not come after a commit or rollback that did not await it.
       return Promise.resolve(join(tx, write, schema)).then(
-        async () => void (await checking),
+        async () => void (await Promise.all([checking, wakeUp])),
       ) as Joined<Tx, void>
     },
     async sendWith(statements, to, payload, options) {

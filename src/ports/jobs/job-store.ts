@@ -32,8 +32,15 @@ export interface JobStore extends HoldsValues {
   add(name: string, jobs: readonly NewJob[]): Promise<readonly AddResult[]>
   /** The same object as the driver's port `database`, if the jobs are in that database. */
   readonly database?: DatabaseStore
-  /** `add` within a transaction on `database`, of a job without `entry` or parent. */
-  readonly addIn?: (name: string, job: NewJob) => TransactionPart<AddResult>
+  /**
+   * `add` within a transaction on `database`, of a job without `entry` or parent.
+   * @param waitFor may get a promise that never rejects. Once it has settled, the commit wakes workers even if this process stops.
+   */
+  readonly addIn?: (
+    name: string,
+    job: NewJob,
+    waitFor?: (wakeUp: Promise<void>) => void,
+  ) => TransactionPart<AddResult>
   /** Gives the hint `ready`, where `addIn` cannot give it at the commit. */
   notify?(name: string): void
 

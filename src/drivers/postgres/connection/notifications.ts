@@ -9,6 +9,7 @@ import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import type { PostgresListener } from '../server/client-types.ts'
 import { connectError } from '../server/errors.ts'
+import { deferredNotifications, type Query } from './deferred-notifications.ts'
 import { type Listening, openListening } from './listening.ts'
 import type { SessionSource } from './sessions.ts'
 
@@ -19,6 +20,7 @@ export interface NotificationOptions {
   readonly pollMs: number
   /** Sends a statement on another connection. */
   notify(text: string): Promise<unknown>
+  readonly query: Query
   /** The connection was lost, so others that were opened at the time may be dead, too. */
   lost(): void
   /** The result of the test of a connection that goes through a proxy. */
@@ -56,6 +58,15 @@ export function postgresNotifications(options: NotificationOptions): Notificatio
   let polling: Timer | undefined
   let isEnded = false
   let hasGap = false
+  const deferred = deferredNotifications({
+    timers,
+    query: options.query,
+    isWanted: (channel, payload) =>
+      [...(listeners.get(channel) ?? [])].some(({ wants }) => wants?.(payload) ?? true),
+    deliver(channel, payload) {
+      for (const listener of listeners.get(channel) ?? []) listener.message(payload)
+    },
+  })
 
   const tellMissed = (): void => {
     for (const all of listeners.values()) for (const one of all) one.missed?.()
@@ -112,9 +123,7 @@ export function postgresNotifications(options: NotificationOptions): Notificatio
     try {
       listening = await openListening(sessions, timers, {
         lost: (error) => listening && failed(listening, error),
-        notified(channel, payload) {
-          for (const listener of listeners.get(channel) ?? []) listener.message(payload)
-        },
+        notified: deferred.receive,
       })
       current = listening
       if (isEnded) listening.close()
@@ -151,6 +160,7 @@ export function postgresNotifications(options: NotificationOptions): Notificatio
     },
     end() {
       isEnded = true
+      deferred.close()
       retry?.cancel()
       polling?.cancel()
       current?.close()

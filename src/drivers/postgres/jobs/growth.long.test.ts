@@ -6,7 +6,7 @@ import { engineSuiteWith, postgresServer } from '../../../testing/engines/index.
 import { postgres } from '../index.ts'
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'many jobs in Postgres', () => {
-  it('counts 20,000 waiting jobs from an index, and pinned and due ones with them', async () => {
+  it('counts 20,000 waiting jobs from an index, and reads none of them for unique keys, leases or trim', async () => {
     await using server = await postgresServer({ settings: { autovacuum: 'off' } })
     const client = new Client(server.url)
     await client.connect()
@@ -60,7 +60,24 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'many jobs in Postgr
         leased: 2,
       })
     })
-    await client.end()
     expect(after - before).toBeLessThan(100)
+
+    // The plans are made while there are few keys, and used when there are many.
+    const afterKeys = await rowsFetchedAfter(async (store) => {
+      for (let batch = 0; batch < 10; batch++) {
+        const keys = Array.from({ length: 500 }, (_, n) => `key-${batch}-${n}`)
+        const jobs = keys.map((key) => ({ ...made(key), unique: { key, until: 'ended' } }))
+        await store.add('mail', jobs)
+      }
+      const repeat = { ...made('repeat'), unique: { key: 'key-0-0', until: 'started' } }
+      expect(await store.add('mail', [repeat])).toEqual([{ outcome: 'joined', id: 'key-0-0' }])
+      expect(await store.admin.leases('mail', true)).toHaveLength(2)
+      expect(await store.admin.trim('mail', 'completed', 10)).toBe(false)
+    })
+    const scanned = `select seq_tup_read::int as count from pg_stat_user_tables where relname = 'holdfast_job_unique'`
+    const { rows } = await client.query(scanned)
+    await client.end()
+    expect(afterKeys - after).toBeLessThan(100)
+    expect(rows).toEqual([{ count: 0 }])
   }, 120_000)
 })

@@ -10,7 +10,10 @@ function recordedHints() {
   const sent: string[][] = []
   const named = (text) => text.replace(digest('a'), 'a').replace(digest('b'), 'b')
   const query = async (_, [, texts]) => void sent.push(texts.map(named))
-  const hints = postgresHints({ query }, { schedule: (ms, callback) => setTimeout(callback, ms) })
+  const hints = postgresHints(
+    { query },
+    { timers: { schedule: (ms, callback) => setTimeout(callback, ms) } },
+  )
   return { hints, sent }
 }
 

@@ -7,6 +7,7 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import type {
   AddResult,
   JobBatchStore,
+  JobHint,
   JobKind,
   JobListing,
   JobPage,
@@ -25,7 +26,7 @@ import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { type Ask, postgresJobAdmin } from './admin.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
-import { postgresHints } from './hints.ts'
+import { notifyAtCommit, postgresHints, type ScopedHint } from './hints.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
 import { jobScopeOf, nowMs } from './tables.ts'
@@ -51,6 +52,8 @@ const NAMES =
 const ADD = 'select holdfast_job_add_batch($1::text::json, $2::boolean) as result'
 const ADD_IN = `
   select array_to_json(holdfast_job_insert(?::text::json))::text as result, txid_current()::text as transaction`
+const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
+const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
 const EXCHANGE = `
   select holdfast_job_exchange_batch(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json) as result`
@@ -95,6 +98,9 @@ const COUNTS = `
 /** A table or a function is missing. */
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
 
+const wakesWorkers = (hints: ReadonlySet<JobHint>): boolean =>
+  hints.has('ready') || hints.has('interrupted')
+
 async function listJobs(ask: Ask, scope: string, page: JobPage): Promise<JobListing> {
   const { status, group = null, tags, isNewestFirst, fromMs, toMs, limit } = page
   const [start, lastMs] = [pageStart(page), isNewestFirst ? fromMs : toMs]
@@ -128,7 +134,7 @@ export function postgresJobs(
   state: StoredState,
 ): JobStore & { close(): Promise<void> } {
   const { namespace, observer } = context
-  const hints = postgresHints(connection, context.runtime.timers)
+  const hints = postgresHints(connection, context.runtime)
   const kinds = new Map<string, JobKind>()
   let isUpToDate = state.wasUpToDate(postgresJobSchema)
   const tables = openOnce(async () => {
@@ -191,22 +197,32 @@ export function postgresJobs(
 
   const batch: JobBatchStore = {
     async add(jobs, { waitsForLocks = false } = {}) {
-      const [row] = await ask(ADD, [jobsArgument(scope, jobs), waitsForLocks])
-      for (const name of new Set(jobs.map((one) => one.name))) hints.give(scope(name), ['ready'])
+      const values = [jobsArgument(scope, jobs), waitsForLocks]
+      const scopes = [...new Set(jobs.map(({ name }) => name))].map(scope)
+      const [row] = await (hints.sender.isBusy
+        ? ask(ADD, values)
+        : ask(ADD_AND_NOTIFY, [...values, scopes.map((one) => hints.payloadOf(one, 'ready'))]))
+      if (row?.notified != null) hints.sender.count()
+      else await hints.ensure(scopes.map((one) => [one, 'ready']))
       return addResultsOf(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
       const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks)
       const [row] = await ask(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
       const results = resultsOf(row?.result)
+      const ofClients: ScopedHint[] = []
       for (const [index, { name, exchange }] of requests.entries()) {
         const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
         if (hasBacklog) hints.onBacklog(scope(name))
-        if (written.length > 0) hints.give(scope(name), possibleHints(exchange.writes, written))
+        const caused = possibleHints(exchange.writes, written)
+        if (wakesWorkers(caused) && exchange.writes.some(({ lease }) => lease === undefined))
+          for (const hint of caused) ofClients.push([scope(name), hint])
+        else if (caused.size > 0) hints.give(scope(name), caused)
         // The results must not be lost over it, and the next survey tries again.
         if (isUndeclared)
           await swept(connection.outages(`declaring "${name}" again`), declare(name))
       }
+      if (ofClients.length > 0) await hints.ensure(ofClients)
       return results
     },
   }
@@ -231,13 +247,20 @@ export function postgresJobs(
     },
     async pause(name, isPaused) {
       await ask(PAUSE, [scope(name), namespace, name, kindOf(name), isPaused])
-      hints.give(scope(name), ['ready'])
+      await hints.ensure([[scope(name), 'ready']])
     },
     ...withSingleName(batch),
-    *addIn(name, job) {
+    *addIn(name, job, waitFor) {
       const jobs = [{ name, job }]
-      const { rows } = yield { text: ADD_IN, values: [jobsArgument(scope, jobs, true)] }
-      hints.giveAfter(scope(name), String(rows[0]?.transaction))
+      const [given, hint] = [jobsArgument(scope, jobs, true), hints.payloadOf(scope(name), 'ready')]
+      const { rows } = yield hints.sender.isBusy
+        ? { text: ADD_IN, values: [given] }
+        : { text: ADD_IN_AND_NOTIFY, values: [given, hint] }
+      if (rows[0]?.notified != null) hints.sender.count()
+      else {
+        const sending = hints.sender.ensureAfter(String(rows[0]?.transaction), hint)
+        if (sending !== undefined) waitFor?.(sending)
+      }
       return addResultsOf(jobs, rows[0]?.result)[0] as AddResult
     },
     get: async (name, ids, includesExpired = false) =>

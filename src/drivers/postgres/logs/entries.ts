@@ -3,20 +3,29 @@
  * insert and one commit. A position is `transaction-number`.
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import { keptSubscription } from '../../shared/kept-subscription.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
 import { announcements } from '../../shared/logs/log-notifications.ts'
 import type { PostgresConnection } from '../client.ts'
+import { pollPrefix } from '../connection/deferred-notifications.ts'
+import { wakeUpGuard } from '../connection/wake-up-guard.ts'
 import type { PostgresLogNames } from './names.ts'
 import type { LogStatements } from './statements.ts'
 
+const NOTIFY = 'select pg_notify($1, $2)::text as told'
+const REQUEST_POLLS = `select count(pg_notify(channel, '${pollPrefix}e'))::int from unnest($1::text::text[]) as channel`
+
 export function postgresLogEntries(
   connection: PostgresConnection,
-  timers: Timers,
+  runtime: Runtime,
   names: PostgresLogNames,
   statements: LogStatements,
 ): LogEntries {
+  const guard = wakeUpGuard<string>(runtime, (channels) =>
+    connection.query(REQUEST_POLLS, [channels]),
+  )
+
   async function place(log: string, text: string, values: readonly number[]): Promise<Position> {
     const [row] = await names.query<PlaceRow>(log, text, values)
     return positionOf(row as PlaceRow)
@@ -35,8 +44,9 @@ export function postgresLogEntries(
       const stored = await names.query<PlaceRow>(log, statements.append, [JSON.stringify(rows)])
       // After the commit: a notification inside would make all commits of the database wait for each other.
       const touched = [...new Set(entries.map(({ partition }) => partition))].join()
-      const notify = 'select pg_notify($1, $2)::text as told'
-      connection.query(notify, [await names.channel(log), `e ${touched}`]).catch(() => {}) // who waits looks by itself
+      const channel = await names.channel(log)
+      const atOnce = () => connection.query(NOTIFY, [channel, `e ${touched}`]).catch(() => {}) // readers poll, too
+      await guard.wake([channel], { atOnce, inBackground: atOnce })
       // Numbers are given in the order of the rows.
       return stored.map(positionOf).sort()
     },
@@ -64,7 +74,7 @@ export function postgresLogEntries(
     listen(log, listener) {
       const { anything, message } = announcements(listener)
       const subscribe = () =>
-        keptSubscription(timers, anything, async (missed) =>
+        keptSubscription(runtime.timers, anything, async (missed) =>
           connection.listen(await names.channel(log), { message, missed }),
         )
       let end = subscribe()

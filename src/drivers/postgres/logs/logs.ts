@@ -46,7 +46,7 @@ export function postgresLogs(
 ): ClosableLogStore {
   const statements = logStatements(hasOffsets)
   const names = postgresLogNames(connection, namespace, emptied)
-  const entries = postgresLogEntries(connection, runtime.timers, names, statements)
+  const entries = postgresLogEntries(connection, runtime, names, statements)
   const groups = postgresLogGroups(names, statements, hasOffsets ? memberMark : '')
   return logStore({ capabilities, ...entries, ...groups }, runtime)
 }

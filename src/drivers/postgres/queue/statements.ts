@@ -1,6 +1,7 @@
 /**
  * The statements of queues in Postgres that are no functions of their own.
  */
+import { pollPrefix } from '../connection/deferred-notifications.ts'
 
 /** The update comes first, because even an insert that meets a conflict uses up an id. */
 export const declareStatement = `
@@ -60,6 +61,12 @@ export const sharedWakeStatement = `
 select pg_notify(one.channel, one.id::text)::text from unnest($1::int[]) as asked (queue), lateral (
   select c.channel, c.id from holdfast_queue_consumer c where c.queue = asked.queue and c.is_idle
   order by c.alive_until desc limit 1) one`
+
+/** Also consumers that are busy now, because they may be idle by the time of the next message. */
+export const pollRequestStatement: string = `
+select pg_notify(one.channel, '${pollPrefix}' || one.id)::text from unnest($1::int[]) as asked (queue), lateral (
+  select c.channel, c.id from holdfast_queue_consumer c where c.queue = asked.queue
+  order by c.is_idle desc, c.alive_until desc limit 3) one`
 
 export const beginStatement = `
 insert into holdfast_queue_consumer (queue, channel, alive_until)

@@ -1,32 +1,41 @@
 /**
  * Wakes idle consumers of queues in Postgres with `NOTIFY`.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresConnection } from '../client.ts'
+import { wakeUpGuard } from '../connection/wake-up-guard.ts'
 import { type QueueRequest, sharedStatement } from './shared-statement.ts'
-import { sharedWakeStatement, wakeStatement } from './statements.ts'
+import { pollRequestStatement, sharedWakeStatement, wakeStatement } from './statements.ts'
 
 export interface WakeUps {
   listen(consumer: string, woken: () => void): Promise<string>
   forget(consumer: string): void
   countConsumers(): number
   wake(queueId: number): void
+  /** Once the result has settled, a consumer wakes even if this process stops. */
+  ensureWake(queueId: number): Promise<void> | undefined
   end(): void
 }
 
 /** One channel for all consumers of this store. Those who ask for a wake-up while one travels share the next. */
-export function wakeUps(connection: PostgresConnection, timers: Timers, channel: string): WakeUps {
+export function wakeUps(
+  connection: PostgresConnection,
+  runtime: Runtime,
+  channel: string,
+): WakeUps {
   const sleepers = new Map<string, () => void>()
   const waking = new Map<number, 'once' | 'again'>()
   let listening: Promise<() => void> | undefined
   const send = sharedStatement<QueueRequest, unknown>({
-    timers,
+    timers: runtime.timers,
     sendAlone: ({ queue }) => connection.query(wakeStatement, [queue.id]),
     async sendShared(all) {
       await connection.query(sharedWakeStatement, [all.map(({ queue }) => queue.id)])
       return all.map(() => true)
     },
   })
+
+  const guard = wakeUpGuard<number>(runtime, (ids) => connection.query(pollRequestStatement, [ids]))
 
   async function wake(queueId: number): Promise<void> {
     if (waking.has(queueId)) {
@@ -59,6 +68,11 @@ export function wakeUps(connection: PostgresConnection, timers: Timers, channel:
     forget: (consumer) => void sleepers.delete(consumer),
     countConsumers: () => sleepers.size,
     wake: (queueId) => void wake(queueId),
+    ensureWake: (id) =>
+      guard.wake([id], {
+        atOnce: () => send({ queue: { id } }),
+        inBackground: () => void wake(id),
+      }),
     end: () =>
       void listening?.then(
         (end) => end(),

@@ -38,6 +38,8 @@ export type PostgresClient = PgPool | PostgresJs
 
 export interface PostgresListener {
   message(text: string): void
+  /** Whether `message` does anything with this text. Default: with every text. */
+  wants?(text: string): boolean
   /** Notifications may have been missed: the connection was lost and is back. */
   missed?(): void
 }

@@ -21,7 +21,8 @@ import {
   type PostgresStatements,
   postgresConnection,
 } from '../client.ts'
-import { postgresDatabase } from '../database.ts'
+import { notificationSender } from '../connection/notification-sender.ts'
+import { databaseChannel, postgresDatabase } from '../database.ts'
 import { postgresJobs } from '../jobs/jobs.ts'
 import { postgresLeases } from '../leases.ts'
 import { postgresLogs } from '../logs/logs.ts'
@@ -76,7 +77,12 @@ export async function openStores(
     polls: () => observer.event('notificationsUnavailable', { driver: 'postgres', pollMs }),
   })
   const connection = forStores(opened)
-  const database = { ...postgresDatabase(opened, timers, schema), migrate }
+  const commits = notificationSender(opened, runtime, databaseChannel)
+  const database = {
+    ...postgresDatabase(opened, timers, schema),
+    migrate,
+    notifyAfter: commits.ensureAfter,
+  }
   const ensure = (tables: SqlSchema) => ensureSchema(context, database, tables)
   let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
   let hasOffsets = true
@@ -129,7 +135,13 @@ export async function openStores(
     moveMark: state.moveMark,
     async close() {
       withdraw()
-      await Promise.all([queues.close(), logs.close(), jobs.close(), advisory?.close()])
+      await Promise.all([
+        queues.close(),
+        logs.close(),
+        jobs.close(),
+        commits.close(),
+        advisory?.close(),
+      ])
       await opened.close()
     },
   }

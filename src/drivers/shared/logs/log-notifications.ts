@@ -49,8 +49,8 @@ export function logNotifications(engine: LogEngine, log: string): LogNotificatio
 }
 
 /**
- * For engines that announce by text, on one channel for each log: `e 0,7` after entries of these partitions, `m billing`
- * after a change in this group.
+ * For engines that announce by text, on one channel for each log: `e 0,7` after entries of these partitions, `e` of any,
+ * `m billing` after a change in this group.
  */
 export function announcements(listener: LogListener): {
   message(text: string): void
@@ -61,6 +61,7 @@ export function announcements(listener: LogListener): {
     message(text) {
       const about = text.slice(2)
       if (text.startsWith('e ')) listener.entries(about.split(',').map(Number))
+      else if (text === 'e') listener.entries()
       else listener.members(about)
     },
     anything() {

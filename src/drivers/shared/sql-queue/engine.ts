@@ -71,6 +71,8 @@ export interface SqlQueueEngine {
   forgetIds(queue: SqlQueue, count: number): Promise<unknown>
   /** Called after a commit that made messages ready. A lost wake-up only delays them. */
   wake(queue: SqlQueue): void
+  /** `wake` for a caller whose process may stop as soon as the result has settled. It never rejects. Default: `wake`. */
+  ensureWake?(queue: SqlQueue): Promise<void> | undefined
   consumer(ttlMs: number, queue: () => Promise<SqlQueue>): SqlConsumerEngine
   stats(queue: SqlQueue): Promise<QueueStats>
   cancel(queue: SqlQueue, id: string): Promise<boolean>

@@ -19,6 +19,7 @@ export function sqlPublisher(
   { clock, timers }: Runtime,
   withQueue: WithQueue,
 ): (message: QueueMessage) => Promise<Published> {
+  const wake = engine.ensureWake ?? engine.wake
   let isFull = false
   let checkAtMs = 0
 
@@ -53,7 +54,7 @@ export function sqlPublisher(
     const json = JSON.stringify(messages.map(rowOf))
     if (messages.every(({ once, key }) => once === undefined && key === undefined)) {
       await engine.publish(queue, json)
-      engine.wake(queue)
+      await wake(queue)
       return messages.map(() => 'stored')
     }
     const ids = messages.filter(({ once }) => once === 'remembered').length
@@ -62,7 +63,7 @@ export function sqlPublisher(
       await swept(engine.outages(forgetting), engine.forgetIds(queue, ids))
     }
     const stored = new Set(await engine.publishChecked(queue, json, lockTimeoutMs))
-    if (stored.size > 0) engine.wake(queue)
+    if (stored.size > 0) await wake(queue)
     return messages.map((_, index) => (stored.has(index) ? 'stored' : 'duplicate'))
   }
 

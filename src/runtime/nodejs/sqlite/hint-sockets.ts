@@ -28,6 +28,8 @@ export const peersMax: number = 256
 const waitingMax = 1_024
 const lineMax = 1_024
 const connectionsMax = 1_024
+/** A peer connects before its call resolves, but writes a moment later. */
+const firstTopicWithinMs = 50
 
 export interface HintSockets {
   /** Where this process is told; `undefined` until it listens. */
@@ -41,11 +43,13 @@ export interface HintSockets {
 
 export interface HintSocketsOptions {
   received(topics: readonly string[]): void
+  /** A peer has connected and named no topic: it stopped between its commit and its first hint. */
+  missed?(): void
   /** Nobody is behind this address any more. */
   stale(address: string): void
 }
 
-export function hintSockets({ received, stale }: HintSocketsOptions): HintSockets {
+export function hintSockets({ received, missed, stale }: HintSocketsOptions): HintSockets {
   const outgoing = new Map<string, Outgoing>()
   let server: Server | undefined
   let address: string | undefined
@@ -53,7 +57,7 @@ export function hintSockets({ received, stale }: HintSocketsOptions): HintSocket
 
   async function open(): Promise<string> {
     const path = newAddress()
-    const made = net().createServer((socket) => receiveLines(socket.unref(), received))
+    const made = net().createServer((socket) => receiveLines(socket.unref(), received, missed))
     made.maxConnections = connectionsMax
     made.unref()
     await new Promise<void>((resolve, reject) => {
@@ -174,7 +178,12 @@ function isGone({ code }: NodeJS.ErrnoException): boolean {
   return code === 'ECONNREFUSED' || code === 'ENOENT'
 }
 
-function receiveLines(socket: Socket, received: (topics: readonly string[]) => void): void {
+function receiveLines(
+  socket: Socket,
+  received: HintSocketsOptions['received'],
+  missed = (): void => {},
+): void {
+  const silence = setTimeout(missed, firstTopicWithinMs).unref()
   let rest = ''
   let greeted = false
   socket.setEncoding('utf8')
@@ -188,6 +197,8 @@ function receiveLines(socket: Socket, received: (topics: readonly string[]) => v
       greeted = true
     }
     if (rest.length > lineMax) return socket.destroy()
-    if (lines.length > 0) received(lines)
+    if (lines.length === 0) return
+    clearTimeout(silence)
+    received(lines)
   })
 }

@@ -55,6 +55,7 @@ export function sqliteThreadServer(
       const wanted = heard.filter((topic) => topics.has(topic))
       if (wanted.length > 0) reply({ kind: 'hinted', topics: wanted })
     },
+    missed: () => reply({ kind: 'hinted', topics: [...topics] }),
     stale(address) {
       removeStaleAddress(address)
       internal(peers.removal(address), enterBusyMs)

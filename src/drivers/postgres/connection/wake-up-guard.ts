@@ -1,0 +1,104 @@
+/**
+ * Makes sure that a wake-up outlives its sender, which may exit or be frozen as soon as its call resolves. An occasional call
+ * waits for its notification. A busy sender must not, so it notifies in the background, and a few times a second asks the
+ * listeners to poll for a moment. `deferred-notifications.ts` is their side.
+ */
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+
+export interface WakeUpGuard<Key> {
+  readonly isBusy: boolean
+  /** Counts a call that has notified by itself. */
+  count(): void
+  /**
+   * Counts a call, and wakes the listeners of these keys.
+   * @returns what the call must wait for. It never rejects.
+   */
+  wake(keys: readonly Key[], ways: WakeUpWays): Promise<void> | undefined
+}
+
+export interface WakeUpWays {
+  atOnce(): Promise<unknown>
+  inBackground(): void
+}
+
+/** A sender is busy after so many calls that were this close. */
+const busy = { calls: 4, withinMs: 100 } as const
+/** Listeners poll for at least 300 ms after a request. */
+const pollRequest = { trustedMs: 250, renewedMs: 125 } as const
+/** The notification may lack a connection until the caller's transaction ends. Then no call waits for a while. */
+const wait = { maxMs: 250, suspendedMs: 5_000 } as const
+
+interface PollRequest {
+  readonly untilMs: number
+  /** Until the server has it. */
+  sending: Promise<unknown> | undefined
+}
+
+export function wakeUpGuard<Key>(
+  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
+  requestPolls: (keys: readonly Key[]) => Promise<unknown>,
+): WakeUpGuard<Key> {
+  const requests = new Map<Key, PollRequest>()
+  const usedSinceRenewal = new Set<Key>()
+  let renewedAtMs = Number.NEGATIVE_INFINITY
+  let calledAtMs = Number.NEGATIVE_INFINITY
+  let calls = 0
+  let waitsFromMs = Number.NEGATIVE_INFINITY
+
+  function count(nowMs: number): void {
+    calls = nowMs - calledAtMs < busy.withinMs ? calls + 1 : 1
+    calledAtMs = nowMs
+  }
+
+  async function waitFor(sending: Promise<unknown>): Promise<void> {
+    const beganMs = clock.monotonicMs()
+    await settledWithin(timers, wait.maxMs, sending)
+    calledAtMs = clock.monotonicMs()
+    if (calledAtMs - beganMs >= 0.9 * wait.maxMs) waitsFromMs = calledAtMs + wait.suspendedMs
+  }
+
+  /** A key keeps its earlier request until the server has the new one. */
+  function request(keys: readonly Key[], nowMs: number): void {
+    const made: PollRequest = { untilMs: nowMs + pollRequest.trustedMs, sending: undefined }
+    const sent = (): void => {
+      made.sending = undefined
+      for (const key of keys)
+        if ((requests.get(key)?.untilMs ?? 0) < made.untilMs) requests.set(key, made)
+    }
+    // The statement before this one has reported an outage, or the next one will.
+    made.sending = requestPolls(keys).then(sent, sent)
+    for (const key of keys) if (!isPolled(key, nowMs)) requests.set(key, made)
+  }
+
+  const isPolled = (key: Key, nowMs: number): boolean => nowMs < (requests.get(key)?.untilMs ?? 0)
+
+  function keepPolled(keys: readonly Key[], nowMs: number): Promise<unknown>[] {
+    for (const key of keys) usedSinceRenewal.add(key)
+    if (nowMs - renewedAtMs >= pollRequest.renewedMs) {
+      for (const key of requests.keys()) if (!isPolled(key, nowMs)) requests.delete(key)
+      request([...usedSinceRenewal], nowMs)
+      usedSinceRenewal.clear()
+      renewedAtMs = nowMs
+    }
+    const missing = keys.filter((key) => !isPolled(key, nowMs))
+    if (missing.length > 0) request(missing, nowMs)
+    return keys.flatMap((key) => requests.get(key)?.sending ?? [])
+  }
+
+  return {
+    get isBusy() {
+      return calls >= busy.calls && clock.monotonicMs() - calledAtMs < busy.withinMs
+    },
+    count: () => count(clock.monotonicMs()),
+    wake(keys, { atOnce, inBackground }) {
+      const nowMs = clock.monotonicMs()
+      count(nowMs)
+      const mayWait = nowMs >= waitsFromMs
+      if (calls <= busy.calls && mayWait) return waitFor(atOnce())
+      inBackground()
+      const sending = keepPolled(keys, nowMs)
+      return sending.length > 0 && mayWait ? waitFor(Promise.all(sending)) : undefined
+    },
+  }
+}
