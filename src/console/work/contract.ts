@@ -6,6 +6,7 @@
  */
 import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
+import type { HistoryQuery, WorkHistory } from './history.ts'
 
 export type WorkKind = 'job' | 'workflow' | 'schedule' | 'message' | 'saga' | 'webhook' | 'outbox'
 
@@ -33,6 +34,8 @@ export interface WorkSource {
   /** The entries of every name that have exactly this id. */
   find(id: string): Promise<readonly WorkEntry[]>
   show(name: string, id: string): Promise<WorkDetail | undefined>
+  /** Only of jobs and workflows. */
+  history?(query: HistoryQuery): Promise<readonly WorkHistory[]>
   /** Throws only if nothing was changed. A failure half-way is in the result: see `inBatches`. */
   act(name: string, action: WorkAction, target: WorkTarget): Promise<WorkActed>
 }

@@ -3,6 +3,7 @@
  * may come from a request as they are, and logs every action.
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { historyPeriods } from '../../jobs/core/history/reader.ts'
 import { requireTags } from '../../jobs/core/options.ts'
 import { type CommandFailure, commandFailure } from '../../observability/publications.ts'
 import {
@@ -29,6 +30,7 @@ import type {
   WorkStatus,
   WorkTarget,
 } from './contract.ts'
+import type { HistoryQuery, WorkHistory } from './history.ts'
 import { type WorkSources, workSources } from './sources.ts'
 
 export interface KindNames {
@@ -54,6 +56,7 @@ export interface StoredWork {
   readonly log: ActionLog
   names(kind: WorkKind): Promise<KindNames>
   list(kind: WorkKind, name: string, query: WorkQuery): Promise<WorkPage>
+  history(kind: WorkKind, query: HistoryQuery): Promise<readonly WorkHistory[]>
   /** Searches every kind for exactly this id. */
   find(id: string): Promise<Found>
   show(kind: WorkKind, name: string, id: string): Promise<WorkDetail | undefined>
@@ -106,6 +109,12 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
       requireInteger('limit', query.limit, 1, 1_000)
       if (query.after !== undefined) requireText('after', query.after, cursorLengthMax)
       return query.text === undefined ? source.list(name, query) : search(source, name, query)
+    },
+    async history(kind, { name, period }) {
+      const source = await sourceOf(kind)
+      if (name !== undefined) requireKey('name', name)
+      requireOneOf('period', period, name === undefined ? ['hour'] : historyPeriods)
+      return (await source.history?.({ name, period })) ?? []
     },
     async find(id) {
       requireKey('id', id)

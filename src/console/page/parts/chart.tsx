@@ -13,6 +13,8 @@ export interface Line {
   /** The history behind it. */
   readonly of: string
   readonly color: 'accent' | 'quiet' | 'warn' | 'bad'
+  /** What the legend shows without a cursor, in place of the last value: a total, for example. */
+  readonly overall?: number | null
 }
 
 interface ChartProps {
@@ -25,8 +27,13 @@ interface ChartProps {
   readonly limit?: readonly [value: number, text: string]
   /** The scale reaches at least so high: noise near zero must not look like a storm. */
   readonly least: number
+  /** The last interval is not over, so the line to it is dashed. */
+  readonly isLastPartial?: boolean
 }
 
+const dayMs = 86_400_000
+const weekday = (atMs: number): string =>
+  new Date(atMs).toLocaleDateString('en', { weekday: 'short' })
 const [left, right, top, bottom, height] = [50, 4, 20, 20, 152]
 /** 0 to 1, from the first point to the last. */
 const cursor: Signal<number | undefined> = signal(undefined)
@@ -42,14 +49,18 @@ export function Chart(props: ChartProps): JSX.Element {
   }
   const shown = (value: number | null | undefined): string => (value == null ? '–' : tell(value))
   // The last interval may have just begun.
-  const told = drawn
-    .map(({ name, values }) => `${name} ${shown(values[last] ?? values[last - 1])}`)
-    .join(', ')
+  const atRest = ({ overall, values }: Drawn[number]) =>
+    overall === undefined ? (values[last] ?? values[last - 1]) : overall
+  const told = drawn.map((line) => `${line.name} ${shown(atRest(line))}`).join(', ')
+  const isOverall = lines[0]?.overall !== undefined
+  const cursorMs = histories.nowMs - (last - at) * histories.stepMs
+  const underCursor = ({ values }: Drawn[number]) =>
+    values[at] ?? (at === last && !isOverall ? values[at - 1] : null)
   return (
     <figure
       class="chart"
       ref={figure}
-      aria-label={`${title}. Now: ${told}`}
+      aria-label={`${title}. ${isOverall ? 'Overall' : 'Now'}: ${told}`}
       // biome-ignore lint/a11y/noNoninteractiveTabindex: the arrow keys move its cursor
       tabIndex={0}
       onPointerMove={({ clientX, currentTarget }) => {
@@ -71,12 +82,16 @@ export function Chart(props: ChartProps): JSX.Element {
         <h2>{title}</h2>
         <span class="keys">
           {cursor.value !== undefined && (
-            <span class="key">{clock(histories.nowMs - (last - at) * histories.stepMs)}</span>
+            <span class="key">
+              {last * histories.stepMs > dayMs && `${weekday(cursorMs)} `}
+              {clock(cursorMs, !isOverall)}
+            </span>
           )}
-          {drawn.map(({ name, color, values }) => (
-            <span class={`key ${color}`} key={name}>
+          {drawn.map((line) => (
+            <span class={`key ${line.color}`} key={line.name}>
               <i />
-              {name} <b>{shown(values[at] ?? (at === last ? values[at - 1] : null))}</b>
+              {line.name}{' '}
+              <b>{shown(cursor.value === undefined ? atRest(line) : underCursor(line))}</b>
             </span>
           ))}
         </span>
@@ -99,7 +114,7 @@ type Drawn = readonly (Line & { readonly values: readonly (number | null)[] })[]
 function Plot(
   props: ChartProps & { readonly drawn: Drawn; readonly width: number; readonly last: number },
 ): JSX.Element {
-  const { drawn, width, last, histories, limit, least, tell } = props
+  const { drawn, width, last, histories, limit, least, tell, isLastPartial } = props
   const values = drawn.flatMap((line) => line.values.map((value) => value ?? 0))
   const { high, gap } = scale(Math.max(least, ...values))
   const x = (index: number): number => left + (index * (width - left - right)) / last
@@ -119,7 +134,7 @@ function Plot(
       ))}
       {timesOf(nowMs, stepMs * last).map((atMs) => (
         <text class="tick" key={atMs} x={xOf(atMs)} y={height - 4} text-anchor="middle">
-          {clock(atMs, false)}
+          {stepMs * last > dayMs ? weekday(atMs) : clock(atMs, false)}
         </text>
       ))}
       {limit !== undefined && limit[0] <= high && (
@@ -142,7 +157,10 @@ function Plot(
       {drawn.map(({ name, color, values: points }, index) => (
         <g class={`line ${color}`} key={name}>
           {index === 0 && <path class="area" d={pathOf(points, x, y, y(0))} />}
-          <path d={pathOf(points, x, y)} />
+          <path d={pathOf(isLastPartial ? points.slice(0, -1) : points, x, y)} />
+          {isLastPartial && (
+            <path class="partial" d={pathOf(points.slice(-2), (at) => x(last - 1 + at), y)} />
+          )}
         </g>
       ))}
     </>
@@ -172,9 +190,9 @@ export function pathOf(
   return path
 }
 
-/** Round times of the reader's day, five or six, away from the edges. */
+/** Round times of the reader's day, up to seven, away from the edges. */
 function timesOf(nowMs: number, lengthMs: number): readonly number[] {
-  const minutes = [1, 5, 30, 240].find((each) => each * 60_000 * 6.5 > lengthMs) ?? 240
+  const minutes = [1, 5, 10, 30, 240].find((each) => each * 60_000 * 6.5 > lengthMs) ?? 1_440
   const everyMs = minutes * 60_000
   const zoneMs = new Date(nowMs).getTimezoneOffset() * 60_000
   const firstMs = Math.ceil((nowMs - lengthMs - zoneMs) / everyMs) * everyMs + zoneMs

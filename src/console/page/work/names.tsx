@@ -5,6 +5,8 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { WorkKind, WorkName } from '../../work/contract.ts'
 import { workHref } from '../frame/route.ts'
+import { HistoryCharts, hasHistory } from '../history/history-charts.tsx'
+import { LastHour, useLastHour } from '../history/last-hour.tsx'
 import { Head, Nothing } from '../parts/panel.tsx'
 import { whole } from '../parts/quantity.tsx'
 import { byName, More, matches, Search } from '../parts/rows.tsx'
@@ -35,6 +37,7 @@ export function WorkNames(props: {
 }): JSX.Element {
   const { kind, search = '' } = props
   const { output, error } = useNames(kind)
+  const lastHour = useLastHour(kind)
   const { statuses = [], names: all = [] } = output ?? {}
   const names = all
     .filter(({ name }) => matches(search, name))
@@ -45,6 +48,9 @@ export function WorkNames(props: {
         <a href={workHref({ kind, name })}>{name}</a> {isPaused && <Status status="paused" />}
         <FactLine facts={facts} />
       </th>
+      {hasHistory(kind) && (
+        <td class="trend">{lastHour.byName && <LastHour history={lastHour.byName.get(name)} />}</td>
+      )}
       {statuses.map(({ status, tone }) => {
         const count = counts[status]
         const isEmpty = count === 0 && !isPartial
@@ -67,7 +73,7 @@ export function WorkNames(props: {
   )
   return (
     <section class="panel work" aria-label={`Stored ${kinds[kind].many}`}>
-      <Failure error={error} />
+      <Failure error={error ?? lastHour.error} />
       {!output && !error && <p class="q">Loading …</p>}
       {output && names.length === 0 && (
         <Nothing
@@ -81,6 +87,7 @@ export function WorkNames(props: {
           <thead>
             <tr>
               <th scope="col">name</th>
+              {hasHistory(kind) && <th scope="col">last hour</th>}
               {statuses.map(({ status }) => (
                 <th key={status} scope="col" class="num">
                   {statusText(status)}
@@ -124,6 +131,7 @@ export function NamePage(props: { readonly kind: WorkKind; readonly name: string
           <div>No process starts work of this name until it is resumed.</div>
         </div>
       )}
+      {hasHistory(kind) && <HistoryCharts kind={kind} name={name} />}
       <WorkList kind={kind} name={name} />
     </>
   )

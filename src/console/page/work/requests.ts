@@ -59,11 +59,16 @@ export function poll(read: () => Promise<unknown>, everyMs: number): () => void 
   }
 }
 
-/** After a failure it has the error and the last output. */
-export function useWork<Output>(route: string, parameters: Parameters): Answer<Output> {
+/** After a failure it has the error and the last output. Without a route it reads nothing. */
+export function useWork<Output>(
+  route: string | undefined,
+  parameters: Parameters,
+  everyMs = 2_000,
+): Answer<Output> {
   const key = `${route}?${queryOf(parameters)}`
   const [answer, setAnswer] = useState<Answer<Output> & { readonly key?: string }>({})
   useEffect(() => {
+    if (route === undefined) return
     let isCurrent = true
     const read = () =>
       request<Output>(route, parameters).then(
@@ -72,7 +77,7 @@ export function useWork<Output>(route: string, parameters: Parameters): Answer<O
           isCurrent &&
           setAnswer((last) => ({ ...(last.key === key && last), key, error: message })),
       )
-    const stop = poll(read, 2_000)
+    const stop = poll(read, everyMs)
     return () => {
       isCurrent = false
       stop()

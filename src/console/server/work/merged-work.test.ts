@@ -37,7 +37,7 @@ async function system() {
     const lent = { ...works[instance], actions: works[instance].log.list }
     return { json: JSON.stringify((await lent[method](...args)) ?? null) }
   })()
-  return { work, acted }
+  return { work, acted, nodes }
 }
 
 it('counts, lists and finds the work of every store once', async () => {
@@ -59,6 +59,31 @@ it('counts, lists and finds the work of every store once', async () => {
   }
   for (const id of ['order-42', 's1']) expect((await work.find(id)).entries).toMatchObject([{ id }])
   expect(await work.show('job', 'place', 'order-42')).toMatchObject({ status: 'waiting' })
+})
+
+it('adds up the history of every store once', async () => {
+  const { work, nodes } = await system()
+  const startMs = Date.now() - (Date.now() % 60_000)
+  const bucket = {
+    name: 'send',
+    widthMs: 60_000,
+    startMs,
+    failed: 0,
+    cancelled: 0,
+    failedAttempts: 0,
+  }
+  const counts = [
+    { started: 1, completed: 1, waitSumMs: 500, waitMaxMs: 500 },
+    { started: 3, completed: 2, waitSumMs: 300, waitMaxMs: 200 },
+  ]
+  for (const [at, node] of nodes.entries())
+    await (await node.port('jobs')).admin.addHistory([{ ...bucket, ...counts[at] }])
+  for (const name of ['send', undefined]) {
+    const [{ fromMs, series }, ...others] = await work.history('job', { name, period: 'hour' })
+    const at = (startMs - fromMs) / 60_000
+    const { completed, waitMeanMs, waitMaxMs } = series
+    expect([completed[at], waitMeanMs[at], waitMaxMs[at], others]).toEqual([3, 200, 500, []])
+  }
 })
 
 it('acts once in each store, and merges the action logs', async () => {

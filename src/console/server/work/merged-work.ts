@@ -9,6 +9,7 @@ import { workSources } from '../../work/sources.ts'
 import type { ActRequest, Found, StoredWork } from '../../work/stored-work.ts'
 import { readEach } from '../../work/stores.ts'
 import { askAll, holders, type Lender } from './holders.ts'
+import { mergedHistory } from './merged-history.ts'
 
 /** @param lenders the services that are ready, in a fixed order; at least one. */
 export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
@@ -18,6 +19,7 @@ export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
     kinds,
     names,
     log: mergedLog(lenders),
+    history: (kind, query) => mergedHistory({ distinct, of }, kind, query),
     async list(kind, name, query) {
       const entries: WorkEntry[] = []
       const stops = stopsOf(await of(kind, name), query.after)

@@ -6,6 +6,7 @@ import { HoldfastError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import { requireInteger, requireText } from '../../../ports/arguments.ts'
 import type { WorkDetail, WorkKind, WorkValue } from '../../work/contract.ts'
+import type { HistoryQuery } from '../../work/history.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
 import type { Session } from '../view.ts'
 
@@ -33,6 +34,11 @@ const routes: Readonly<Record<string, Route>> = {
       text: query.get('text') || undefined,
       after: query.get('after') || undefined,
       limit: numberOf(query, 'limit') ?? pageSize,
+    }),
+  'GET work/history': (work, { query }) =>
+    work.history(kindOf(query), {
+      name: query.get('name') ?? undefined,
+      period: (query.get('period') ?? 'hour') as HistoryQuery['period'],
     }),
   'GET work/find': (work, { query }) => work.find(query.get('id') ?? ''),
   async 'GET work/show'(work, { query }, { access }) {

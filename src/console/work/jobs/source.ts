@@ -15,6 +15,7 @@ import { applyAction, requireAction, statusesOf } from './actions.ts'
 import { jobDetail } from './job-detail.ts'
 import { idAgain } from './run-again.ts'
 import { entryOf, entryWithError, type Reading } from './stored-entry.ts'
+import { storedHistory } from './stored-history.ts'
 import { workflowDetail } from './workflow-detail.ts'
 
 /** The store returns each row with its input and result, which can have a megabyte each. */
@@ -48,6 +49,7 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
   return {
     statuses,
     names: async () => readEach(await readings(), counted),
+    history: (query) => storedHistory(node, kind, query),
     async list(name, query) {
       const reading = await readingOf(name)
       return reading === undefined ? { entries: [] } : pageOf(reading, query, true)

@@ -1,3 +1,7 @@
+/**
+ * The public types of `history()`.
+ */
+
 /** `hour` has 60 points of a minute, `day` has 96 of 15 minutes, and `week` has 168 of an hour. */
 export type HistoryPeriod = 'hour' | 'day' | 'week'
 

@@ -1,3 +1,6 @@
+/**
+ * Sums of the counts of a history, for the recorder and the reader.
+ */
 import { type HistoryCounts, summedCounts } from '../../../ports/jobs/job-history.ts'
 
 export type Counts = { -readonly [Count in keyof HistoryCounts]: number }

@@ -1,0 +1,53 @@
+/**
+ * The stored history of jobs and workflows, as one array for each measure: many names fit in a small answer.
+ */
+import type { HistoryPeriod, HistoryPoint } from '../../jobs/core/history/contract.ts'
+
+export interface HistoryQuery {
+  /** Absent: every name that was active in the last hour, which is then the only period. */
+  readonly name?: string | undefined
+  readonly period: HistoryPeriod
+}
+
+const measures = [
+  'started',
+  'completed',
+  'failed',
+  'cancelled',
+  'failedAttempts',
+  'waitMeanMs',
+  'waitMaxMs',
+] as const
+export type Measure = (typeof measures)[number]
+
+export interface WorkHistory {
+  readonly name: string
+  /** The start of the first interval. The last one is not over yet. */
+  readonly fromMs: number
+  readonly stepMs: number
+  readonly series: Readonly<Record<Measure, readonly number[]>>
+}
+
+const seriesOf = (valuesOf: (measure: Measure) => number[]) =>
+  Object.fromEntries(measures.map((one) => [one, valuesOf(one)])) as Record<Measure, number[]>
+
+export function workHistory(name: string, points: readonly HistoryPoint[]): WorkHistory {
+  const [fromMs = 0, secondMs = 0] = points.map(({ atMs }) => atMs)
+  const series = seriesOf((measure) => points.map((point) => point[measure]))
+  return { name, fromMs, stepMs: secondMs - fromMs, series }
+}
+
+/** Of one name in two stores. They may have been read in different intervals; those of the first count. */
+export function addedHistory(first: WorkHistory, second: WorkHistory): WorkHistory {
+  const shift = (first.fromMs - second.fromMs) / first.stepMs
+  function added(measure: Measure, own: number, at: number): number {
+    const other = second.series[measure][at + shift] ?? 0
+    if (measure === 'waitMaxMs') return Math.max(own, other)
+    if (measure !== 'waitMeanMs') return own + other
+    const ownStarts = first.series.started[at] ?? 0
+    const otherStarts = second.series.started[at + shift] ?? 0
+    return Math.round((own * ownStarts + other * otherStarts) / (ownStarts + otherStarts || 1))
+  }
+  const series = seriesOf((one) => first.series[one].map((own, at) => added(one, own, at)))
+  return { ...first, series }
+}
