@@ -64,6 +64,11 @@ export interface Leftover {
 
 export const leftoversCountedMax = 100_000
 
+export const historyLeftover: Omit<Leftover, 'count'> = {
+  what: 'history buckets of jobs and workflows',
+  consequence: 'history() and the charts of the console start empty on the target',
+}
+
 export interface RecordItem extends TransferItem {
   readonly type: 'record'
   readonly key: string

@@ -154,18 +154,25 @@ function Plot(
           x={(atMs) => Math.min(width - right, xOf(atMs))}
         />
       )}
-      {drawn.map(({ name, color, values: points }, index) => (
-        <g class={`line ${color}`} key={name}>
-          {index === 0 && <path class="area" d={pathOf(points, x, y, y(0))} />}
-          <path d={pathOf(isLastPartial ? points.slice(0, -1) : points, x, y)} />
-          {isLastPartial && (
-            <path class="partial" d={pathOf(points.slice(-2), (at) => x(last - 1 + at), y)} />
-          )}
-        </g>
-      ))}
+      {drawn
+        .map(({ name, color, values: points }, index) => (
+          <g class={`line ${color}`} key={name}>
+            {index === 0 && <path class="area" d={pathOf(points, x, y, y(0))} />}
+            <path d={pathOf(isLastPartial ? points.slice(0, -1) : points, x, y)} />
+            {isLastPartial && (
+              <path class="partial" d={pathOf(points.slice(-2), (at) => x(last - 1 + at), y)} />
+            )}
+            <path class="dots" d={pathOf(isolated(points), x, y)} />
+          </g>
+        ))
+        .reverse()}
     </>
   )
 }
+
+/** The points without a neighbour, which no line shows. */
+const isolated = (points: readonly (number | null)[]): (number | null)[] =>
+  points.map((value, at) => ((points[at - 1] ?? points[at + 1] ?? null) === null ? value : null))
 
 /** A break where there was nothing to measure. With a `floor`, each piece is closed down to it. */
 export function pathOf(
@@ -195,7 +202,9 @@ function timesOf(nowMs: number, lengthMs: number): readonly number[] {
   const minutes = [1, 5, 10, 30, 240].find((each) => each * 60_000 * 6.5 > lengthMs) ?? 1_440
   const everyMs = minutes * 60_000
   const zoneMs = new Date(nowMs).getTimezoneOffset() * 60_000
-  const firstMs = Math.ceil((nowMs - lengthMs - zoneMs) / everyMs) * everyMs + zoneMs
+  // The name of a day stands at its noon.
+  const offsetMs = zoneMs + (everyMs === dayMs ? dayMs / 2 : 0)
+  const firstMs = Math.ceil((nowMs - lengthMs - offsetMs) / everyMs) * everyMs + offsetMs
   return Array.from({ length: 7 }, (_, index) => firstMs + index * everyMs).filter(
     (atMs) => atMs > nowMs - lengthMs * 0.97 && atMs < nowMs - lengthMs * 0.03,
   )

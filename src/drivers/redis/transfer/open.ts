@@ -3,11 +3,12 @@
  */
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { CollectionKind, Leftover, Transfer } from '../../../ports/transfer/transfer.ts'
-import { leftoversCountedMax } from '../../../ports/transfer/transfer.ts'
+import { historyLeftover, leftoversCountedMax } from '../../../ports/transfer/transfer.ts'
 import { runMigrations } from '../../../runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isClusterClient } from '../cluster/clients.ts'
+import { keyTags } from '../jobs/jobs.ts'
 import {
   markNamespace,
   moveMarkKey,
@@ -110,6 +111,7 @@ async function highestNumber(
 
 async function leftovers(connection: RedisConnection, namespace: string): Promise<Leftover[]> {
   const patterns = {
+    [historyLeftover.what]: `${literal(keyTags(namespace)(''))}history:*`,
     'cache entries': `holdfast:cache:{${literal(scopeOf(namespace, ''))}*`,
     'counts of rate limits': `{${literal(namespace)}:rates}:*`,
   }
@@ -117,7 +119,8 @@ async function leftovers(connection: RedisConnection, namespace: string): Promis
   for (const [what, pattern] of Object.entries(patterns)) {
     let count = 0
     for await (const keys of scanKeys(connection, pattern)) count += keys.length
-    if (count > 0) found.push({ what, count: Math.min(count, leftoversCountedMax) })
+    const about = what === historyLeftover.what ? historyLeftover : { what }
+    if (count > 0) found.push({ ...about, count: Math.min(count, leftoversCountedMax) })
   }
   return found
 }

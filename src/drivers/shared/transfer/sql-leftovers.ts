@@ -1,7 +1,12 @@
 /**
- * Counts the rows of a namespace that a move leaves in a SQL store: those of the ports `database`, `search`, `cache` and `rates`.
+ * Counts the rows of a namespace that a move leaves in a SQL store: those of the ports `database`, `search`, `cache` and `rates`,
+ * and the history of jobs.
  */
-import { type Leftover, leftoversCountedMax } from '../../../ports/transfer/transfer.ts'
+import {
+  historyLeftover,
+  type Leftover,
+  leftoversCountedMax,
+} from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { prefixRange, type SqlStore } from './sql-store.ts'
 
@@ -57,6 +62,7 @@ export async function sqlLeftovers(store: SqlStore): Promise<readonly Leftover[]
   const scope = prefixRange(scopeOf(namespace, ''))
   const exactly = [namespace, `${namespace}\u0001`] as const
   await count('fence', 'space', exactly, { what: 'fences', consequence: needed })
+  await count('job_history', 'namespace', exactly, historyLeftover)
   await count('search_index', 'name', scope, {
     what: 'search indexes',
     consequence: 'index the documents again, or keep this store as the engine of the port `search`',

@@ -149,12 +149,13 @@ describe('writes', () => {
     expect(events('jobHistoryLost')).toHaveLength(1)
   })
 
-  test('one that hangs delays a stop by two seconds', async ({ deploy, nowMs }) => {
+  test('one that hangs delays a stop by two seconds', async ({ deploy, nowMs, events }) => {
     const { node, app: mail } = await deploy((own) => job(own, 'mail'))
     await onAdd(node, hang)
     await mail.cancel((await mail.begin(0)).id)
     const fromMs = nowMs()
     await node.stop()
     expect(Math.round((nowMs() - fromMs) / 1_000)).toBe(2)
+    expect(events('jobHistoryLost')).toHaveLength(1)
   })
 })

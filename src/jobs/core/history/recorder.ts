@@ -42,7 +42,13 @@ function recorder(node: HoldfastNode): HistoryRecorder {
   let timer: Timer | undefined
   let sending: Promise<void> | undefined
   let isFailing = false
-  node.signal.addEventListener('abort', () => timer?.cancel(), { once: true })
+  node.signal.addEventListener('abort', onStopped, { once: true })
+
+  function onStopped(): void {
+    timer?.cancel()
+    if (sending !== undefined || (isFailing && pending.size > 0))
+      node.observer.event('jobHistoryLost', { error: 'the node stopped before they were stored' })
+  }
 
   function sendLater(): void {
     if (timer !== undefined || node.signal.aborted) return
