@@ -63,12 +63,13 @@ const rowCounts = [1_000, 500, 250, 125, 64, 32, 16, 8, 4, 2, 1]
 /** At most: the type and length of each value, and three bytes for a UTF-16 code unit. */
 const bytesOf = (row: Values): number =>
   row.reduce<number>(
-    (sum, value) => sum + 32 + (typeof value === 'string' ? 3 * value.length : 0),
+    (sum, value) => sum + 40 + (typeof value === 'string' ? 3 * value.length : 0),
     0,
   )
 
+/** Numbers are sent as text, for which mysql2 needs a third of the time. */
 const parameterOf = (value: Values[number]): MariadbValue =>
-  typeof value === 'boolean' ? Number(value) : (value ?? null)
+  value === undefined ? null : String(typeof value === 'boolean' ? Number(value) : value)
 
 /** `insert … select` would be shorter, but on MariaDB it keeps other namespaces from adding jobs while it runs. */
 async function insertRows(
