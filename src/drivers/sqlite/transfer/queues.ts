@@ -51,6 +51,10 @@ const PAUSE = `
   INSERT OR IGNORE INTO holdfast_queue_parked (queue, key, reason)
   SELECT id, '', 'paused' FROM holdfast_queue WHERE namespace = ?1 AND name = ?2 AND ?3`
 
+/** SQLite gives the id of a deleted queue out again, and its cancelled ids may still be there. */
+const FORGET = `
+  DELETE FROM holdfast_queue_seen WHERE queue = (SELECT -id FROM holdfast_queue WHERE namespace = ?1 AND name = ?2)`
+
 /** AUTOINCREMENT remembers the position of this row after it is deleted. */
 const RESERVE = `
   INSERT INTO holdfast_queue_dead (position, queue, number, died_ms, reason)
@@ -73,6 +77,7 @@ export function sqliteQueueTransfer(context: SqliteTransferContext): Collection<
           { sql: RESERVE, parameters: [positionMax] },
           { sql: RESERVED },
           advancedReturning(reading(), messages),
+          { sql: FORGET, parameters: [namespace, queue] },
         ],
       })
       return JSON.stringify([
