@@ -245,6 +245,20 @@ describe('crashesMax', () => {
     return { attempts, found: await mail.find('a') }
   }
 
+  test('after one crash, the jobs run again together', async ({ node, deploy, pass }) => {
+    const mail = job(node, 'mail')
+    await mail.beginAll(range(6).map((input) => ({ input })))
+    let starts = 0
+    const options = { attemptsMax: 1, crashesMax: 1, concurrency: 6, ttlMs: 1_000 }
+    const define = (own) => job(own, 'mail').consume(() => ++starts && hang(), options)
+    const { kill } = await deploy(define)
+    await pass(100)
+    kill()
+    await deploy(define)
+    await pass(2_500)
+    expect(starts).toBe(12)
+  })
+
   for (const options of [{}, { attemptsMax: 1 }, { attemptsMax: 5 }]) {
     test(`so many crashes cost no attempt, with ${JSON.stringify(options)}`, async (fixture) => {
       const { attempts, found } = await crashing(fixture, 2, options)

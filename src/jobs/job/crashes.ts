@@ -20,7 +20,8 @@ export async function beforeRetry(plan: AttemptPlan, claim: Claim): Promise<numb
   if (crashesMax !== undefined) {
     const crashes = freeCrashes(await entriesSinceRetry(core, job.id))
     if (crashes > 0) hasCrashed.add(claim)
-    return isolationMsOf(crashes, crashes === crashesMax)
+    // With `crashesMax: 1`, every deploy by SIGKILL would otherwise make its jobs run one after another.
+    return isolationMsOf(crashes, crashes === crashesMax && crashes > 1)
   }
   const isLast = job.attempt === attemptsMax
   if (job.attempt <= (isLast ? 1 : 2)) return 0

@@ -113,7 +113,7 @@ function absent(subject: string, id: string, wasSeen: boolean): Error {
     const message = `${subject} has no id "${id}": it was never begun, or is no longer retained`
     return new InvalidArgumentError(message, options)
   }
-  const message = `"${id}" of ${subject} was removed before its end could be read; raise retainMs`
+  const message = `"${id}" of ${subject} was discarded, or has expired, before its end could be read`
   return new OutcomeUnknownError(message, options)
 }
 
