@@ -22,11 +22,11 @@ describe('the options of one job', () => {
     const mail = job(node, 'mail')
     const starts = []
     mail.consume(() => starts.push(nowMs()) && hang(), { timeoutMs: dayMs, backoff: () => dayMs })
-    const backoff = { baseMs: 7_200_000, capMs: 10_000_000, jitter: 'none' } as const
+    const backoff = { baseMs: 7_000, capMs: 10_000, jitter: 'none' } as const
     const end = await mail.run(0, { attemptsMax: 3, timeoutMs: 500, backoff })
     expect(end.error.code).toBe('deadline-exceeded')
-    expect((starts[1] - starts[0]) / 100).toBeCloseTo(72_005, 0)
-    expect((starts[2] - starts[1]) / 100).toBeCloseTo(100_005, 0)
+    expect((starts[1] - starts[0]) / 100).toBeCloseTo(75, 0)
+    expect((starts[2] - starts[1]) / 100).toBeCloseTo(105, 0)
   })
 
   test('a short timeout fires although a longer one began first', async ({ node, pass }) => {
