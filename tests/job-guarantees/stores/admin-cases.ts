@@ -1,4 +1,4 @@
-/** Rescheduling, retention, bulk methods, `watchAll` and `workers`, with the worker in another node. */
+/** Rescheduling, retention, bulk methods, `watchAll`, `workers` and `history`, with the worker in another node. */
 import { job, workflow } from 'holdfast/jobs'
 import { aborted, dayMs, fail, idsOf, latch, range } from '../helpers.ts'
 import type { Cases } from './fixture.ts'
@@ -7,6 +7,20 @@ const items = (count: number, options: object = {}) =>
   range(count).map((input) => ({ input, ...options }))
 
 export const adminCases: Cases = {
+  async 'history has the counts of a worker that has stopped'({ node, another, expect }) {
+    const worker = await another()
+    job(worker, 'mail').consume((input) => input === 0 && fail(), { attemptsMax: 1 })
+    await worker.start()
+    const mail = job(node, 'mail')
+    await Promise.all(range(3).map((input) => mail.run(input)))
+    await worker.stop()
+    for (const period of ['hour', 'day', 'week'] as const) {
+      const points = await mail.history({ period })
+      const total = (count) => points.reduce((sum, point) => sum + point[count], 0)
+      expect(['started', 'completed', 'failed', 'failedAttempts'].map(total)).toEqual([3, 2, 1, 1])
+    }
+  },
+
   async 'reschedule changes the time, priority and input of a job that has not started'(store) {
     const { expect } = store
     const secrets = ['a secret of at least thirty-two characters']
