@@ -51,6 +51,8 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'many jobs in Postgr
       const move = { to: 'release', inMs: 0 }
       await store.exchange('mail', { writes: [{ id: taken[0].id, lease: 'l', move }] })
     })
+    // A notification commits asynchronously. Until that is flushed, vacuum cannot mark the pages of its neighbours as visible.
+    await client.query('checkpoint')
     await client.query('vacuum analyze holdfast_job')
     const before = await rowsFetchedAfter(() => {})
     const after = await rowsFetchedAfter(async (store) => {
