@@ -12,7 +12,7 @@ suiteOn(['postgres', 'redis', 'mariadb'], 'holdfast move', () => {
     ['redis', 'mariadb', undefined],
   ] as const) {
     test(`programs go on after a move from ${from} to ${to}`, async ({ expect }) => {
-      await expectProgramsGoOn(expect, await newStore(from), await newStore(to), release)
+      await expectProgramsGoOn(expect, await newStore(from), await newStore(to), { release })
     })
   }
 

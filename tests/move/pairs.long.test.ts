@@ -19,12 +19,24 @@ import {
 const newStore = storeFactory()
 
 suiteOn(kinds, 'holdfast move', () => {
-  describe.concurrent('programs go on', () => {
-    for (const [from, to] of [...pairs, ['postgres-schema', 'postgres-schema']] as const) {
-      test(`from ${from} to ${to}.`, async ({ expect }) => {
-        await expectProgramsGoOn(expect, await newStore(from), await newStore(to))
-      })
-    }
+  test('programs go on after a tour that takes every pair once', { timeout: 900_000 }, async ({
+    expect,
+  }) => {
+    const twice = await Promise.all(
+      kinds.map((kind) => Promise.all([newStore(kind), newStore(kind)])),
+    )
+    // From each engine to itself, to every later one and back, and then down again through the neighbours.
+    const stops = kinds.flatMap((_, at) => [
+      at,
+      at,
+      ...kinds.flatMap((_, far) => (far > at + 1 ? [far, at] : [])),
+    ])
+    stops.push(4, 3, 2, 1, 0)
+    expect(new Set(stops.slice(1).map((stop, at) => `${stops[at]} ${stop}`)).size).toBe(
+      pairs.length,
+    )
+    const via = stops.slice(1, -1).map((stop, at) => twice[stop][stops[at] === stop ? 1 : 0])
+    await expectProgramsGoOn(expect, await newStore('sqlite'), await newStore('sqlite'), { via })
   })
 
   describe.concurrent('data of earlier releases goes on', () => {
@@ -35,14 +47,16 @@ suiteOn(kinds, 'holdfast move', () => {
         ['mariadb', 'sqlite'],
       ] as const) {
         test(`${release} from ${from} to ${to}.`, async ({ expect }) => {
-          await expectProgramsGoOn(expect, await newStore(from), await newStore(to), release)
+          await expectProgramsGoOn(expect, await newStore(from), await newStore(to), { release })
         })
       }
     }
   })
 
   describe.concurrent('a crash at each write', () => {
-    for (const [from, to] of pairs) {
+    // A source only reads and a target only writes, so each engine takes each role once.
+    for (const [at, from] of kinds.entries()) {
+      const to = kinds[(at + 1) % kinds.length]
       test(`from ${from} to ${to}.`, async ({ expect }) => {
         const [source, target] = [await newStore(from), await newStore(to)]
         await fill(source)

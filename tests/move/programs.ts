@@ -21,14 +21,17 @@ async function movableKinds(...stores: TestStore[]): Promise<string[]> {
     .map(([name]) => name)
 }
 
-/** @param release whose dump is the source. Default: today's build writes it. */
+/**
+ * @param release whose dump is the source. Default: today's build writes it.
+ * @param via stores that the namespace `shop` passes through. One may come several times.
+ */
 export async function expectProgramsGoOn(
   expect: ExpectStatic,
   from: TestStore,
   to: TestStore,
-  release?: string,
+  { release, via = [] }: { readonly release?: string; readonly via?: readonly TestStore[] } = {},
 ): Promise<void> {
-  const only = await movableKinds(from, to)
+  const only = await movableKinds(from, to, ...via)
   const optionsOf = ({ schema }: TestStore) => (schema ? { options: { schema } } : {})
   const written = release
     ? await loadDump(release, from)
@@ -37,7 +40,12 @@ export async function expectProgramsGoOn(
     Object.entries(written.facts).filter(([name]) => only.includes(name)),
   )
 
-  const { code, stdout, stderr } = await command(wordsOf(from, to))
+  const route = [from, ...via]
+  for (const [at, next] of via.entries()) {
+    await move(route[at], next, { replace: true })
+  }
+  const last = via.at(-1) ?? from
+  const { code, stdout, stderr } = await command(wordsOf(last, to))
   expect(code, stderr).toBe(0)
   expect(stdout).toContain('Both sides are equal')
   const transfer = await transferOf(from)

@@ -12,10 +12,14 @@ const rowsMax = 20_000
 const by = (condition: string, ...tables: string[]): Deletions =>
   tables.map((table) => [table, condition])
 
-const ofQueue: Deletions = [
+/** Only SQLite has these tables. Postgres has indexes of some of these names. */
+const queueStates: Deletions = [
   ['queue_in_flight', 'number in (select number from holdfast_queue_message where queue = ?)'],
   ...by('queue = ?', 'queue_ready', 'queue_delayed', 'queue_lane', 'queue_parked', 'queue_dead'),
-  ...by('queue = ?', 'queue_message', 'queue_key', 'queue_seen', 'queue_consumer'),
+]
+const ofQueue = (dialect: SqlStore['dialect']): Deletions => [
+  ...(dialect === 'sqlite' ? queueStates : by('queue = ?', 'queue_key')),
+  ...by('queue = ?', 'queue_message', 'queue_seen', 'queue_consumer'),
   ['queue', 'id = ?'],
 ]
 const ofLog: Deletions = [
@@ -55,7 +59,7 @@ export async function clearSql(
   const [table, id, deletions] = (
     {
       jobs: ['holdfast_job_name', 'scope', [...ofJobs, ['job_name', 'scope = ?']]],
-      queues: ['holdfast_queue', 'id', ofQueue],
+      queues: ['holdfast_queue', 'id', ofQueue(dialect)],
       logs: ['holdfast_log', 'id', ofLog],
     } as const
   )[kind]

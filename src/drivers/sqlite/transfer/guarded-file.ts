@@ -3,7 +3,7 @@
  * memory stands in for a file that is missing, or that release 0.1 wrote.
  */
 import { namespaces as oldNamespaces } from '../../../compat/data/sqlite/upgrade-script.ts'
-import { ConfigurationError, FormatTooNewError } from '../../../errors.ts'
+import { ClosedError, ConfigurationError, FormatTooNewError } from '../../../errors.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { checkHeader } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -32,6 +32,7 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
   const exists = async (): Promise<boolean> => (await runtime.disk.stat(path)) !== undefined
   let old: readonly string[] = []
   let isPrepared = false
+  let isClosed = false
   let current: Promise<Pick<SqlFile, 'run' | 'close'>> | undefined
 
   /** @returns whether the attached file has the current tables. */
@@ -91,6 +92,8 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
   }
 
   function opened(): NonNullable<typeof current> {
+    // A read that was sent ahead may come after a failure has ended the move.
+    if (isClosed) throw new ClosedError(`"${path}" is closed`)
     current ??= isPrepared ? openFile(runtime, path) : reader()
     return current
   }
@@ -105,7 +108,10 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
   return {
     run: async (batch) => (await opened()).run(batch),
     listen: () => () => {},
-    close,
+    close() {
+      isClosed = true
+      return close()
+    },
     oldNamespaces: () => (isPrepared ? [] : old),
     async prepare() {
       if (isPrepared) return
