@@ -48,7 +48,7 @@ it('leads from the overview to a failed job, and keeps the filter on the way bac
   await picture('jobs')
   await click('Next')
   await rows().toBe(10)
-  await page.getByRole('searchbox').fill('invoice-1008')
+  await page.getByRole('searchbox', { name: 'Filter by id or error' }).fill('invoice-1008')
   await rows().toBe(1)
   await follow('invoice-1008')
   await see('Caused by: Error: connect ECONNREFUSED')

@@ -22,6 +22,8 @@ const filter = {
   until: optional(text('TIME', 50), 'only up to this time'),
   text: optional(text('TEXT', 512), 'only entries whose id, summary or error contains this'),
   tags: optional(tags, 'only jobs or runs that have all of these tags'),
+  group: optional(text('GROUP', 200), 'only jobs or runs of exactly this group'),
+  input: optional(text('TEXT', 512), 'only jobs or runs whose input contains this'),
 }
 const kind: Operand = {
   name: 'KIND',

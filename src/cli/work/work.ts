@@ -23,7 +23,7 @@ interface Request extends StoreValues {
 
 interface NameRequest
   extends Request,
-    Partial<Record<'status' | 'since' | 'until' | 'text', string | undefined>> {
+    Partial<Record<'status' | 'since' | 'until' | 'text' | 'group' | 'input', string | undefined>> {
   readonly kind: string
   readonly name: string
   readonly tags?: JobTags | undefined
@@ -70,8 +70,11 @@ function timeOf(flag: string, text: string | undefined, direction = -1): number 
   )
 }
 
-function filterOf({ since, until, text, tags }: NameRequest, status: string): WorkFilter {
-  return { status, text, tags, fromMs: timeOf('--since', since), toMs: timeOf('--until', until) }
+function filterOf(request: NameRequest, status: string): WorkFilter {
+  const { since, until, text, tags, group, input } = request
+  const times = { fromMs: timeOf('--since', since), toMs: timeOf('--until', until) }
+  // `--text` also finds a part of a number.
+  return { status, text: text && `*${text}*`, tags, group, input, ...times }
 }
 
 const elsewhere = 'for work on another engine, add --queues, --jobs or --database'
@@ -120,6 +123,8 @@ export function list(request: NameRequest & { readonly limit: number }): Promise
       do {
         const limit = Math.min(left + 1, 1_000)
         const page = await work.list(kind, request.name, { ...filter, after, limit })
+        const { unsearched = 0 } = page.progress ?? {}
+        if (unsearched > 0) remark(`${unsearched} inputs could not be searched`, 0)
         for (const entry of page.entries) {
           if (left-- === 0) return remark('there are more; raise --limit, or filter them', 0)
           print(request, entry, entryLine(entry))
@@ -158,10 +163,11 @@ export function workers(request: NameRequest): Promise<number> {
 }
 
 export function act(request: ActRequest): Promise<number> {
-  const { action, name, ids, status, since, until, text, tags, reason, priority } = request
+  const { action, name, ids, status, since, until, text, tags, group, input, reason, priority } =
+    request
   if (
     ids !== undefined &&
-    (ids.length > 0 ? (status ?? since ?? until ?? text ?? tags) : !status)
+    (ids.length > 0 ? (status ?? since ?? until ?? text ?? tags ?? group ?? input) : !status)
   ) {
     throw new InvalidArgumentError(`${action} takes either ids, or --status with other filters`)
   }

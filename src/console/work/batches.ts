@@ -3,12 +3,15 @@
  */
 import { InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import { commandFailure } from '../../observability/publications.ts'
-import type { WorkActed, WorkEntry, WorkPage, WorkQuery, WorkTarget } from './contract.ts'
+import type { WorkActed, WorkPage, WorkQuery, WorkTarget } from './contract.ts'
+import { matching } from './search/search.ts'
 
 export interface Batching {
   list(query: WorkQuery): Promise<WorkPage>
   /** @param ids 1 to 200. @returns how many it changed. */
   apply(ids: readonly string[]): Promise<number>
+  /** Ends a call on a filter early. */
+  isLate?(): boolean
 }
 
 const batchSize = 200
@@ -16,8 +19,9 @@ const batchSize = 200
 const batchesMax = 10
 
 /** Counts what was applied, also if a later batch fails. Throws only if the target names no entries. */
-export async function inBatches(target: WorkTarget, { list, apply }: Batching): Promise<WorkActed> {
-  const { ids, filter } = target
+export async function inBatches(target: WorkTarget, batching: Batching): Promise<WorkActed> {
+  const { list, apply, isLate } = batching
+  const { ids, filter, countMax = Number.POSITIVE_INFINITY } = target
   if (ids === undefined && filter === undefined)
     throw new InvalidArgumentError('this action has no target; expected ids or a filter')
   const counts = { applied: 0, skipped: 0 }
@@ -39,9 +43,11 @@ export async function inBatches(target: WorkTarget, { list, apply }: Batching): 
     }
     for (let batch = 0; batch < batchesMax; batch += 1) {
       const page = await list({ ...filter, after: next, limit: batchSize })
-      await applyTo(page.entries.filter(containing(filter.text)).map(({ id }) => id))
-      next = page.next
-      if (next === undefined) break
+      const left = countMax - counts.applied - counts.skipped
+      const found = page.entries.filter(matching(filter)).slice(0, left)
+      await applyTo(found.map(({ id }) => id))
+      next = found.length === left ? undefined : page.next
+      if (next === undefined || isLate?.()) break
     }
     return { ...counts, next }
   } catch (error) {
@@ -73,11 +79,4 @@ export async function applyEach<Item>(
   const errors = ends.flatMap((end): unknown[] => (end.status === 'rejected' ? [end.reason] : []))
   if (errors.length === 0) return applied
   throw new BatchFailure(applied, errors.find((one) => outcomeOf(one) === 'unknown') ?? errors[0])
-}
-
-/** The test for `text` of a filter. */
-export function containing(text: string | undefined): (entry: WorkEntry) => boolean {
-  const wanted = text?.toLowerCase() ?? ''
-  return ({ id, summary = '', error = '' }) =>
-    [id, summary, error].some((field) => field.toLowerCase().includes(wanted))
 }

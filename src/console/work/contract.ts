@@ -7,6 +7,7 @@
 import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
+import type { SearchReport } from './search/contract.ts'
 
 export type WorkKind = 'job' | 'workflow' | 'schedule' | 'message' | 'saga' | 'webhook' | 'outbox'
 
@@ -28,6 +29,8 @@ export type WorkAction =
 export interface WorkSource {
   /** In the order of the page's tabs. */
   readonly statuses: readonly WorkStatus[]
+  /** Its `list` applies every field of a filter, and takes `anyStatus`. Otherwise `storedWork` applies `text` and `error`. */
+  readonly isSearchable?: true
   /** Empty if the store has none, or if the node has no engine for this kind. */
   names(): Promise<readonly WorkName[]>
   list(name: string, query: WorkQuery): Promise<WorkPage>
@@ -65,20 +68,30 @@ export interface WorkFilter {
   /** Bounds of `atMs`, both included. */
   readonly fromMs?: number | undefined
   readonly toMs?: number | undefined
-  /** Only entries whose id, summary or error contains this text, in any case. `storedWork` applies it, not the source. */
+  /** Only entries whose id, summary or error contains this text, by the rule of `textMatcher`. */
   readonly text?: string | undefined
   /** Only jobs or runs that have all of these. Other kinds refuse it. */
   readonly tags?: JobTags | undefined
+  /** Only jobs or runs of exactly this group. */
+  readonly group?: string | undefined
+  /** Only jobs or runs whose input contains this text. It is user data, and so is whether it matches. */
+  readonly input?: string | undefined
+  /** Only entries whose error has this `errorPattern`. */
+  readonly error?: string | undefined
 }
 
 export interface WorkQuery extends WorkFilter {
+  /** Gives each entry its `preview`. */
+  readonly hasPreviews?: boolean | undefined
+  /** Counts the entries in place of returning them, and with `errors` groups them. `limit` does not apply. */
+  readonly tally?: 'count' | 'errors' | undefined
   /** `next` of the page before. It stays valid when entries of that page are changed or deleted. */
   readonly after?: string | undefined
   /** 1 to 1_000. */
   readonly limit: number
 }
 
-export interface WorkPage {
+export interface WorkPage extends SearchReport {
   /** Newest first where the store's index allows it. May be fewer than `limit`, or none, although more follow. */
   readonly entries: readonly WorkEntry[]
   /** Absent at the end. */
@@ -96,6 +109,9 @@ export interface WorkEntry {
   readonly dueAtMs?: number | undefined
   readonly attempts?: number | undefined
   readonly tags?: JobTags | undefined
+  readonly group?: string | undefined
+  /** The start of the input, as a string. */
+  readonly preview?: WorkValue | undefined
   /** One line without user data, such as the current step. */
   readonly summary?: string | undefined
   /** The last error, in one line. */
@@ -181,6 +197,8 @@ export interface WorkTarget {
   readonly filter?: WorkFilter | undefined
   /** With `filter`: `next` of the call before. */
   readonly after?: string | undefined
+  /** With `filter`: the call ends after so many entries, applied or skipped. */
+  readonly countMax?: number | undefined
   /** For `roll-back` and `force`: 1 to 500 characters. */
   readonly reason?: string | undefined
   /** For `run-again` of one id: replaces its input. */

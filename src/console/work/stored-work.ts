@@ -15,7 +15,6 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type ActionLog, type ActionResult, actionLog } from './action-log.ts'
-import { containing } from './batches.ts'
 import type {
   WorkActed,
   WorkAction,
@@ -31,6 +30,9 @@ import type {
   WorkTarget,
 } from './contract.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
+import { anyStatus } from './search/contract.ts'
+import { patternLengthMax } from './search/error-pattern.ts'
+import { searchPage } from './search/search.ts'
 import { type WorkSources, workSources } from './sources.ts'
 
 export interface KindNames {
@@ -80,8 +82,6 @@ const actions = [
 ]
 const textLengthMax = 512
 const cursorLengthMax = 2_000
-/** A search for text reads at most so many pages in one call. */
-const scan = { pagesMax: 10, pageSize: 500 }
 
 export function storedWork(node: HoldfastNode, sources: WorkSources = workSources): StoredWork {
   const kinds = Object.keys(sources) as WorkKind[]
@@ -108,7 +108,8 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
       requireFilter(kind, source, query)
       requireInteger('limit', query.limit, 1, 1_000)
       if (query.after !== undefined) requireText('after', query.after, cursorLengthMax)
-      return query.text === undefined ? source.list(name, query) : search(source, name, query)
+      if (query.tally !== undefined) requireOneOf('tally', query.tally, ['count', 'errors'])
+      return searchPage(source, name, query, node.runtime.clock)
     },
     async history(kind, { name, period }) {
       const source = await sourceOf(kind)
@@ -156,21 +157,6 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
   }
 }
 
-/** Returns whole pages of the source, so it can return more than `limit`. */
-async function search(source: WorkSource, name: string, query: WorkQuery): Promise<WorkPage> {
-  const entries: WorkEntry[] = []
-  let next = query.after
-  for (let pages = 0; pages < scan.pagesMax && entries.length < query.limit; pages += 1) {
-    // The first page is small, in case that most entries match.
-    const limit = pages === 0 ? query.limit : scan.pageSize
-    const page = await source.list(name, { ...query, after: next, limit })
-    entries.push(...page.entries.filter(containing(query.text)))
-    next = page.next
-    if (next === undefined) break
-  }
-  return { entries, next }
-}
-
 function resultOf({ applied, skipped, failure }: WorkActed): ActionResult {
   if (failure === undefined)
     return { outcome: applied > 0 ? 'applied' : 'not-applied', applied, skipped }
@@ -189,11 +175,16 @@ function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
   if (ids !== undefined) requireList('ids', ids, 1_000)
   for (const id of ids ?? []) requireKey('id', id)
   if (filter !== undefined) requireFilter(kind, source, filter)
+  if (filter?.status === anyStatus)
+    throw new InvalidArgumentError('the action is on all statuses; expected one status')
+  const { countMax } = request
+  if (countMax !== undefined) requireInteger('countMax', countMax, 1, Number.MAX_SAFE_INTEGER)
   if (after !== undefined) requireText('after', after, cursorLengthMax)
   if (action === 'signal') requireKey('name of the signal', signal?.name as string)
   return {
     ids,
     after,
+    countMax,
     input,
     reason: needsReason ? reason : undefined,
     filter: filter && {
@@ -202,23 +193,31 @@ function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
       toMs: filter.toMs,
       text: filter.text,
       tags: filter.tags,
+      group: filter.group,
+      input: filter.input,
+      error: filter.error,
     },
     ...(action === 'reschedule' && { dueAtMs, priority }),
     signal: action === 'signal' ? signal : undefined,
   }
 }
 
-function requireFilter(kind: WorkKind, { statuses }: WorkSource, filter: WorkFilter): void {
+function requireFilter(kind: WorkKind, source: WorkSource, filter: WorkFilter): void {
   requireGiven('filter', filter)
-  const { status, fromMs, toMs, text, tags } = filter
-  requireOneOf(
-    'status',
-    status,
-    statuses.map((each) => each.status),
-  )
+  const { status, fromMs, toMs, text, tags, group, input, error } = filter
+  const statuses = source.statuses.map((each) => each.status)
+  requireOneOf('status', status, source.isSearchable ? [...statuses, anyStatus] : statuses)
   if (fromMs !== undefined) requireInteger('fromMs', fromMs, 0, Number.MAX_SAFE_INTEGER)
   if (toMs !== undefined) requireInteger('toMs', toMs, 0, Number.MAX_SAFE_INTEGER)
-  if (text !== undefined) requireKey('text', text)
+  // With a `*` at each end.
+  if (text !== undefined) requireKey('text', text, textLengthMax + 2)
+  if (error !== undefined) requireKey('error', error, patternLengthMax)
+  if (group !== undefined) requireKey('group', group)
+  if (input !== undefined) requireKey('input', input)
+  if ((group ?? input) !== undefined && !source.isSearchable)
+    throw new InvalidArgumentError(
+      `the kind ${kind} has no filter by group or input; expected job or workflow`,
+    )
   if (tags === undefined) return
   if (kind !== 'job' && kind !== 'workflow')
     throw new InvalidArgumentError(`the kind ${kind} has no tags; expected job or workflow`)
@@ -227,7 +226,7 @@ function requireFilter(kind: WorkKind, { statuses }: WorkSource, filter: WorkFil
     throw new InvalidArgumentError('tags is empty; expected at least one pair')
 }
 
-function requireKey(subject: string, value: string): void {
-  requireText(subject, value, textLengthMax)
+function requireKey(subject: string, value: string, lengthMax = textLengthMax): void {
+  requireText(subject, value, lengthMax)
   if (value.includes('\0')) throw new InvalidArgumentError(`${subject} has U+0000; expected text`)
 }

@@ -110,7 +110,7 @@ async function* jobsOf(
 }
 
 /** The order of UTF-8 bytes is that of code points; `<` compares UTF-16 units. */
-function compare(one: JobPosition, other: JobPosition): number {
+export function comparePositions(one: JobPosition, other: JobPosition): number {
   if (one.changedAtMs !== other.changedAtMs) return one.changedAtMs - other.changedAtMs
   for (let at = 0; at < one.id.length || at < other.id.length; at += 1) {
     const difference = (one.id.codePointAt(at) ?? -1) - (other.id.codePointAt(at) ?? -1)
@@ -136,7 +136,7 @@ export async function* merged(
     let first: (typeof sources)[number] | undefined
     for (const source of sources) {
       if (source.head === undefined) continue
-      if (first?.head === undefined || direction * compare(source.head, first.head) < 0)
+      if (first?.head === undefined || direction * comparePositions(source.head, first.head) < 0)
         first = source
     }
     if (first?.head === undefined) return

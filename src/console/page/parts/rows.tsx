@@ -2,6 +2,7 @@
  * Long lists: the first rows, how many more there are, and a search that finds the rest.
  */
 import type { JSX } from 'preact'
+import { textMatcher } from '../../../runtime/text/text-match.ts'
 
 export const rowsMax = 50
 
@@ -9,13 +10,9 @@ const collator = new Intl.Collator('en', { numeric: true })
 /** `order-2` comes before `order-10`. */
 export const byName = (one: string, other: string): number => collator.compare(one, other)
 
-/** Case does not matter; every word must be somewhere in one of the texts. */
+/** Every word must be in one of the texts, by the rule of `textMatcher`. */
 export function matches(search: string, ...texts: readonly string[]): boolean {
-  const all = texts.join(' ').toLowerCase()
-  return search
-    .toLowerCase()
-    .split(/\s+/)
-    .every((word) => all.includes(word))
+  return search.split(/\s+/).every((word) => textMatcher(word)(texts.join(' ')))
 }
 
 export function More({

@@ -9,6 +9,7 @@ import { State } from '../parts/icon.tsx'
 import { Head, Nothing } from '../parts/panel.tsx'
 import { counted, whole } from '../parts/quantity.tsx'
 import { When } from '../parts/when.tsx'
+import { conditionTexts } from '../search/filter-parameters.ts'
 import { kinds } from './kinds.ts'
 import { Pager } from './list.tsx'
 import { Failure, statusText } from './parts.tsx'
@@ -73,16 +74,22 @@ function Target({ of }: { readonly of: LoggedAction }): JSX.Element {
         <a href={workHref({ kind, name, id: idCount === 1 ? ids[0] : undefined })}>
           {idCount === 1 && `${words.one} ${ids[0]} of `}
           {idCount > 1 && `${counted(idCount, words.one, words.many)} of `}
-          {filter && `all ${statusText(filter.status)} ${words.many} of `}
+          {filter &&
+            `${conditionTexts(filter).length > 0 ? 'matching' : 'all'} ${statusText(filter.status)} ${words.many} of `}
           {name}
         </a>
       ) : (
         [name, ...ids].join(' ')
       )}
       {idCount > 1 && <p class="q">{ids.join(', ') + more}</p>}
+      {filter &&
+        conditionTexts(filter).map((text) => (
+          <p key={text} class="q" title={text}>
+            {text}
+          </p>
+        ))}
       {filter && (
         <p class="q">
-          {filter.text && `containing “${filter.text}” `}
           {filter.fromMs !== undefined && 'from '}
           <When atMs={filter.fromMs} />
           {filter.toMs !== undefined && ' to '}

@@ -1,23 +1,28 @@
 /**
- * Buttons for actions on stored work. They ask first, repeat a request on a filter until it is done or stopped, and say
- * what happened.
+ * Buttons for actions on stored work. They count what matches a filter, ask, repeat the request until it is done or stopped,
+ * and say what happened.
  */
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import type { WorkActed, WorkAction, WorkKind, WorkTarget } from '../../work/contract.ts'
 import { mayAct } from '../data/view.ts'
 import { ask, Modal, notify } from '../parts/dialog.tsx'
 import { counted, whole } from '../parts/quantity.tsx'
+import { countMatches } from '../search/count-matches.ts'
+import { conditionTexts } from '../search/filter-parameters.ts'
 import { actionWords, kinds } from './kinds.ts'
+import { statusText } from './parts.tsx'
 import { request, revision } from './requests.ts'
 
 interface Subject {
   readonly kind: WorkKind
   readonly name: string
   readonly target: WorkTarget
-  /** For the question: `all failed jobs of export`. */
-  readonly what: string
+  /** For the question: `job 42`. A filter gets its words from its count. */
+  readonly what?: string
+  /** More to say in the question. */
+  readonly note?: string
   /** Suggestions for `signal`. */
   readonly signals?: readonly string[] | undefined
   /** The input as JSON, to edit for `run-again`. */
@@ -36,17 +41,25 @@ interface Form {
 const form: Signal<Form | undefined> = signal(undefined)
 /** The progress of an action on a filter. Clearing it stops the action. */
 const progress: Signal<string | undefined> = signal(undefined)
+/** The progress of counting. Clearing it stops the count. */
+const counting: Signal<string | undefined> = signal(undefined)
 
 export function Actions(
   props: Subject & { readonly actions: readonly WorkAction[]; done?(action: WorkAction): void },
 ): JSX.Element | null {
   const [isBusy, setBusy] = useState(false)
+  // A disabled button would lose the focus that the dialog gives back.
+  const isPressed = useRef(false)
   if (!mayAct()) return null
   async function press(action: WorkAction): Promise<void> {
-    const fields = await confirmed(props, action)
-    if (fields === undefined) return
+    if (isPressed.current) return
+    isPressed.current = true
+    const subject = await withCount(props, action)
+    const fields = subject && (await confirmed(subject, action))
+    isPressed.current = false
+    if (subject === undefined || fields === undefined) return
     setBusy(true)
-    const hasWorked = await run({ ...props, target: { ...props.target, ...fields } }, action)
+    const hasWorked = await run({ ...subject, target: { ...subject.target, ...fields } }, action)
     setBusy(false)
     revision.value += 1
     if (hasWorked) props.done?.(action)
@@ -73,12 +86,49 @@ export function Actions(
 const isImmediate = ({ ids = [], filter }: WorkTarget, action: WorkAction): boolean =>
   actionWords[action].isImmediate === true && filter === undefined && ids.length <= 1
 
+/** @returns the subject with its count in words, or `undefined` if there is nothing to ask. */
+async function withCount(subject: Subject, action: WorkAction): Promise<Subject | undefined> {
+  const { kind, name } = subject
+  const { filter } = subject.target
+  if (filter === undefined) return subject
+  const { one, many } = kinds[kind]
+  const status = statusText(filter.status)
+  const those = (count: number): string => counted(count, `${status} ${one}`, `${status} ${many}`)
+  let isShown = false
+  const matches = await countMatches({ kind, name }, filter, (count) => {
+    if (isShown && counting.value === undefined) return false
+    isShown = true
+    counting.value = `${those(count)} so far.`
+    return true
+  }).catch(({ message }) => {
+    const say = `${message}\n\nNothing was changed.`
+    void ask({ title: `${actionWords[action].verb} failed`, say })
+  })
+  counting.value = undefined
+  if (matches === undefined) return undefined
+  const { count, isExact, unsearched, target } = matches
+  if (count === 0) {
+    notify(isExact ? 'Nothing matches the filter now.' : 'Stopped before anything matched.')
+    return undefined
+  }
+  const conditions = conditionTexts(filter).join(', ')
+  const notes = [
+    conditions !== '' && `Filter: ${conditions}.`,
+    !isExact && 'Counting was stopped, so more may match. They are included.',
+    unsearched > 0 && `Left out: ${counted(unsearched, 'input')} that could not be searched.`,
+    kind !== 'schedule' && 'Those that get this status later are left out.',
+  ]
+  const what = `${isExact ? '' : 'at least '}${those(count)} of ${name}`
+  return { ...subject, target, what, note: notes.filter(Boolean).join(' ') }
+}
+
 /** @returns what the operator has entered, or `undefined` if they declined. */
 async function confirmed(subject: Subject, action: WorkAction): Promise<WorkTarget | undefined> {
-  const { kind, target, what, signals = [], input = '' } = subject
+  const { kind, target, what, note = '', signals = [], input = '' } = subject
   if (isImmediate(target, action)) return {}
   const { verb, effect, isHard = false } = actionWords[action]
-  const [title, say] = [`${verb} ${what}?`, kinds[kind].effects?.[action] ?? effect]
+  const title = `${verb} ${what}?`
+  const say = `${kinds[kind].effects?.[action] ?? effect}\n\n${note}`.trim()
   const isEdited = action === 'run-again' && input !== ''
   if (isEdited || action === 'signal' || action === 'force' || action === 'roll-back') {
     return new Promise((answer) => {
@@ -101,7 +151,8 @@ async function run({ kind, name, target, what }: Subject, action: WorkAction): P
   let acted: Partial<WorkActed> = {}
   if (target.filter !== undefined) progress.value = counts()
   do {
-    const body = { kind, name, action, ...target, after: acted.next }
+    const countMax = target.countMax && target.countMax - applied - skipped
+    const body = { kind, name, action, ...target, countMax, after: acted.next }
     acted = await request<WorkActed>('act', {}, body).catch((failure) => ({ failure }))
     applied += acted.applied ?? 0
     skipped += acted.skipped ?? 0
@@ -123,6 +174,7 @@ export function ActionDialogs(): JSX.Element | null {
     progress.value = undefined
   }
   if (form.value !== undefined) return <Fields asked={form.value} />
+  if (counting.value !== undefined) return <Counting text={counting.value} />
   if (progress.value === undefined) return null
   return (
     <Modal label="Progress" closed={stop}>
@@ -131,6 +183,23 @@ export function ActionDialogs(): JSX.Element | null {
       <div class="row">
         <button type="button" data-first onClick={stop}>
           Stop after this batch
+        </button>
+      </div>
+    </Modal>
+  )
+}
+
+function Counting({ text }: { readonly text: string }): JSX.Element {
+  const stop = (): void => {
+    counting.value = undefined
+  }
+  return (
+    <Modal label="Counting" closed={stop}>
+      <h2>Counting …</h2>
+      <p role="status">{text}</p>
+      <div class="row">
+        <button type="button" data-first onClick={stop}>
+          Stop counting
         </button>
       </div>
     </Modal>

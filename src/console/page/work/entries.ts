@@ -1,9 +1,9 @@
 /**
- * One page of a list. The server bounds each request, so a search takes several, and shows what it has found so far.
+ * One page of a list, kept fresh. The server bounds each request, so a page of large entries takes several.
  */
 import { useEffect, useState } from 'preact/hooks'
-import type { WorkEntry, WorkFilter, WorkKind, WorkPage } from '../../work/contract.ts'
-import { poll, queryOf, request, revision } from './requests.ts'
+import type { WorkEntry, WorkPage } from '../../work/contract.ts'
+import { type Parameters, poll, queryOf, request, revision } from './requests.ts'
 
 export interface Entries extends Partial<WorkPage> {
   readonly error?: string
@@ -16,7 +16,7 @@ const requestsMax = 40
 
 /** @param isFrozen rows must not move, because some are selected. */
 export function useEntries(
-  list: WorkFilter & { readonly kind: WorkKind; readonly name: string },
+  list: Parameters,
   after: string | undefined,
   isFrozen: boolean,
 ): Entries {

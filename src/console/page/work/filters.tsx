@@ -1,13 +1,16 @@
 /**
- * The filter of a list: status, time and text. It lives in the address, so a link and the back button keep it.
+ * The filter of a list: status, time, text, tags, group, input and error. It lives in the address, so a link and the back button keep it.
  */
 import type { JSX } from 'preact'
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import type { WorkFilter, WorkName, WorkStatus } from '../../work/contract.ts'
-import { view } from '../data/view.ts'
+import { mayAct, view } from '../data/view.ts'
 import { changeQuery, route } from '../frame/route.ts'
 import { clock, whole } from '../parts/quantity.tsx'
 import { day } from '../parts/when.tsx'
+import { ActiveConditions, ExactField, TextField } from '../search/conditions.tsx'
+import { conditionsOf } from '../search/filter-parameters.ts'
+import { countOf } from '../search/search-progress.tsx'
 import { statusText } from './parts.tsx'
 
 type Bounds = Pick<WorkFilter, 'fromMs' | 'toMs'>
@@ -40,7 +43,7 @@ export function useFilter(statuses: readonly WorkStatus[], { counts }: WorkName)
     const period = Object.entries(periods).find(([key]) => key === query.get('time'))?.[1]
     const nowMs = Math.floor(view.peek()?.nowMs ?? Date.now())
     const bounds = period?.[1](nowMs) ?? { fromMs: given('from'), toMs: given('to') }
-    return { status: asked?.status ?? first, ...bounds, text: query.get('text') || undefined }
+    return { status: asked?.status ?? first, ...bounds, ...conditionsOf(query) }
   }, [String(query)])
 }
 
@@ -49,11 +52,11 @@ export function Tabs(props: {
   readonly of: WorkName
   readonly chosen: string
 }): JSX.Element {
-  const { counts, isPartial } = props.of
+  const { isPartial } = props.of
   return (
     <fieldset class="tabs" aria-label="Status">
       {props.statuses.map(({ status, tone }) => {
-        const count = counts[status]
+        const count = countOf(props.of, status)
         return (
           <button
             type="button"
@@ -75,14 +78,15 @@ export function Tabs(props: {
   )
 }
 
-export function Filters({ filter }: { readonly filter: WorkFilter }): JSX.Element {
+/** @param children more controls, at the end of the row. */
+export function Filters(props: {
+  readonly filter: WorkFilter
+  /** Of jobs and runs. */
+  readonly isSearchable: boolean
+  readonly children?: JSX.Element | false
+}): JSX.Element {
+  const { filter, isSearchable } = props
   const time = route.value.query.get('time') ?? ''
-  const [text, setText] = useState(filter.text ?? '')
-  useEffect(() => {
-    if (text.trim() === (filter.text ?? '')) return
-    const timer = setTimeout(() => changeQuery({ text: text.trim() }), 300)
-    return () => clearTimeout(timer)
-  }, [text])
   const choices = [
     ['', 'Any time'],
     ...Object.entries(periods).map(([key, [label]]) => [key, label]),
@@ -95,29 +99,30 @@ export function Filters({ filter }: { readonly filter: WorkFilter }): JSX.Elemen
       to: key === 'range' ? filter.toMs : '',
     })
   return (
-    <div class="row filters">
-      <input
-        type="search"
-        placeholder="Filter by id or error"
-        aria-label="Filter by id or error"
-        maxLength={200}
-        value={text}
-        onInput={({ currentTarget }) => setText(currentTarget.value)}
-      />
-      <fieldset class="pick" aria-label="Time">
-        {choices.map(([key, label]) => (
-          <button type="button" key={key} aria-pressed={key === time} onClick={() => choose(key)}>
-            {label}
-          </button>
-        ))}
-      </fieldset>
-      {time === 'range' && (
-        <div class="row">
-          <Bound name="from" atMs={filter.fromMs} />
-          <Bound name="to" atMs={filter.toMs} />
-        </div>
-      )}
-    </div>
+    <>
+      <div class="row filters">
+        <TextField name="text" label="Filter by id or error" filter={filter} />
+        {isSearchable && mayAct() && (
+          <TextField name="input" label="Search in inputs" filter={filter} />
+        )}
+        {isSearchable && <ExactField />}
+        <fieldset class="pick" aria-label="Time">
+          {choices.map(([key, label]) => (
+            <button type="button" key={key} aria-pressed={key === time} onClick={() => choose(key)}>
+              {label}
+            </button>
+          ))}
+        </fieldset>
+        {time === 'range' && (
+          <div class="row">
+            <Bound name="from" atMs={filter.fromMs} />
+            <Bound name="to" atMs={filter.toMs} />
+          </div>
+        )}
+        {props.children}
+      </div>
+      <ActiveConditions filter={filter} />
+    </>
   )
 }
 

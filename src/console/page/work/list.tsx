@@ -3,17 +3,24 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkEntry, WorkFilter, WorkKind, WorkName, WorkStatus } from '../../work/contract.ts'
+import type { WorkEntry, WorkKind, WorkName, WorkStatus } from '../../work/contract.ts'
+import { anyStatus } from '../../work/search/contract.ts'
 import { mayAct } from '../data/view.ts'
-import { workHref } from '../frame/route.ts'
+import { changeQuery, route, workHref } from '../frame/route.ts'
 import { Nothing } from '../parts/panel.tsx'
 import { counted } from '../parts/quantity.tsx'
+import { Pick } from '../parts/rows.tsx'
 import { When } from '../parts/when.tsx'
+import { EntryLabels, Preview } from '../search/conditions.tsx'
+import { ErrorGroups } from '../search/error-groups.tsx'
+import { isNarrowed, needsSearch, parametersOf } from '../search/filter-parameters.ts'
+import { type Searched, SearchProgress } from '../search/search-progress.tsx'
+import { useSearch } from '../search/use-search.ts'
 import { Actions } from './actions.tsx'
 import { useEntries } from './entries.ts'
 import { Filters, Tabs, useFilter } from './filters.tsx'
 import { kinds } from './kinds.ts'
-import { Failure, statusText } from './parts.tsx'
+import { Failure, Status, statusText } from './parts.tsx'
 import { queryOf, useNames } from './requests.ts'
 
 interface Listed {
@@ -40,61 +47,140 @@ function Filtered(props: {
   readonly of: WorkName
   readonly statuses: readonly WorkStatus[]
 }): JSX.Element {
-  const { kind, of, statuses } = props
+  const { kind, of } = props
+  const isSearchable = kind === 'job' || kind === 'workflow'
+  const statuses = isSearchable ? [...props.statuses, allStatuses] : props.statuses
   const filter = useFilter(statuses, of)
-  const actions = statuses.find(({ status }) => status === filter.status)?.actions ?? []
+  const { tone, actions = [] } = statuses.find(({ status }) => status === filter.status) ?? {}
+  const mayRetry = kind === 'job' && (filter.status === 'delayed' || filter.status === 'waiting')
+  const hasErrors = tone === 'bad' || mayRetry
+  const isGrouped = hasErrors && route.value.query.get('view') === 'errors'
+  const View = isGrouped ? ErrorGroups : needsSearch(filter) ? Found : Paged
   return (
     <>
       <Tabs statuses={statuses} of={of} chosen={filter.status} />
-      <Filters filter={filter} />
-      <Paged key={queryOf({ ...filter })} name={of.name} {...{ kind, filter, actions }} />
+      <Filters {...{ filter, isSearchable }}>
+        {hasErrors && (
+          <Pick
+            label="View"
+            choices={views}
+            chosen={isGrouped ? 'errors' : ''}
+            choose={(view) => changeQuery({ view, error: '', status: filter.status })}
+          />
+        )}
+      </Filters>
+      <View key={queryOf(parametersOf(filter))} {...{ kind, of, filter, statuses, actions }} />
     </>
   )
 }
 
-function Paged(
-  props: Listed & { readonly filter: WorkFilter; readonly actions: WorkStatus['actions'] },
-): JSX.Element {
-  const { kind, name, filter, actions } = props
-  const { one, many } = kinds[kind]
+const allStatuses: WorkStatus = { status: anyStatus, tone: 'idle', actions: [] }
+const views = [
+  { key: '', text: 'List' },
+  { key: 'errors', text: 'Group by error' },
+]
+
+interface Shown extends Searched {
+  readonly statuses: readonly WorkStatus[]
+}
+
+function Paged(props: Shown): JSX.Element {
+  const { kind, of, filter } = props
   const [cursors, setCursors] = useState<readonly string[]>([])
   const [ids, select] = useState<readonly string[]>([])
-  const page = useEntries({ kind, name, ...filter }, cursors.at(-1), ids.length > 0)
-  const { entries = [], next, error, isSearching } = page
+  const list = { kind, name: of.name, ...parametersOf(filter) }
+  const {
+    entries = [],
+    next,
+    error,
+    isSearching,
+  } = useEntries(list, cursors.at(-1), ids.length > 0)
   const turn = (to: readonly string[]): void => {
     select([])
     setCursors(to)
   }
-  const isNarrowed = (filter.text ?? filter.fromMs ?? filter.toMs) !== undefined
-  const those = `${statusText(filter.status)} ${many}`
-  const all = `all ${those} of ${name}${isNarrowed ? ' that match the filter' : ''}`
-  const maySelect = mayAct() && actions.length > 0 && entries.length > 0
   return (
     <>
       <Failure error={error} />
+      <Selectable {...props} {...{ entries, ids, select }} done={() => turn([])} />
+      {isSearching && !error && <p class="none">Loading …</p>}
+      {entries.length === 0 && !isSearching && !error && (
+        <NoEntries {...props} isLater={cursors.length > 0} isPartial={next !== undefined} />
+      )}
+      <Pager cursors={cursors} next={isSearching ? undefined : next} turn={turn} />
+    </>
+  )
+}
+
+function Found(props: Shown): JSX.Element {
+  const { kind, of, filter } = props
+  const [ids, select] = useState<readonly string[]>([])
+  const search = useSearch({ kind, name: of.name, ...parametersOf(filter) })
+  const { entries, phase, error } = search
+  return (
+    <>
+      <Failure error={error} />
+      <SearchProgress {...props} search={search} />
+      <Selectable {...props} {...{ entries, ids, select }} done={() => select([])} />
+      {entries.length === 0 && phase === 'done' && <NoEntries {...props} />}
+    </>
+  )
+}
+
+function NoEntries(
+  props: Shown & { readonly isLater?: boolean; readonly isPartial?: boolean },
+): JSX.Element {
+  const { kind, filter, statuses, isLater, isPartial } = props
+  const isAny = filter.status === anyStatus
+  const words = ['No', isLater && 'more', !isAny && statusText(filter.status), kinds[kind].many]
+  return (
+    <Nothing title={[...words, isPartial && 'so far'].filter(Boolean).join(' ')}>
+      {isNarrowed(filter) ? 'None matches the filter. ' : 'The list updates by itself.'}
+      {isNarrowed(filter) && !isAny && statuses.includes(allStatuses) && (
+        <button type="button" class="small" onClick={() => changeQuery({ status: anyStatus })}>
+          Look in all statuses
+        </button>
+      )}
+    </Nothing>
+  )
+}
+
+/** The rows, and the actions on those that are selected or on all that match. */
+function Selectable(
+  props: Shown & {
+    readonly entries: readonly WorkEntry[]
+    readonly ids: readonly string[]
+    select(ids: readonly string[]): void
+    done(): void
+  },
+): JSX.Element | null {
+  const { kind, of, filter, statuses, entries, ids, select, done } = props
+  const { one, many } = kinds[kind]
+  if (entries.length === 0) return null
+  const isAny = filter.status === anyStatus
+  const actionsOf = (status: string) =>
+    statuses.find((each) => each.status === status)?.actions ?? []
+  const selected = isAny ? entries.filter(({ id }) => ids.includes(id)) : []
+  const actions = actionsOf(selected[0]?.status ?? filter.status).filter((action) =>
+    selected.every(({ status }) => actionsOf(status).includes(action)),
+  )
+  const maySelect = mayAct() && (isAny || actions.length > 0)
+  const all = isAny
+    ? `Select ${many}, or choose a status to act on all that match`
+    : `All ${isNarrowed(filter) ? 'matching ' : ''}${statusText(filter.status)} ${many}`
+  return (
+    <>
       {maySelect && (
         <div class="row bulk">
-          <span class="q">
-            {ids.length > 0
-              ? `${ids.length} selected`
-              : `All ${isNarrowed ? 'matching ' : ''}${those}`}
-          </span>
+          <span class="q">{ids.length > 0 ? `${ids.length} selected` : all}</span>
           <Actions
-            {...{ kind, name, actions }}
+            {...{ kind, name: of.name, actions, done }}
             target={ids.length > 0 ? { ids } : { filter }}
-            what={ids.length > 0 ? counted(ids.length, one, many) : all}
-            done={() => turn([])}
+            what={counted(ids.length, one, many)}
           />
         </div>
       )}
-      {entries.length > 0 && <Rows entries={entries} {...(maySelect && { ids, select })} />}
-      {isSearching && !error && <p class="none">{filter.text ? 'Searching …' : 'Loading …'}</p>}
-      {entries.length === 0 && !isSearching && !error && (
-        <Nothing title={`No ${cursors.length > 0 ? 'more ' : ''}${those}${next ? ' so far' : ''}`}>
-          {isNarrowed ? 'None matches the filter.' : 'The list updates by itself.'}
-        </Nothing>
-      )}
-      <Pager cursors={cursors} next={isSearching ? undefined : next} turn={turn} />
+      <Rows entries={entries} hasStatus={isAny} {...(maySelect && { ids, select })} />
     </>
   )
 }
@@ -123,14 +209,20 @@ export function Pager(props: {
   )
 }
 
+/** The group has a label of its own. */
+const summaryOf = ({ summary, group }: WorkEntry): string | undefined =>
+  summary === `group ${group}` ? undefined : summary
+
 function Rows(props: {
   readonly entries: readonly WorkEntry[]
+  readonly hasStatus: boolean
   readonly ids?: readonly string[]
   select?(ids: readonly string[]): void
 }): JSX.Element {
-  const { entries, ids = [], select } = props
+  const { entries, hasStatus, ids = [], select } = props
   const has = (field: keyof WorkEntry): boolean => entries.some((each) => each[field] !== undefined)
   const [hasTime, hasDue, hasAttempts] = [has('atMs'), has('dueAtMs'), has('attempts')]
+  const hasDetails = has('error') || has('preview') || entries.some(summaryOf)
   const time = (entries[0] && kinds[entries[0].kind].time) ?? 'since'
   const box = (label: string, own: readonly string[]) =>
     select && (
@@ -157,7 +249,8 @@ function Rows(props: {
             </td>
           )}
           <th scope="col">id</th>
-          {(has('error') || has('summary')) && <th scope="col">details</th>}
+          {hasStatus && <th scope="col">status</th>}
+          {hasDetails && <th scope="col">details</th>}
           {hasAttempts && (
             <th scope="col" class="num w">
               attempts
@@ -181,11 +274,18 @@ function Rows(props: {
             {select && <td class="box">{box(`Select ${entry.id}`, [entry.id])}</td>}
             <th scope="row">
               <a href={workHref(entry)}>{entry.id}</a>
+              <EntryLabels entry={entry} />
             </th>
-            {(has('error') || has('summary')) && (
+            {hasStatus && (
+              <td class="status">
+                <Status kind={entry.kind} status={entry.status} />
+              </td>
+            )}
+            {hasDetails && (
               <td class="details">
-                {entry.summary && <p class="q">{entry.summary}</p>}
+                {summaryOf(entry) && <p class="q">{entry.summary}</p>}
                 {entry.error && <p title={entry.error}>{entry.error}</p>}
+                <Preview entry={entry} />
               </td>
             )}
             {hasAttempts && <td class="num w">{entry.attempts}</td>}

@@ -5,6 +5,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import type { ActionLog } from '../../work/action-log.ts'
 import type { WorkActed, WorkEntry, WorkKind } from '../../work/contract.ts'
+import { addReports, type SearchReport } from '../../work/search/contract.ts'
 import { workSources } from '../../work/sources.ts'
 import type { ActRequest, Found, StoredWork } from '../../work/stored-work.ts'
 import { readEach } from '../../work/stores.ts'
@@ -22,15 +23,19 @@ export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
     history: (kind, query) => mergedHistory({ distinct, of }, kind, query),
     async list(kind, name, query) {
       const entries: WorkEntry[] = []
+      let report: SearchReport = {}
       const stops = stopsOf(await of(kind, name), query.after)
       for (const { lender, after } of stops) {
         const limit = query.limit - entries.length
-        if (entries.length > 0 && limit <= 0) return { entries, next: cursorOf(lender, '') }
+        if (entries.length > 0 && limit <= 0)
+          return { ...report, entries, next: cursorOf(lender, '') }
         const page = await lender.work.list(kind, name, { ...query, after, limit })
         entries.push(...page.entries)
-        if (page.next !== undefined) return { entries, next: cursorOf(lender, page.next) }
+        report = addReports(report, page)
+        if (page.next !== undefined)
+          return { ...report, entries, next: cursorOf(lender, page.next) }
       }
-      return { entries }
+      return { ...report, entries }
     },
     async find(id) {
       const all = await askAll([...new Set(kinds.flatMap(distinct))], ({ work }) => work.find(id))
@@ -95,10 +100,15 @@ async function byOwner(
 async function actInTurn(turns: readonly Turn[]): Promise<WorkActed> {
   const counts = { applied: 0, skipped: 0 }
   for (const { lender, request } of turns) {
-    const acted = await lender.work.act(request).catch((error: unknown): WorkActed => {
-      if (counts.applied === 0) throw error
-      return { applied: 0, skipped: 0, failure: commandFailure(error).error }
-    })
+    const done = counts.applied + counts.skipped
+    const countMax = request.countMax && request.countMax - done
+    if (done > 0 && countMax === 0) break
+    const acted = await lender.work
+      .act({ ...request, countMax })
+      .catch((error: unknown): WorkActed => {
+        if (counts.applied === 0) throw error
+        return { applied: 0, skipped: 0, failure: commandFailure(error).error }
+      })
     counts.applied += acted.applied
     counts.skipped += acted.skipped
     if (acted.failure !== undefined) return { ...counts, failure: acted.failure }

@@ -5,7 +5,8 @@
 import { HoldfastError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import { requireInteger, requireText } from '../../../ports/arguments.ts'
-import type { WorkDetail, WorkKind, WorkValue } from '../../work/contract.ts'
+import type { LoggedAction } from '../../work/action-log.ts'
+import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/contract.ts'
 import type { HistoryQuery } from '../../work/history.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
 import type { Session } from '../view.ts'
@@ -26,30 +27,24 @@ const statusByCode: Readonly<Record<string, number>> = { forbidden: 403, 'invali
 const routes: Readonly<Record<string, Route>> = {
   'GET work/kinds': async (work) => work.kinds,
   'GET work/names': (work, { query }) => work.names(kindOf(query)),
-  'GET work/list': (work, { query }) =>
-    work.list(kindOf(query), query.get('name') ?? '', {
-      status: query.get('status') ?? '',
-      fromMs: numberOf(query, 'fromMs'),
-      toMs: numberOf(query, 'toMs'),
-      text: query.get('text') || undefined,
-      after: query.get('after') || undefined,
-      limit: numberOf(query, 'limit') ?? pageSize,
-    }),
   'GET work/history': (work, { query }) =>
     work.history(kindOf(query), {
       name: query.get('name') ?? undefined,
       period: (query.get('period') ?? 'hour') as HistoryQuery['period'],
     }),
+  'GET work/list': (work, { query }, { access }) =>
+    work.list(kindOf(query), query.get('name') ?? '', listQuery(query, access === 'act')),
   'GET work/find': (work, { query }) => work.find(query.get('id') ?? ''),
   async 'GET work/show'(work, { query }, { access }) {
     const detail = await work.show(kindOf(query), query.get('name') ?? '', query.get('id') ?? '')
     return detail === undefined || access === 'act' ? detail : forViewer(detail)
   },
-  async 'GET work/actions'(work, { query }) {
+  async 'GET work/actions'(work, { query }, { access }) {
     const [after, limit = pageSize] = [query.get('after') || undefined, numberOf(query, 'limit')]
     if (after !== undefined) requireText('after', after, 200)
     requireInteger('limit', limit, 1, 1_000)
-    return work.log.list({ after, limit })
+    const page = await work.log.list({ after, limit })
+    return access === 'act' ? page : { ...page, actions: page.actions.map(withoutSearchedInput) }
   },
   async 'POST work/act'(work, { body }, { access, user }) {
     if (access !== 'act')
@@ -72,6 +67,34 @@ export async function answerWork(
     const body = commandFailure(error)
     return { body, status: statusByCode[body.error.code] ?? 503 }
   }
+}
+
+function listQuery(query: URLSearchParams, isOperator: boolean): WorkQuery {
+  const given = (name: string): string | undefined => query.get(name) || undefined
+  if (given('input') !== undefined && !isOperator)
+    throw new HoldfastError('forbidden', 'invalid', 'only operators can search in inputs')
+  const tags = [...query]
+    .filter(([name]) => name.startsWith('tag.'))
+    .map(([name, value]) => [name.slice('tag.'.length), value])
+  return {
+    status: query.get('status') ?? '',
+    fromMs: numberOf(query, 'fromMs'),
+    toMs: numberOf(query, 'toMs'),
+    text: given('text'),
+    tags: tags.length === 0 ? undefined : Object.fromEntries(tags),
+    group: given('group'),
+    input: given('input'),
+    error: given('error'),
+    tally: given('tally') as WorkQuery['tally'],
+    hasPreviews: isOperator,
+    after: given('after'),
+    limit: numberOf(query, 'limit') ?? pageSize,
+  }
+}
+
+function withoutSearchedInput(action: LoggedAction): LoggedAction {
+  const { filter } = action
+  return filter?.input === undefined ? action : { ...action, filter: { ...filter, input: '***' } }
 }
 
 function forViewer(detail: WorkDetail): WorkDetail {

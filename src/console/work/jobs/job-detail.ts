@@ -2,6 +2,7 @@
  * One job with its attempts and its log.
  */
 import { wholeJournal } from '../../../jobs/core/core.ts'
+import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
 import { historyOf, type JobEntry } from '../../../jobs/job/history.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkAttempt, WorkDetail } from '../contract.ts'
@@ -28,7 +29,8 @@ export async function jobDetail(reading: Reading, job: StoredJob): Promise<WorkD
 }
 
 function decoded(reading: Reading, job: StoredJob, journal: readonly JournalEntry[]) {
-  const { id, status, attempt, changedAtMs } = job
+  const { id, status, changedAtMs } = job
+  const attempt = attemptOf(job.attempt)
   const entries = journal.map((entry) => reading.values.readEntry(id, entry) as JobEntry)
   const { attempts, logs } = historyOf(job, entries)
   const list: WorkAttempt[] = attempts

@@ -2,24 +2,22 @@
  * The source of jobs and of workflow runs, which are rows of one store. Lists follow its index of status and time.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { cursorOf, positionOf } from '../../../jobs/core/listing.ts'
-import { isImpossibleId, requireTagSupport } from '../../../jobs/core/options.ts'
+import { isImpossibleId } from '../../../jobs/core/options.ts'
 import { jobValues } from '../../../jobs/core/values.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { inBatches } from '../batches.ts'
-import type { WorkName, WorkQuery, WorkSource } from '../contract.ts'
+import type { WorkFilter, WorkName, WorkSource } from '../contract.ts'
+import { scanJobs } from '../search/job-scan.ts'
+import { requestDeadline } from '../search/search.ts'
 import { readEach, storeOf } from '../stores.ts'
 import { applyAction, requireAction, statusesOf } from './actions.ts'
 import { jobDetail } from './job-detail.ts'
 import { idAgain } from './run-again.ts'
-import { entryOf, entryWithError, type Reading } from './stored-entry.ts'
+import { entryWithError, type Reading } from './stored-entry.ts'
 import { storedHistory } from './stored-history.ts'
 import { workflowDetail } from './workflow-detail.ts'
-
-/** The store returns each row with its input and result, which can have a megabyte each. */
-const rowsMax = 250
 
 export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
   const statuses = statusesOf[kind]
@@ -48,11 +46,13 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
 
   return {
     statuses,
+    isSearchable: true,
     names: async () => readEach(await readings(), counted),
     history: (query) => storedHistory(node, kind, query),
     async list(name, query) {
+      const isLate = requestDeadline(node.runtime.clock)
       const reading = await readingOf(name)
-      return reading === undefined ? { entries: [] } : pageOf(reading, query, true)
+      return reading === undefined ? { entries: [] } : scanJobs(reading, query, isLate)
     },
     async find(id) {
       const found = await readEach(await readings(), async (reading) =>
@@ -86,10 +86,15 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
         node.observer.event(action === 'pause' ? 'jobsPaused' : 'jobsResumed', { kind, name })
         return { applied: 1, skipped: 0 }
       }
+      const isLate = requestDeadline(node.runtime.clock)
       return inBatches(target, {
-        list: (query) => pageOf(reading, query, query.text !== undefined),
-        apply: async (ids) =>
-          applyAction({ node, kind, name, action, target }, await stored(reading.store, name, ids)),
+        isLate,
+        list: (query) => scanJobs(reading, { ...query, tally: 'count' }, isLate),
+        async apply(ids) {
+          const jobs = await stored(reading.store, name, ids)
+          const unchanged = jobs.filter((job) => isStillWithin(target.filter, job))
+          return applyAction({ node, kind, name, action, target }, unchanged)
+        },
       })
     },
   }
@@ -100,20 +105,7 @@ async function stored(store: JobStore, name: string, ids: readonly string[]) {
   return possible.length === 0 ? [] : store.get(name, possible)
 }
 
-async function pageOf(reading: Reading, query: WorkQuery, withErrors: boolean) {
-  const { status, fromMs = 0, toMs = neverMs, after, limit, tags } = query
-  requireTagSupport(reading.store, reading.name, tags)
-  const { jobs, next } = await reading.store.list(reading.name, {
-    status: status as StoredStatus,
-    fromMs: Math.min(fromMs, neverMs),
-    toMs: Math.min(toMs, neverMs),
-    tags,
-    isNewestFirst: true,
-    after: after === undefined ? undefined : positionOf(after),
-    limit: Math.min(limit, rowsMax),
-  })
-  const entries = withErrors
-    ? await readEach(jobs, (job) => entryWithError(reading, job))
-    : jobs.map((job) => entryOf(reading, job))
-  return { entries, next: next && cursorOf(next) }
+/** A job can have been retried, and have ended again, since it was listed. */
+function isStillWithin(filter: WorkFilter | undefined, job: StoredJob): boolean {
+  return job.changedAtMs <= (filter?.toMs ?? neverMs)
 }

@@ -30,8 +30,9 @@ export function entryOf({ kind, name, values }: Reading, job: StoredJob): WorkEn
   const entry = {
     ...{ kind, name, id, status, atMs: changedAtMs },
     dueAtMs: state === 'delayed' && dueAtMs < neverMs ? dueAtMs : undefined,
-    attempts: kind === 'job' ? attempt : undefined,
+    attempts: kind === 'job' ? attemptOf(attempt) : undefined,
     tags: job.tags,
+    group: group || undefined,
     summary: group === '' ? undefined : `group ${group}`,
   }
   try {

@@ -18,6 +18,7 @@ import {
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { asyncContext } from '../../../runtime/lifecycle/async-context.ts'
+import { textMatcher } from '../../../runtime/text/text-match.ts'
 import { type Observer, silentObserver } from '../../observer.ts'
 import type { FoundTrace, RecordedTrace, TraceQuery } from '../recorded-trace.ts'
 import type { SpanRecord } from './span-record.ts'
@@ -136,14 +137,14 @@ function checked(query: TraceQuery): Required<TraceQuery> {
 function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>): FoundTrace[] {
   const nowMs = clock.monotonicMs()
   const bootMs = clock.wallMs() - nowMs
-  const words = query.text.toLowerCase().match(/\S+/g)
+  const words = query.text.match(/\S+/g)?.map(textMatcher)
   const found: FoundTrace[] = []
   for (const { traceId, spans, startMs, endMs, open, hasFailed } of traces.values()) {
     const tookMs = (open > 0 ? nowMs : endMs) - startMs
     if (tookMs < query.tookMsMin || (query.failed && !hasFailed)) continue
-    if (words !== null) {
-      const text = [traceId, ...spans.map((span) => span.text())].join(' ').toLowerCase()
-      if (!words.every((word) => text.includes(word))) continue
+    if (words !== undefined) {
+      const text = [traceId, ...spans.map((span) => span.text())].join(' ')
+      if (!words.every((isIn) => isIn(text))) continue
     }
     found.push({ traceId, startMs: bootMs + startMs, tookMs })
   }

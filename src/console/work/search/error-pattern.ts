@@ -1,0 +1,33 @@
+/**
+ * What failures of the same kind have in common: their error with `*` in place of ids, numbers and addresses.
+ */
+import type { WorkEntry } from '../contract.ts'
+
+export const patternLengthMax = 600
+
+const word = /[\p{L}\p{N}_-]+/gu
+const email = /[\w.+-]{1,64}@[\w-]+(?:\.[\w-]+)+/g
+const queryString = /\?[\w%.-]+=[^\s"');]*/g
+/** Names of errors keep their digits. */
+const errorName = /(?:Error|Exception)$|^ERR_/
+/** An id without digits: `deadbeef`, `cus_NffrFeUfNV`. */
+const randomId = /^[a-f]{8,}$|^[a-z]+_(?=.*[a-z])(?:[a-z]*[A-Z]){4}/
+/** 404 and 503 are different errors. */
+const beforeStatus = /\b(?:status|code|http|answered|responded|returned)(?: with)?[ :=(]{1,3}$/i
+/** A decimal, a time, an address or a list. */
+const several = /\*(?:[.,:/+ ]{1,2}\*)+/g
+
+export function errorPattern({ error, id, group, tags }: WorkEntry): string | undefined {
+  if (error === undefined) return undefined
+  // These can be names, which nothing else tells from the words of the message.
+  const own = [id, group ?? '', ...Object.values(tags ?? {})].filter(({ length }) => length > 2)
+  const text = error.slice(0, 2_000).replace(email, '*').replace(queryString, '?*')
+  const pattern = text.replace(word, (found, at: number) => {
+    if (errorName.test(found)) return found
+    const before = (): string => text.slice(Math.max(0, at - 20), at)
+    if (/^[45]\d\d$/.test(found) && beforeStatus.test(before())) return found
+    return /\d/.test(found) || randomId.test(found) || own.includes(found) ? '*' : found
+  })
+  const line = pattern.replace(/[\s\0]+/g, ' ').replace(several, '*')
+  return line.slice(0, patternLengthMax).toWellFormed().trim() || '*'
+}

@@ -1,0 +1,74 @@
+/**
+ * One request of a list, for every kind: the filters that no store applies, and counting in place of listing.
+ */
+import type { Clock } from '../../../runtime/clock.ts'
+import { textMatcher } from '../../../runtime/text/text-match.ts'
+import type { WorkEntry, WorkFilter, WorkPage, WorkQuery, WorkSource } from '../contract.ts'
+import { addCounts, groupsMax, mergeGroups, type Tally } from './contract.ts'
+import { errorPattern } from './error-pattern.ts'
+
+/** A request reads no more after this time, which leaves the rest of a second for its last read. */
+const requestMs = 300
+const pagesMax = 10
+const pageSize = 500
+const exampleLengthMax = 300
+
+/** @returns tells whether the time of a request that begins now is over. */
+export function requestDeadline(clock: Clock): () => boolean {
+  const endMs = clock.monotonicMs() + requestMs
+  return () => clock.monotonicMs() >= endMs
+}
+
+/** The test for `text` and `error` of a filter. */
+export function matching({ text, error }: WorkFilter): (entry: WorkEntry) => boolean {
+  const contains = text === undefined ? () => true : textMatcher(text)
+  return (entry) =>
+    [entry.id, entry.summary ?? '', entry.error ?? ''].some(contains) &&
+    (error === undefined || errorPattern(entry) === error)
+}
+
+export async function searchPage(
+  source: WorkSource,
+  name: string,
+  query: WorkQuery,
+  clock: Clock,
+): Promise<WorkPage> {
+  const { text, error, tally } = query
+  const asked = tally === undefined ? query : { ...query, limit: groupsMax, hasPreviews: false }
+  const isDirect = source.isSearchable || (text ?? error ?? tally) === undefined
+  const page = await (isDirect ? source.list(name, asked) : filtered(source, name, asked, clock))
+  if (tally === undefined) return page
+  return { ...page, entries: [], tally: tallyOf(page.entries, tally === 'errors') }
+}
+
+/** Returns whole pages of the source, so it can return more than `limit`. */
+async function filtered(
+  source: WorkSource,
+  name: string,
+  query: WorkQuery,
+  clock: Clock,
+): Promise<WorkPage> {
+  const [isLate, isWanted] = [requestDeadline(clock), matching(query)]
+  const entries: WorkEntry[] = []
+  let [next, read] = [query.after, 0]
+  for (let pages = 0; pages < pagesMax && entries.length < query.limit; pages += 1) {
+    // The first page is small, in case that most entries match.
+    const limit = pages === 0 ? Math.min(query.limit, pageSize) : pageSize
+    const page = await source.list(name, { ...query, after: next, limit })
+    entries.push(...page.entries.filter(isWanted))
+    read += page.entries.length
+    next = page.next
+    if (next === undefined || isLate()) break
+  }
+  return { entries, next, progress: { read, unsearched: 0 } }
+}
+
+function tallyOf(entries: readonly WorkEntry[], hasGroups: boolean): Tally {
+  const countOf = ({ atMs }: WorkEntry) => ({ count: 1, firstMs: atMs, lastMs: atMs })
+  const groups = (hasGroups ? entries : []).flatMap((entry) => {
+    const pattern = errorPattern(entry)
+    const example = entry.error?.slice(0, exampleLengthMax) ?? ''
+    return pattern === undefined ? [] : { ...countOf(entry), pattern, example }
+  })
+  return { ...entries.map(countOf).reduce(addCounts, { count: 0 }), groups: mergeGroups(groups) }
+}
