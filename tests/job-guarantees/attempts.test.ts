@@ -2,7 +2,7 @@
 import { refuse } from 'holdfast'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
-import { dayMs, fail, quickly, range } from './helpers.ts'
+import { aborted, dayMs, fail, quickly, range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 
 const eventNames = ['started', 'completed', 'attemptFailed', 'failed', 'leaseLost'] as const
@@ -244,6 +244,42 @@ describe('crashesMax', () => {
     await mail.wait('a')
     return { attempts, found: await mail.find('a') }
   }
+
+  test('a crash is free also if a worker of another version meets the job first', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    const options = { attemptsMax: 1, crashesMax: 2, ttlMs: 1_000 }
+    const define = (version, handler) => (own) =>
+      job(own, 'mail', { version }).consume(handler, options)
+    const mail = job(node, 'mail', { version: 2 })
+    const { id } = await mail.begin(0)
+    for (const version of [2, 1]) {
+      const { kill } = await deploy(define(version, hang))
+      await pass(2_500)
+      kill()
+    }
+    await deploy(define(2, () => 'sent'))
+    expect(await mail.wait(id)).toEqual({ status: 'completed', result: 'sent' })
+  })
+
+  test('a handler that obeys its signal after a lost lease spends no attempt', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    let calls = 0
+    const handler = (_, { signal }) => (++calls === 1 ? aborted(signal).then(fail) : 'sent')
+    const { pause } = await deploy((own) =>
+      job(own, 'mail').consume(handler, { attemptsMax: 1, crashesMax: 2, ttlMs: 1_000 }),
+    )
+    const mail = job(node, 'mail')
+    const { id } = await mail.begin(0)
+    await pass(100)
+    pause(3_000)
+    expect(await mail.wait(id)).toEqual({ status: 'completed', result: 'sent' })
+  })
 
   test('after one crash, the jobs run again together', async ({ node, deploy, pass }) => {
     const mail = job(node, 'mail')

@@ -1,7 +1,7 @@
 /** Resizing, listing workers, bulk methods and `watchAll`, where time and crashes matter. */
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
-import { fail, idsOf, range } from './helpers.ts'
+import { aborted, all, fail, idsOf, range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 
 const items = (count: number) => range(count).map((input) => ({ input }))
@@ -54,6 +54,42 @@ test('cancel with a status leaves a running job alone', async ({ node, pass }) =
   expect(await Promise.all(['a'].map(mail.cancel))).toEqual([true])
 })
 
+describe('short retention', () => {
+  test('a cancelled handler is told so, although its job is gone', async ({ node, pass }) => {
+    const mail = job(node, 'mail', { retainMs: 0 })
+    const reasons = []
+    mail.consume((_, { signal }) => aborted(signal).then(() => reasons.push(signal.reason.code)))
+    const { id } = await mail.begin(0)
+    await pass(100)
+    await mail.cancel(id)
+    await pass(2_000)
+    expect(reasons).toEqual(['cancelled'])
+  })
+
+  test('run gets its result after the store has once refused to keep it', async ({
+    node,
+    deploy,
+    pass,
+  }) => {
+    await deploy((own) => job(own, 'mail', { retainMs: 0 }).consume(() => pass(500)))
+    const { admin } = await node.port('jobs')
+    const { keepExpired } = admin
+    let calls = 0
+    admin.keepExpired = async (name) => (++calls === 1 ? fail() : keepExpired(name))
+    expect((await job(node, 'mail').run(0)).status).toBe('completed')
+    expect(calls).toBe(2)
+  })
+
+  test('retainedMax leaves a stream to its readers for a moment', async ({ node, pass }) => {
+    const order = workflow(node, 'order', { retainedMax: 0 }, (_, flow) => flow.emit('text', 'hi'))
+    await order.run(0, { id: 'a' })
+    await pass(5_000)
+    expect(await all(order.stream('a', 'text'))).toMatchObject([{ value: 'hi' }])
+    await pass(8_000)
+    expect(await order.find('a')).toBeUndefined()
+  })
+})
+
 describe('bulk methods', () => {
   for (const order of ['newest', 'oldest'] as const)
     test(`retryAll, ${order} first, ends although the jobs fail again`, async ({ node, pass }) => {
@@ -78,6 +114,8 @@ describe('bulk methods', () => {
     for (const filter of [
       { tag: { a: 'b' } },
       { group: undefined },
+      { toMs: undefined },
+      { tags: {} },
       { tags: { a: undefined } },
       'id',
       null,
@@ -197,6 +235,13 @@ describe('watchAll', () => {
       expect(second.ids()).toEqual(first.ids().slice(at + 1))
     }
     expect(() => mail.watchAll({ after: '1:a' })).toThrow('cursor of watchAll')
+  })
+
+  test('ends with the node if it has its signal', async ({ node, pass }) => {
+    const changes = all(job(node, 'mail').watchAll({ signal: node.signal }))
+    await pass(100)
+    await node.stop()
+    expect(await changes).toEqual([])
   })
 
   test('reports an outage, and goes on after it', async ({ node, pass, events }) => {

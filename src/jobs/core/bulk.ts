@@ -93,10 +93,11 @@ function statusesFor(
   { statuses, byDefault = statuses }: BulkCommand,
   filter: Filter,
 ): readonly StoredStatus[] {
-  for (const name of ['status', 'group', 'tags'] as const) {
-    if (!Object.hasOwn(filter, name) || filter[name] !== undefined) continue
+  for (const name of ['status', 'group', 'tags', 'fromMs', 'toMs'] as const) {
+    const isEmpty = name === 'tags' && Object.keys(filter.tags ?? {}).length === 0
+    if (!Object.hasOwn(filter, name) || (filter[name] !== undefined && !isEmpty)) continue
     throw new InvalidArgumentError(
-      `${name} of ${subject} is undefined, which would select all; expected a value, or no such property`,
+      `${name} of ${subject} is empty, which would select all; expected a value, or no such property`,
     )
   }
   const wanted = [filter.status ?? byDefault].flat()

@@ -184,9 +184,13 @@ export function jobCore(options: CoreOptions): JobCore {
     isExpected,
     keepExpired: retention.keepExpired,
     getExpired: batches.getExpired,
-    // A job that expires with its end may do so between `begin` and `wait`.
-    get: async (id) =>
-      (await core.get(id)) ?? (isInstant && !isExpected(id) ? batches.getExpired(id) : undefined),
+    async getIfInstant(id) {
+      const job = isInstant ? await batches.getExpired(id) : undefined
+      if (job === undefined || !isExpected(id)) return job
+      // An earlier job of this id may still be there.
+      const ageMs = runtime.clock.monotonicMs() - (expectedSince.get(id) as number)
+      return job.changedAtMs >= Math.floor(runtime.clock.wallMs() - ageMs) ? job : undefined
+    },
     resolveAlias: (id) => resolveAlias(core, id),
   }
   return core

@@ -12,8 +12,11 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import type { SharedOptions } from './contract.ts'
 
 export interface Retention {
-  /** Deletes the oldest jobs of this status soon, if there are too many. */
-  trimSoon(status: EndStatus): void
+  /**
+   * Deletes the oldest jobs of this status soon, if there are too many.
+   * @param keptForMs the job that has just ended must stay this long.
+   */
+  trimSoon(status: EndStatus, keptForMs?: number): void
   /** Until the returned function is called, an expired job can be read with `includesExpired`. */
   keepExpired(store: JobStore): () => void
   close(): Promise<void>
@@ -27,7 +30,7 @@ interface RetentionOptions extends SharedOptions {
 
 /** A trim reads past all jobs that it keeps, so the next waits for a multiple of the time that it took. */
 const trimPause = { minMs: 50, factor: 10, afterFailureMs: 5_000 } as const
-const renewEveryMs = lingerMs / 2
+const renewal = { everyMs: lingerMs / 2, afterFailureMs: 100 } as const
 const lastTrimMs = 2_000
 
 export function retentionOf(
@@ -39,11 +42,14 @@ export function retentionOf(
   const limitOf = (status: EndStatus): number | undefined =>
     status === 'failed' ? retainedFailedMax : retainedMax
   const untrimmed = new Set<EndStatus>()
+  /** For each end since the oldest that must still stay: until when it must. */
+  const recent: number[] = []
   let trimTimer: Timer | undefined
   let trimming: Promise<void> | undefined
   let pauseMs: number = trimPause.minMs
   let readers = 0
-  let renewal: Timer | undefined
+  let renewTimer: Timer | undefined
+  let renewFailures = 0
   let isClosed = false
 
   function report(error: unknown): void {
@@ -52,15 +58,19 @@ export function retentionOf(
 
   async function trim(): Promise<void> {
     const statuses = [...untrimmed]
-    untrimmed.clear()
+    const live = recent.findIndex((untilMs) => untilMs > clock.monotonicMs())
+    recent.splice(0, live === -1 ? recent.length : live)
+    if (recent.length === 0) untrimmed.clear()
     try {
       const { admin } = await open()
       for (const status of statuses) {
         for (let hasMore = true; hasMore; ) {
           const beganMs = clock.monotonicMs()
-          hasMore =
-            (await admin?.trim(name, status, limitOf(status) as number)) === true && !isClosed
-          pauseMs = trimPause.minMs + trimPause.factor * (clock.monotonicMs() - beganMs)
+          const keep = Math.max(limitOf(status) as number, recent.length)
+          hasMore = (await admin?.trim(name, status, keep)) === true && !isClosed
+          pauseMs =
+            (recent.length === 0 ? trimPause.minMs : 1_000) +
+            trimPause.factor * (clock.monotonicMs() - beganMs)
         }
       }
     } catch (error) {
@@ -82,26 +92,39 @@ export function retentionOf(
   }
 
   function renew(store: JobStore): void {
-    renewal = undefined
+    renewTimer = undefined
     if (readers === 0 || isClosed || store.admin === undefined) return
-    renewal = timers.schedule(renewEveryMs, () => renew(store), background)
-    store.admin.keepExpired(name).catch(report)
+    const renewIn = (delayMs: number): void => {
+      renewTimer?.cancel()
+      renewTimer = timers.schedule(delayMs, () => renew(store), background)
+    }
+    renewIn(renewal.everyMs)
+    store.admin.keepExpired(name).then(
+      () => {
+        renewFailures = 0
+      },
+      (error: unknown) => {
+        if (renewFailures === 0) report(error)
+        renewIn(Math.min(trimPause.afterFailureMs, renewal.afterFailureMs * 2 ** renewFailures++))
+      },
+    )
   }
 
   return {
-    trimSoon(status) {
+    trimSoon(status, keptForMs = 0) {
       if (limitOf(status) === undefined) return
+      if (keptForMs > 0 || recent.length > 0) recent.push(clock.monotonicMs() + keptForMs)
       untrimmed.add(status)
       planTrim()
     },
     keepExpired(store) {
       readers += 1
-      if (renewal === undefined) renew(store)
+      if (renewTimer === undefined) renew(store)
       return () => void readers--
     },
     async close() {
       isClosed = true
-      renewal?.cancel()
+      renewTimer?.cancel()
       trimTimer?.cancel()
       if (trimTimer === undefined) return
       const last = Promise.all([trimming, trim()])

@@ -3,7 +3,13 @@
  */
 
 import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
-import { DeadlineExceededError, isRefusal, type Outcome, outcomeOf } from '../../errors.ts'
+import {
+  DeadlineExceededError,
+  isRefusal,
+  LeaseLostError,
+  type Outcome,
+  outcomeOf,
+} from '../../errors.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
 import { parseSoon } from '../../ports/schema.ts'
@@ -33,9 +39,9 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   const { runtime, observer } = node
   const { job, attemptsMax = plan.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
-  if (job.attempt > attemptsMax) return failWithoutAttempt(plan, claim)
   const read = inputOf(plan, claim)
   if ('lacks' in read) return leaveToOthers(core, claim, read.lacks)
+  if (job.attempt > attemptsMax) return failWithoutAttempt(plan, claim)
   const context = new AttemptContext(core, claim, attemptsMax)
   core.internals.recorder.started(name, job)
   if (job.attempt === 1)
@@ -59,6 +65,8 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   if (stop.isRequested) await claim.end(core.values.end(job.id, { status: 'cancelled' }))
   else if ('laterMs' in answer)
     await claim.release(answer.laterMs, { attempt: job.attempt - 1 }, true)
+  // Without an entry, the next worker counts it as a crash.
+  else if ('error' in answer && isCrash(plan, claim, answer)) await claim.release(0)
   else {
     try {
       if ('end' in answer) {
@@ -74,6 +82,10 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   }
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'stored' })
 }
+
+/** A handler that obeys its signal after a lost lease must cost no more than one whose process was killed. */
+const isCrash = ({ crashesMax }: AttemptPlan, claim: Claim, { final }: Failure): boolean =>
+  crashesMax !== undefined && final === undefined && claim.stopped instanceof LeaseLostError
 
 function answerOf(
   plan: AttemptPlan,

@@ -14,7 +14,8 @@ import { entriesMax, type JobEntry } from './history.ts'
 /** @returns as `WorkerOptions.beforeRetry`. */
 export async function beforeRetry(plan: AttemptPlan, claim: Claim): Promise<number> {
   const { core, crashesMax } = plan
-  if (hasLostLease(claim.job)) await recordCrash(plan, claim)
+  // Any write replaces the receipt that shows a lost lease, so with `crashesMax` the journal decides.
+  if (crashesMax !== undefined || hasLostLease(claim.job)) await recordCrash(plan, claim)
   const { job, attemptsMax = plan.attemptsMax } = claim
   if (claim.isGone || job.attempt > attemptsMax) return 0
   if (crashesMax !== undefined) {
@@ -41,10 +42,11 @@ async function recordCrash(plan: AttemptPlan, claim: Claim): Promise<void> {
   const read = inputOf(plan, claim)
   if (attempt === 0 || 'lacks' in read || claim.entries >= entriesMax) return
   const earlier = await entriesSinceRetry(core, id)
-  // Then the lease that expired was that of a take which counted no attempt.
+  // It has failed in the ordinary way, or an earlier take has recorded the crash.
   if (earlier.some((entry) => endsAttempt(entry) && entry.attempt === attempt)) return
   const isFree = crashesMax !== undefined && freeCrashes(earlier) < crashesMax
-  const lost: JobEntry = { type: 'lost', attempt, process: processOf(receipt), isFree }
+  const process = hasLostLease(claim.job) ? processOf(receipt) : undefined
+  const lost: JobEntry = { type: 'lost', attempt, process, isFree }
   const entries = [core.values.entry(id, 'a crash', lost)]
   const event = { ...eventOf(plan, claim, read), attempt, error: lostAttemptError() }
   if (isFree) claim.refundAttempt()

@@ -54,6 +54,7 @@ export const adminCases: Cases = {
     })
     await worker.start()
     const mail = job(node, 'mail', options)
+    await node.start()
     const watched = new Set()
     const watching = (async () => {
       for await (const { input } of mail.watchAll()) if (watched.add(input).size === 60) return
@@ -61,6 +62,8 @@ export const adminCases: Cases = {
     const ends = await Promise.all(range(60).map((input) => mail.run(input)))
     expect(ends.map(({ result }) => result)).toEqual([undefined, ...range(60).slice(1)])
     await watching
+    const [{ id }] = await store.transaction([7], (tx, input) => mail.beginIn(tx, input))
+    expect(await mail.wait(id)).toEqual({ status: 'completed', result: 7 })
     expect(await idsOf(mail.list())).toHaveLength(1)
     await expect.poll(mail.stats, { timeout: 15_000 }).toMatchObject({ completed: 0, failed: 1 })
   },

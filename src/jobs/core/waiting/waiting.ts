@@ -24,6 +24,8 @@ export interface WaitingPlan extends Pick<JobCore, 'subject' | 'values' | 'open'
   isExpected(id: string): boolean
   keepExpired(store: JobStore): () => void
   getExpired: JobCore['get']
+  /** With a retention of 0, a job can expire between `begin` and `wait`. This finds it then. */
+  getIfInstant: JobCore['get']
   /** For an id that the store lacks. */
   resolveAlias(id: string): Promise<string | undefined>
 }
@@ -66,12 +68,14 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
       if (latest === undefined) throw absent(subject, id, wasSeen)
       return
     }
-    const to = await plan.resolveAlias(id).catch((error: unknown) => {
+    const lookup = async () => (await plan.getIfInstant(id)) ?? plan.resolveAlias(id)
+    const to = await lookup().catch((error: unknown) => {
       // The next poll asks again.
       if (outcomeOf(error) === 'invalid' || !plan.isExpected(id)) throw error
       return undefined
     })
     if (wasSeen) return
+    if (typeof to === 'object') return observation.seen(to)
     if (to === undefined) {
       if (!plan.isExpected(id)) throw absent(subject, id, false)
       return

@@ -82,6 +82,9 @@ async function* changes(
       const timeoutMs = Math.max(0, Math.min(pause.pollMaxMs, store.pollMs, sweepInMs))
       await wake.wait({ timeoutMs, signal })
     }
+  } catch (error) {
+    // The node's signal aborts only after its features have stopped.
+    if (!closed.aborted || signal !== node.signal) throw error
   } finally {
     closed.removeEventListener('abort', interrupt)
     for (const unsubscribe of subscriptions) unsubscribe()

@@ -43,6 +43,7 @@ export class LeasedJob implements Claim {
   #pending: Pending[] = []
   #meta: JobMeta | undefined
   #serial = 0
+  #retainMinMs = 0
   /** The length of the journal by a heartbeat. It may include the write in flight, so it counts only after that. */
   #entriesByHeartbeat = 0
   #progress: string | undefined
@@ -111,6 +112,7 @@ export class LeasedJob implements Claim {
   async end(end: StoredEnd, write?: ClaimWrite, retainMinMs = 0): Promise<ClaimWriteResult> {
     const { options, internals } = this.#holder.core
     const { status, result } = end
+    this.#retainMinMs = retainMinMs
     const inMs = Math.max(retainMinMs, retainMsOf(options, status))
     const move = { to: 'end', inMs, status, result } as const
     const written = await this.write(write === undefined ? { move } : { move, ...write })
@@ -247,7 +249,7 @@ export class LeasedJob implements Claim {
     if (move === undefined) return
     if (move.to === 'end') {
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
-      internals.retention.trimSoon(move.status)
+      internals.retention.trimSoon(move.status, this.#retainMinMs)
       internals.recorder.count(options.name, move.status)
     }
     const late = this.#pending
@@ -266,7 +268,9 @@ export class LeasedJob implements Claim {
   #refusal(written: WriteResult): Error {
     const { subject, options } = this.#holder.core
     const { id } = this.job
-    if (written.outcome !== 'absent' && written.status === 'cancelled') {
+    // Without retention, a cancelled job is gone at once.
+    const isInstant = options.retainMs === 0 && this.stopped === undefined
+    if (written.outcome === 'absent' ? isInstant : written.status === 'cancelled') {
       return new CancelledError(`"${id}" of ${subject} was cancelled`, { details: { id } })
     }
     if (this.stopped === undefined)
