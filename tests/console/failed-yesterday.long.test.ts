@@ -75,7 +75,7 @@ for (const [engine, start] of Object.entries(engines)) {
       await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
       const button = (name) => page.getByRole('button', { name, exact: true })
 
-      await page.getByRole('link', { name: '5,000 failed jobs send-invoice' }).click()
+      await page.getByRole('link', { name: '5,000 failed jobs in send-invoice' }).click()
       await button('Yesterday').click()
       await page.getByRole('link', { name: wanted }).click()
       await button('Copy stack').click()

@@ -43,7 +43,7 @@ afterAll(async () => {
 })
 
 it('leads from the overview to a failed job, and keeps the filter on the way back', async () => {
-  await follow('60 failed jobs send-invoice')
+  await follow('60 failed jobs in send-invoice')
   await rows().toBe(50)
   await picture('jobs')
   await click('Next')
@@ -62,7 +62,7 @@ it('leads from the overview to a failed job, and keeps the filter on the way bac
 
 it('shows long names and markup as text that fits a phone', async () => {
   await go('overview')
-  await see('Failed work in the store')
+  await see(`1 failed job in ${longName}`)
   await picture()
   await go('jobs')
   await see(longName)

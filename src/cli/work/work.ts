@@ -101,7 +101,7 @@ async function known(work: StoredWork, node: HoldfastNode, { kind, name }: NameR
 export function names(request: Request): Promise<number> {
   return withWork(request, async (work) => {
     for (const kind of work.kinds) {
-      for (const one of (await work.names(kind)).names) {
+      for (const { health: _, ...one } of (await work.names(kind)).names) {
         const counts = Object.entries(one.counts).flatMap(([status, count]) =>
           count > 0 ? `${count}${one.isPartial ? '+' : ''} ${status}` : [],
         )

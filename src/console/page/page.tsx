@@ -34,6 +34,7 @@ import { ActionDialogs } from './work/actions.tsx'
 import { EntryPage } from './work/detail.tsx'
 import { KindPage, NamePage } from './work/names.tsx'
 import { useAllNames } from './work/requests.ts'
+import { Workers } from './workers/workers.tsx'
 
 type Page = (props: { readonly view: ConsoleView }) => JSX.Element
 type ObjectPage = (props: { readonly view: ConsoleView; readonly id: string }) => JSX.Element
@@ -43,6 +44,7 @@ const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
   jobs: [() => <KindPage kind="job" />],
   workflows: [() => <KindPage kind="workflow" />],
   schedules: [() => <KindPage kind="schedule" />],
+  workers: [Workers],
   webhooks: [() => <KindPage kind="webhook" />],
   outboxes: [() => <KindPage kind="outbox" />],
   actions: [ActionLog],
@@ -60,7 +62,7 @@ const pages: Readonly<Record<Place['page'], readonly [Page, ObjectPage?]>> = {
 }
 
 function Console(): JSX.Element {
-  useAllNames(session.value?.readsStore === true)
+  useAllNames(session.value?.readsStore === true, route.value.page === 'overview' ? 5_000 : 15_000)
   if (connection.value === 'locked') return <Login />
   return (
     <>

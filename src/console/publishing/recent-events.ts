@@ -11,11 +11,22 @@ export interface RecentEvents extends Pick<Observer, 'event'> {
   breakers(): readonly BreakerState[]
 }
 
+type Kept = Omit<RecentEvent, 'sentence'> & { readonly fields: Fields }
+
 const shownMax = 10
+/** For each name of the catalogue, so a storm of one event displaces no other. */
+const perName = { keptMax: 50, shownMax: 3 } as const
+const keyFields = ['name', 'queue', 'service', 'policy', 'error', 'reason', 'message'] as const
+
+function keyOf(fields: Fields): string {
+  const texts = keyFields.map((field) => fields[field]).filter((one) => typeof one === 'string')
+  return texts.join('\n').slice(0, 1_000)
+}
 
 export function recentEvents(wallMs: () => number): RecentEvents {
-  /** One for each name of the catalogue, so a storm of one event displaces no other. */
-  const latest = new Map<string, Omit<RecentEvent, 'sentence'> & { readonly fields: Fields }>()
+  /** By name, then by subject and error, oldest first. */
+  const latest = new Map<string, Map<string, Kept>>()
+  let serial = 0
   const breakers = new Map<string, BreakerState>()
   return {
     event(name, fields = {}) {
@@ -27,11 +38,17 @@ export function recentEvents(wallMs: () => number): RecentEvents {
       }
       const level = levelOf(name, fields)
       if (level !== 'warn' && level !== 'error') return
-      const count = (latest.get(name)?.count ?? 0) + 1
-      latest.set(name, { name, level, fields, count, atMs: wallMs() })
+      const kept = latest.get(name) ?? new Map<string, Kept>()
+      const same = keyOf(fields)
+      const { count = 0, key = String(serial++) } = kept.get(same) ?? {}
+      kept.delete(same)
+      kept.set(same, { name, key, level, fields, count: count + 1, atMs: wallMs() })
+      if (kept.size > perName.keptMax) kept.delete(kept.keys().next().value as string)
+      latest.set(name, kept)
     },
     events: () =>
       [...latest.values()]
+        .flatMap((kept) => [...kept.values()].slice(-perName.shownMax))
         .sort((one, other) => other.atMs - one.atMs)
         .slice(0, shownMax)
         .map(({ fields, ...event }) => ({ ...event, sentence: eventSentence(event.name, fields) })),

@@ -24,13 +24,14 @@ export interface CallFigures {
   readonly p99Ms: number
 }
 
-/** The section `events` lists the latest warning or error of each name. */
+/** The section `events` lists the latest warnings and errors. Those with the same name, subject and error are one. */
 export interface RecentEvent {
   readonly name: string
   readonly level: string
   readonly sentence: string
   readonly atMs: number
-  /** How many of this name there were. */
+  /** Tells it from the others. Absent up to 0.3, where all of one name are counted together. */
+  readonly key?: string
   readonly count: number
 }
 

@@ -9,16 +9,25 @@ import { storedWork } from '../work/stored-work.ts'
 export const workCommand = 'work/call'
 
 export interface WorkCall {
-  readonly method: 'names' | 'list' | 'find' | 'show' | 'history' | 'act' | 'actions' | 'record'
+  readonly method:
+    | 'names'
+    | 'list'
+    | 'find'
+    | 'show'
+    | 'history'
+    | 'workers'
+    | 'act'
+    | 'actions'
+    | 'record'
   readonly args: readonly unknown[]
 }
 
 /** @returns withdraws the offer. */
 export function offerWorkCommand(node: HoldfastNode): () => void {
-  const { names, list, find, show, history, act, log } = storedWork(node)
+  const { names, list, find, show, history, workers, act, log } = storedWork(node)
   const record = async (intent: ActionIntent, result: ActionResult) =>
     (await log.begin(intent))(result)
-  const methods = { names, list, find, show, history, act, actions: log.list, record }
+  const methods = { names, list, find, show, history, workers, act, actions: log.list, record }
   return node.observer.command(workCommand, { access: 'act' }, (input) => {
     const { method, args }: WorkCall = Object(input)
     requireOneOf('method', method, Object.keys(methods))

@@ -6,6 +6,7 @@
  */
 import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
+import type { WorkHealth } from './health/contract.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
 import type { SearchReport } from './search/contract.ts'
 
@@ -61,6 +62,8 @@ export interface WorkName {
   /** What can be done to the name as a whole, with a target of neither ids nor a filter. */
   readonly actions: readonly WorkAction[]
   readonly facts?: readonly WorkFact[] | undefined
+  /** Only of jobs and workflows. */
+  readonly health?: WorkHealth | undefined
 }
 
 export interface WorkFilter {
@@ -105,6 +108,8 @@ export interface WorkEntry {
   readonly status: string
   /** When it got its status, or the nearest time that the store keeps. */
   readonly atMs?: number | undefined
+  /** It is `running` for the store, but no worker holds it. */
+  readonly leaseExpiredAtMs?: number | undefined
   /** When it runs next. */
   readonly dueAtMs?: number | undefined
   readonly attempts?: number | undefined
@@ -163,6 +168,8 @@ export interface WorkAttempt {
   /** From 1. Absent if the store does not tell. */
   readonly attempt?: number | undefined
   readonly status: string
+  /** The process that ran it. */
+  readonly process?: string | undefined
   readonly startedAtMs?: number | undefined
   readonly endedAtMs?: number | undefined
   /** One line. */

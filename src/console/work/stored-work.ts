@@ -29,6 +29,7 @@ import type {
   WorkStatus,
   WorkTarget,
 } from './contract.ts'
+import type { WorkWorker } from './health/contract.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
 import { anyStatus } from './search/contract.ts'
 import { patternLengthMax } from './search/error-pattern.ts'
@@ -62,6 +63,8 @@ export interface StoredWork {
   /** Searches every kind for exactly this id. */
   find(id: string): Promise<Found>
   show(kind: WorkKind, name: string, id: string): Promise<WorkDetail | undefined>
+  /** Of one job or workflow name, or of all. */
+  workers(name?: string): Promise<readonly WorkWorker[]>
   /** @param user who acts, for the log. */
   act(request: ActRequest, user?: string): Promise<WorkActed>
 }
@@ -110,6 +113,10 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
       if (query.after !== undefined) requireText('after', query.after, cursorLengthMax)
       if (query.tally !== undefined) requireOneOf('tally', query.tally, ['count', 'errors'])
       return searchPage(source, name, query, node.runtime.clock)
+    },
+    async workers(name) {
+      if (name !== undefined) requireKey('name', name)
+      return (await import('./health/workers.ts')).storedWorkers(node, name)
     },
     async history(kind, { name, period }) {
       const source = await sourceOf(kind)

@@ -96,7 +96,7 @@ async function decide(
   })
   if (wait !== undefined)
     return { schedule: { ...schedule, stopping: wait.stopping }, dueInMs: wait.inMs }
-  const pending = { lastId: idOf(plan, key, runMs), isPending: true }
+  const pending = { lastId: idOf(plan, key, runMs), previousId: schedule.lastId, isPending: true }
   return {
     schedule: { ...through(dueMs), ...pending, requestedAtMs: undefined, stopping: undefined },
   }

@@ -270,6 +270,7 @@ async function store(
     timing,
     throughMs,
     lastId: (before ?? inherited)?.lastId,
+    previousId: before?.previousId,
     isPending: before?.isPending,
     isPaused: before?.isPaused,
     requestedAtMs: before?.requestedAtMs,

@@ -23,7 +23,9 @@ export interface StoredSchedule extends Position, ScheduledJobOptions {
   readonly version?: number | undefined
   /** The id of the job that was begun last. */
   readonly lastId?: string | undefined
-  /** That job is decided on, and may not be stored yet. */
+  /** The one before it, which tells the console how the schedule fares while the last has not ended. */
+  readonly previousId?: string | undefined
+  /** The last job is decided on, and may not be stored yet. */
   readonly isPending?: boolean | undefined
   /** Since when that job has been asked to stop, for `overlap: 'replace'`. */
   readonly stopping?: { readonly id: string; readonly sinceMs: number } | undefined

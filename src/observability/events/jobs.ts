@@ -34,6 +34,9 @@ export const jobs: Section = {
   jobRetentionFailed: warn(
     '{kind} {name}: could not update the retention of ended jobs[: {error}]; retrying later',
   ),
+  scheduleFailureNotStored: warn(
+    '{name}: could not record that the scheduled job {id} failed[: {error}]; the console may show its schedule as active',
+  ),
   jobHistoryNotStored: warn(
     'the counts of jobs and runs could not be added to their history[: {error}]; retrying while this process runs',
   ),

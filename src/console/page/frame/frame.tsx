@@ -5,7 +5,7 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { chosenStepMs, ranges, stepMs } from '../data/histories.ts'
-import { type ConsoleView, connection, isRefused, session, view } from '../data/view.ts'
+import { type ConsoleView, connection, isRefused, view } from '../data/view.ts'
 import { Icon, State } from '../parts/icon.tsx'
 import { clock, counted } from '../parts/quantity.tsx'
 import { PracticeNote } from '../processes/practice.tsx'
@@ -14,8 +14,9 @@ import { queuesOf } from '../queues/queue-list.ts'
 import { isIll, servicesOf } from '../services/service-list.ts'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
-import { knownKinds, troubles } from '../work/requests.ts'
+import { troubles } from '../work/requests.ts'
 import { finding } from './find.tsx'
+import { useMenu } from './menu.ts'
 import { hrefOf, type Place, places, route } from './route.ts'
 import { turnTheme } from './theme.ts'
 
@@ -113,29 +114,20 @@ function Top(): JSX.Element {
   )
 }
 
-/** Without the pages whose source this console lacks. */
-function listedPlaces(): typeof places {
-  const known: readonly string[] = knownKinds.value
-  return places.filter(({ stored }) =>
-    stored === 'actions'
-      ? session.value?.readsStore
-      : stored === undefined || known.includes(stored),
-  )
-}
-
 function Side(): JSX.Element {
   const now = view.value
   const services = new Set(now?.processes.map(({ service }) => service))
   const strip = useRef<HTMLElement>(null)
   const { page: current } = route.value
+  const listed = useMenu()
   useLayoutEffect(() => {
     // On a phone the navigation is a strip that scrolls.
     const link = strip.current?.querySelector<HTMLElement>(`[data-page=${current}]`)
     strip.current?.scrollTo({ left: (link?.offsetLeft ?? 0) - 60 })
-  }, [current])
+  }, [current, listed.length])
   return (
     <nav class="side" aria-label="Pages" ref={strip}>
-      {listedPlaces().map(({ page, name }) => (
+      {listed.map(({ page, name }) => (
         <a
           key={page}
           data-page={page}

@@ -15,6 +15,7 @@ export interface Place {
     | 'jobs'
     | 'workflows'
     | 'schedules'
+    | 'workers'
     | 'webhooks'
     | 'outboxes'
     | 'compute'
@@ -31,7 +32,7 @@ export interface Place {
   readonly name: string
   /** Pressed after `g`. */
   readonly key: string
-  /** The page reads only the store, and is listed if the console can read this. */
+  /** The page reads only this of the store. */
   readonly stored?: WorkKind | 'actions'
 }
 
@@ -40,6 +41,7 @@ export const places: readonly (Place & { readonly page: IconName })[] = [
   { page: 'jobs', name: 'Jobs', key: 'j', stored: 'job' },
   { page: 'workflows', name: 'Workflows', key: 'w', stored: 'workflow' },
   { page: 'schedules', name: 'Schedules', key: 'h', stored: 'schedule' },
+  { page: 'workers', name: 'Workers', key: 'n', stored: 'job' },
   { page: 'queues', name: 'Queues', key: 'q' },
   { page: 'transactions', name: 'Transactions', key: 'x' },
   { page: 'webhooks', name: 'Webhooks', key: 'b', stored: 'webhook' },

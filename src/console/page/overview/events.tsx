@@ -9,7 +9,7 @@ import type { ConsoleEvent, ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { clock, spoken } from '../parts/quantity.tsx'
+import { clock, spoken, whole } from '../parts/quantity.tsx'
 
 const eventsMax = 8
 
@@ -54,7 +54,7 @@ function tell({ kind, how = '', afterMs = 0, term, election }: ConsoleEvent): st
   return election === undefined ? `leads the cluster, term ${term}` : `leads ${election}`
 }
 
-/** The latest warning or error of each kind, in the last hour. */
+/** The latest warnings and errors of the last hour. */
 export function Warnings({
   view,
   instance,
@@ -71,16 +71,23 @@ export function Warnings({
   return (
     <Panel id="warnings" title="Latest warnings and errors">
       <ol class="events">
-        {warnings.slice(0, eventsMax).map(({ name, level, sentence, atMs, count, instance }) => (
-          <li key={`${instance} ${name}`} class={level === 'error' ? 'bad' : 'warn'}>
-            <time class="q">{clock(atMs)}</time>
-            <Icon name={level === 'error' ? 'bad' : 'warn'} />
-            <div>
-              <a href={hrefOf('processes', instance)}>{instance}</a> {sentence}
-              {count > 1 && <span class="q"> ({count} of this kind)</span>}
-            </div>
-          </li>
-        ))}
+        {warnings
+          .slice(0, eventsMax)
+          .map(({ name, key, level, sentence, atMs, count, instance }) => (
+            <li key={`${instance} ${key ?? name}`} class={level === 'error' ? 'bad' : 'warn'}>
+              <time class="q">{clock(atMs)}</time>
+              <Icon name={level === 'error' ? 'bad' : 'warn'} />
+              <div>
+                <a href={hrefOf('processes', instance)}>{instance}</a> {sentence}
+                {count > 1 && (
+                  <span class="q">
+                    {' '}
+                    ({whole(count)} {key ? 'times' : 'of this kind'})
+                  </span>
+                )}
+              </div>
+            </li>
+          ))}
       </ol>
     </Panel>
   )

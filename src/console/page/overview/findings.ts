@@ -3,6 +3,7 @@
  * them: a paused process before the queue that waits for it.
  */
 
+import type { WorkRef } from '../../work/contract.ts'
 import { newest, published, unreadable } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { clusterOf } from '../locks/lock-list.ts'
@@ -21,6 +22,10 @@ export interface Finding {
   readonly hurt: readonly [number: string, of: string]
   readonly title: string
   readonly why: string
+  /** What to do about it. */
+  readonly remedy?: string
+  /** A list of stored work, which takes the place of `at`. */
+  readonly work?: WorkRef & { readonly status: string | undefined }
   /** The page and the object that say more. */
   readonly at: readonly [page: string, id?: string]
 }

@@ -4,8 +4,8 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ConsoleView } from '../data/view.ts'
-import { hrefOf } from '../frame/route.ts'
+import { type ConsoleView, connection, session } from '../data/view.ts'
+import { hrefOf, workHref } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
 import { Head, Nothing, Panel } from '../parts/panel.tsx'
 import { clock, counted, whole } from '../parts/quantity.tsx'
@@ -16,31 +16,35 @@ import { servicesOf } from '../services/service-list.ts'
 import { Traffic } from '../services/traffic.tsx'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { Table } from '../transactions/transactions.tsx'
-import { troubles } from '../work/requests.ts'
+import { knownKinds, namesByKind, staleKinds } from '../work/requests.ts'
 import { Charts } from './charts.tsx'
 import { Events, Warnings } from './events.tsx'
-import { type Finding, findingsOf } from './findings.ts'
+import type { Finding } from './findings.ts'
+import { healthOf } from './health.ts'
 import { checksOf, titleOf } from './invariants.ts'
-import { FailedWork, Loads, loads } from './stored-work.tsx'
+import { Loads, loads } from './stored-work.tsx'
 
-const findingsMax = 5
+const findingsMax = 8
 const sagasMax = 10
 
 export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const findings = findingsOf(view)
+  const { findings, verdict } = healthOf({
+    view,
+    isLive: connection.value === 'live',
+    readsStore: session.value && session.value.readsStore === true,
+    kinds: knownKinds.value,
+    answers: namesByKind.value,
+    stale: staleKinds(),
+  })
   const [first, ...others] = findings
   const more = others.length === 0 ? '' : `, and ${counted(others.length, 'thing')} more`
   const called = servicesOf(view).filter(({ incoming, calls }) => incoming.length + calls > 0)
   const sagas = transactionsOf(view)
-  const [failed, stored] = [troubles(), loads()]
+  const stored = loads()
   return (
     <>
-      <Head
-        title={first === undefined ? 'Overview' : `${first.title}${more}`}
-        say={first === undefined && failed.length === 0 ? 'Nothing needs you now.' : undefined}
-      />
+      <Head title={first === undefined ? 'Overview' : `${first.title}${more}`} say={verdict} />
       {first !== undefined && <Needs findings={findings} view={view} />}
-      <FailedWork list={failed} />
       <Traffic view={view} />
       {(sagas.length > 0 || stored.length === 0) && (
         <Panel
@@ -88,21 +92,22 @@ function Needs(props: {
   return (
     <Panel id="needs" title="Needs attention, most severe first">
       <ol class="needs">
-        {shown.map(({ tone, hurt: [number, of], title, why, at: [page, id] }) => (
-          <li key={title} data-finding={title}>
+        {shown.map(({ tone, hurt: [number, of], title, why, remedy, work, at: [page, id] }) => (
+          <li key={`${page} ${id ?? work?.name} ${title}`} data-finding={title}>
             <div class="hurt">
               {number}
               <small>{of}</small>
             </div>
             <div>
               <h3 class={tone}>
-                <a href={hrefOf(page, id)}>
+                <a href={work ? workHref(work, { status: work.status }) : hrefOf(page, id)}>
                   <State icon={tone} tone={tone}>
                     {title}
                   </State>
                 </a>
               </h3>
               <p>{why}</p>
+              {remedy && <p class="q">{remedy}</p>}
             </div>
             <div class="row">
               {props.view.processes.some((each) => each.instance === id && each.paused) && (

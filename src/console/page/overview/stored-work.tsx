@@ -1,47 +1,14 @@
 /**
- * The overview's part of the store: links to failed work, and the load of jobs and workflows.
+ * The overview's part of the store: the load of jobs and workflows.
  */
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { WorkKind, WorkName } from '../../work/contract.ts'
 import { workHref } from '../frame/route.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { whole } from '../parts/quantity.tsx'
-import { kinds } from '../work/kinds.ts'
-import { Status, statusText } from '../work/parts.tsx'
-import { namesByKind, type Trouble } from '../work/requests.ts'
-
-const shownMax = 8
-
-export function FailedWork({ list }: { readonly list: readonly Trouble[] }): JSX.Element | null {
-  const [isWhole, setWhole] = useState(false)
-  if (list.length === 0) return null
-  return (
-    <Panel id="failed-work" title="Failed work in the store">
-      <ul class="troubles">
-        {list.slice(0, isWhole ? undefined : shownMax).map(({ kind, name, status, count }) => (
-          <li key={`${kind} ${status} ${name}`}>
-            <a href={workHref({ kind, name }, { status })}>
-              <b class="bad">{whole(count)}</b>{' '}
-              <small>
-                {statusText(status)} {count === 1 ? kinds[kind].one : kinds[kind].many}
-              </small>{' '}
-              <span title={name}>{name}</span>
-            </a>
-          </li>
-        ))}
-      </ul>
-      {!isWhole && list.length > shownMax && (
-        <p class="more">
-          <button type="button" onClick={() => setWhole(true)}>
-            … and {whole(list.length - shownMax)} more
-          </button>
-        </p>
-      )}
-    </Panel>
-  )
-}
+import { Status } from '../work/parts.tsx'
+import { namesByKind } from '../work/requests.ts'
 
 type Load = WorkName & { readonly kind: WorkKind }
 
@@ -80,6 +47,7 @@ export function Loads({ list }: { readonly list: readonly Load[] }): JSX.Element
         columns={[
           ['name', named, 'wraps'],
           ['kind', ({ kind }) => kind, 'q w'],
+          ['workers', ({ health }) => health?.workers && whole(health.workers.count), 'num w'],
           ...[
             count('running'),
             count('waiting'),

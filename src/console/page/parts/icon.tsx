@@ -27,6 +27,7 @@ const paths = {
   jobs: 'M2 5h12v8.5H2zM5.5 5V2.5h5V5M2 9h12',
   workflows: 'M2 2.5h5v4H2zM9 9.5h5v4H9zM4.5 6.5v5H9',
   schedules: 'M2.5 3.5h11v10h-11zM2.5 6.5h11M5.5 2v3M10.5 2v3',
+  workers: 'M2.5 2.5h11v4.5h-11zM2.5 9h11v4.5h-11zM5 4.7v.1M5 11.2v.1',
   webhooks: 'M14 2L2 7l4.5 2.5L9 14zM14 2L6.5 9.5',
   outboxes: 'M2 9.5v4h12v-4M8 10.5v-8M5 5.5l3-3 3 3',
   routes: 'M2 8h4l3-4h5M6 8l3 4h5M12 2l2 2-2 2M12 10l2 2-2 2',

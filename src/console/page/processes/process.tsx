@@ -5,8 +5,8 @@
 import type { JSX } from 'preact'
 import { useHistories } from '../data/histories.ts'
 import { published } from '../data/published.ts'
-import type { ConsoleView } from '../data/view.ts'
-import { hrefOf } from '../frame/route.ts'
+import { type ConsoleView, session } from '../data/view.ts'
+import { hrefOf, workHref } from '../frame/route.ts'
 import { locksOf } from '../locks/lock-list.ts'
 import { Warnings } from '../overview/events.tsx'
 import { Chart } from '../parts/chart.tsx'
@@ -18,6 +18,7 @@ import { Profiling } from '../profiling/profiling.tsx'
 import { queuesOf } from '../queues/queue-list.ts'
 import { transactionsOf } from '../transactions/transaction-list.ts'
 import { Table } from '../transactions/transactions.tsx'
+import { WorkersOfProcess } from '../workers/workers.tsx'
 import { Practice, Resume } from './practice.tsx'
 import { busyPercent, type Process, processesOf } from './process-list.ts'
 import { Served } from './served.tsx'
@@ -108,6 +109,13 @@ interface RpcPart {
   readonly connections?: number
 }
 
+interface WorkerPart {
+  readonly kind: 'job' | 'workflow'
+  readonly name: string
+  readonly inFlight: number
+  readonly concurrency: number
+}
+
 function InHand(props: { readonly view: ConsoleView; readonly instance: string }): JSX.Element {
   const { view, instance } = props
   const isHere = (each: { readonly instance: string }): boolean => each.instance === instance
@@ -117,16 +125,21 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
   const server = published<RpcPart>(view, 'rpc').find(
     (each) => isHere(each) && each.part.role === 'server',
   )
+  const workers = published<WorkerPart>(view, 'job-workers/').filter(isHere)
+  const showsWorkers = workers.length > 0 && session.value?.readsStore === true
   return (
     <>
-      <Panel id="sagas" title="Transactions that it leads" size="c8">
-        {sagas.length === 0 ? (
-          <Nothing title="None now">A transaction is led by one process at a time.</Nothing>
-        ) : (
-          <Table list={sagas.slice(0, sagasMax)} nowMs={view.nowMs} short />
-        )}
-        <More of={sagas.length} shown={sagasMax} />
-      </Panel>
+      {showsWorkers && <WorkersOfProcess process={instance} />}
+      {(sagas.length > 0 || !showsWorkers) && (
+        <Panel id="sagas" title="Transactions that it leads" size="c8">
+          {sagas.length === 0 ? (
+            <Nothing title="None now">A transaction is led by one process at a time.</Nothing>
+          ) : (
+            <Table list={sagas.slice(0, sagasMax)} nowMs={view.nowMs} short />
+          )}
+          <More of={sagas.length} shown={sagasMax} />
+        </Panel>
+      )}
       <Panel id="hands" title="In flight" size="c4">
         <dl>
           {server && (
@@ -142,7 +155,12 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
           <Served view={view} instance={instance} />
           <dt>consumes</dt>
           <dd>
-            {queues.length === 0 && <span class="q">no queue</span>}
+            {queues.length + workers.length === 0 && <span class="q">no queue or job</span>}
+            {workers.map(({ section, part }) => (
+              <div key={section}>
+                <a href={workHref(part)}>{part.name}</a> {part.inFlight} of {part.concurrency}
+              </div>
+            ))}
             {queues.map(({ name }) => (
               <a key={name} href={hrefOf('queues', name)}>
                 {name}{' '}

@@ -27,7 +27,8 @@ export function EntryPage(props: {
   const input = detail?.values.find(({ label }) => label === 'Input')?.value
   const say = detail && (
     <>
-      <Status kind={kind} status={detail.status} /> {detail.summary && `· ${detail.summary}`}
+      <Status kind={kind} status={detail.leaseExpiredAtMs ? 'lease-expired' : detail.status} />{' '}
+      {detail.summary && `· ${detail.summary}`}
     </>
   )
   return (

@@ -10,6 +10,7 @@ import { LastHour, useLastHour } from '../history/last-hour.tsx'
 import { Head, Nothing } from '../parts/panel.tsx'
 import { whole } from '../parts/quantity.tsx'
 import { byName, More, matches, Search } from '../parts/rows.tsx'
+import { WorkersOfName } from '../workers/workers.tsx'
 import { Actions } from './actions.tsx'
 import { kinds } from './kinds.ts'
 import { WorkList } from './list.tsx'
@@ -131,6 +132,7 @@ export function NamePage(props: { readonly kind: WorkKind; readonly name: string
           <div>No process starts work of this name until it is resumed.</div>
         </div>
       )}
+      {(kind === 'job' || kind === 'workflow') && <WorkersOfName name={name} />}
       {hasHistory(kind) && <HistoryCharts kind={kind} name={name} />}
       <WorkList kind={kind} name={name} />
     </>

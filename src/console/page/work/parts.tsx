@@ -26,6 +26,7 @@ const byStatus = new Map<string, Look>([
   ['running', byTone.busy],
   ['failed', byTone.bad],
   ['parked', byTone.bad],
+  ['lease-expired', byTone.warn],
   ['timed-out', byTone.warn],
   ['cancelled', ['stop', '']],
   ['refused', byTone.warn],
@@ -98,11 +99,13 @@ export function Value({ value }: { readonly value: WorkValue }): JSX.Element {
 /** Newest first. Only the newest stack is open. */
 export function Attempts({ list }: { readonly list: readonly WorkAttempt[] }): JSX.Element {
   const newestFailed = list.findLastIndex(({ error, stack }) => (stack ?? error) !== undefined)
-  const rows = list.map(({ attempt, status, startedAtMs, endedAtMs, error, stack = error }, at) => {
+  const rows = list.map((one, at) => {
+    const { attempt, status, process, startedAtMs, endedAtMs, error, stack = error } = one
     const head = (
       <>
         {attempt !== undefined && <b>Attempt {attempt}</b>}
         <Status status={status} />
+        {process !== undefined && <span class="q prose">on {process}</span>}
         <span class="q">
           <When atMs={endedAtMs ?? startedAtMs} />
           {startedAtMs !== undefined &&

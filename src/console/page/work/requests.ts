@@ -91,16 +91,31 @@ export const knownKinds: Signal<readonly WorkKind[]> = signal([])
 /** The names and counts of each kind, shared by the navigation, the overview, the search and the lists. */
 export const namesByKind: Signal<Partial<Record<WorkKind, Answer<KindNames>>>> = signal({})
 
+const answeredAtMs = new Map<WorkKind, number>()
+/** A hidden page does not poll, and a slow store is asked once a minute. */
+const staleMs = 90_000
+const answerWithinMs = 10_000
+
+export const staleKinds = (): WorkKind[] =>
+  [...answeredAtMs].filter(([, atMs]) => Date.now() - atMs > staleMs).map(([kind]) => kind)
+
 const latestRead = new Map<WorkKind, symbol>()
 
 async function readNames(kind: WorkKind): Promise<void> {
   const own = Symbol()
   latestRead.set(kind, own)
-  const answer = await request<KindNames>('names', { kind }).then(
-    (output) => ({ output }),
-    ({ message }) => ({ ...namesByKind.peek()[kind], error: message }),
+  function show(answer: Answer<KindNames>): void {
+    if (latestRead.get(kind) !== own) return
+    answeredAtMs.set(kind, Date.now())
+    namesByKind.value = { ...namesByKind.peek(), [kind]: answer }
+  }
+  const fail = (error: string): void => show({ ...namesByKind.peek()[kind], error })
+  const overdue = setTimeout(fail, answerWithinMs, 'The store has not answered for 10 seconds.')
+  await request<KindNames>('names', { kind }).then(
+    (output) => show({ output }),
+    ({ message }) => fail(message),
   )
-  if (latestRead.get(kind) === own) namesByKind.value = { ...namesByKind.peek(), [kind]: answer }
+  clearTimeout(overdue)
 }
 
 export function useNames(kind: WorkKind, isOffered = true): Answer<KindNames> {
@@ -112,7 +127,7 @@ export function useNames(kind: WorkKind, isOffered = true): Answer<KindNames> {
 }
 
 /** Keeps the counts of all kinds roughly fresh. */
-export function useAllNames(isOffered: boolean): void {
+export function useAllNames(isOffered: boolean, everyMs: number): void {
   useEffect(() => {
     if (!isOffered) return
     async function read(): Promise<void> {
@@ -121,8 +136,8 @@ export function useAllNames(isOffered: boolean): void {
         knownKinds.value = await request<WorkKind[]>('kinds').catch(() => [])
       await Promise.all(knownKinds.peek().map(readNames))
     }
-    return poll(read, 15_000)
-  }, [isOffered])
+    return poll(read, everyMs)
+  }, [isOffered, everyMs])
 }
 
 export interface Trouble {

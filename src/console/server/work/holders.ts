@@ -3,6 +3,7 @@
  * sharing a store when both show the same entry.
  */
 import type { WorkEntry, WorkKind, WorkName } from '../../work/contract.ts'
+import { addedHealth } from '../../work/health/added-health.ts'
 import type { KindNames, StoredWork } from '../../work/stored-work.ts'
 
 export interface Lender {
@@ -130,6 +131,7 @@ function added(one: WorkName, other: WorkName): WorkName {
     counts: Object.fromEntries(counts),
     isPartial: one.isPartial || other.isPartial,
     isPaused: one.isPaused || other.isPaused,
+    health: one.health && other.health && addedHealth(one.health, other.health),
     actions: [...new Set([...one.actions, ...other.actions])],
   }
 }

@@ -77,6 +77,8 @@ function workThrough(ready: () => readonly ProcessView[], ask: Ask): StoredWork 
     kinds: Object.keys(workSources) as WorkKind[],
     names: (kind) => call('names', kind),
     list: (kind, name, query) => call('list', kind, name, query),
+    // JSON has no `undefined`.
+    workers: (name) => (name === undefined ? call('workers') : call('workers', name)),
     history: (kind, query) => call('history', kind, query),
     find: (id) => call('find', id),
     show: (kind, name, id) => call('show', kind, name, id),

@@ -21,6 +21,11 @@ export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
     names,
     log: mergedLog(lenders),
     history: (kind, query) => mergedHistory({ distinct, of }, kind, query),
+    async workers(name) {
+      const stores = [...new Set([...distinct('job'), ...distinct('workflow')])]
+      const all = await askAll(stores, ({ work }) => work.workers(name))
+      return uniqueBy(all.flat(), (worker) => `${worker.id}/${worker.name}`)
+    },
     async list(kind, name, query) {
       const entries: WorkEntry[] = []
       let report: SearchReport = {}

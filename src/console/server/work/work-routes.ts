@@ -27,6 +27,7 @@ const statusByCode: Readonly<Record<string, number>> = { forbidden: 403, 'invali
 const routes: Readonly<Record<string, Route>> = {
   'GET work/kinds': async (work) => work.kinds,
   'GET work/names': (work, { query }) => work.names(kindOf(query)),
+  'GET work/workers': (work, { query }) => work.workers(query.get('name') ?? undefined),
   'GET work/history': (work, { query }) =>
     work.history(kindOf(query), {
       name: query.get('name') ?? undefined,

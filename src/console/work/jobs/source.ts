@@ -9,6 +9,8 @@ import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { inBatches } from '../batches.ts'
 import type { WorkFilter, WorkName, WorkSource } from '../contract.ts'
+import { type HealthOf, healthReader } from '../health/health.ts'
+import { withLease } from '../health/leases.ts'
 import { scanJobs } from '../search/job-scan.ts'
 import { requestDeadline } from '../search/search.ts'
 import { readEach, storeOf } from '../stores.ts'
@@ -21,33 +23,46 @@ import { workflowDetail } from './workflow-detail.ts'
 
 export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
   const statuses = statusesOf[kind]
+  const readHealth = healthReader(node)
 
   async function readings(): Promise<(Reading & JobName)[]> {
     const store = await storeOf(node, 'jobs')
     if (store === undefined) return []
     const own = (await store.names()).filter((one) => one.kind === kind)
     const valuesOf = (name: string) => jobValues(node.encryption, name, `${kind} "${name}"`)
-    return own.map((one) => ({ ...one, store, values: valuesOf(one.name) }))
+    const nowMs = node.runtime.clock.wallMs()
+    return own.map((one) => ({ ...one, store, nowMs, values: valuesOf(one.name) }))
   }
 
   const readingOf = async (name: string) => (await readings()).find((one) => one.name === name)
 
-  async function counted({ store, name, isPaused }: Reading & JobName): Promise<WorkName> {
-    const { statuses: stored, oldestMs } = await store.counts(name)
+  async function counted(reading: Reading & JobName, healthOf: HealthOf): Promise<WorkName> {
+    const { store, name, isPaused } = reading
+    const counts = await store.counts(name)
+    const { statuses: stored, oldestMs } = counts
+    const health = await healthOf(reading, counts)
     const count = (status: string): number => stored[status as StoredStatus] ?? 0
     return {
       name,
       counts: Object.fromEntries(statuses.map(({ status }) => [status, count(status)])),
       isPaused,
       actions: [isPaused ? 'resume' : 'pause'],
-      facts: oldestMs < 1_000 ? [] : [{ label: 'Longest wait for a worker', durationMs: oldestMs }],
+      facts: [
+        oldestMs >= 1_000 && { label: 'Longest wait for a worker', durationMs: oldestMs },
+        health.expired > 0 && { label: 'Expired leases', text: String(health.expired) },
+      ].filter((fact) => fact !== false),
+      health,
     }
   }
 
   return {
     statuses,
     isSearchable: true,
-    names: async () => readEach(await readings(), counted),
+    async names() {
+      const all = await readings()
+      const healthOf = all[0] && (await readHealth(all[0].store))
+      return healthOf ? readEach(all, (reading) => counted(reading, healthOf)) : []
+    },
     history: (query) => storedHistory(node, kind, query),
     async list(name, query) {
       const isLate = requestDeadline(node.runtime.clock)
@@ -66,7 +81,8 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       const reading = await readingOf(name)
       const [job] = reading === undefined ? [] : await stored(reading.store, name, [id])
       if (reading === undefined || job === undefined) return undefined
-      const detail = await (kind === 'job' ? jobDetail : workflowDetail)(reading, job)
+      const plain = await (kind === 'job' ? jobDetail : workflowDetail)(reading, job)
+      const detail = withLease(plain, job, reading.nowMs)
       const [again] = await stored(reading.store, name, [idAgain(node, id)])
       if (again === undefined) return detail
       const link = { kind, name, id: again.id }

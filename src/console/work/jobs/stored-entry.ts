@@ -10,6 +10,7 @@ import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { LabelledValue, WorkEntry, WorkFact } from '../contract.ts'
+import { expiryOf } from '../health/leases.ts'
 import { shownValueOf } from '../values.ts'
 
 /** One name of the store. */
@@ -18,6 +19,8 @@ export interface Reading {
   readonly kind: JobKind
   readonly name: string
   readonly values: JobValues
+  /** When the request began. */
+  readonly nowMs: number
 }
 
 /** The last error is among the last entries of a journal, unless very many signals came after it. */
@@ -25,7 +28,7 @@ const tailLength = 5
 
 export const unreadable = (error: unknown): string => `This cannot be read: ${errorMessage(error)}`
 
-export function entryOf({ kind, name, values }: Reading, job: StoredJob): WorkEntry {
+export function entryOf({ kind, name, values, nowMs }: Reading, job: StoredJob): WorkEntry {
   const { id, status, state, group, attempt, changedAtMs, dueAtMs } = job
   const entry = {
     ...{ kind, name, id, status, atMs: changedAtMs },
@@ -37,7 +40,7 @@ export function entryOf({ kind, name, values }: Reading, job: StoredJob): WorkEn
   }
   try {
     const error = finalError(values, job)
-    return { ...entry, error: error && textOf(error) }
+    return { ...entry, error: error && textOf(error), ...expiryOf(job, nowMs) }
   } catch (error) {
     return { ...entry, error: unreadable(error) }
   }

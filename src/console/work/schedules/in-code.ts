@@ -21,9 +21,12 @@ function read({ key, value }: StoredRecord, nowMs: number) {
   const stored = parsedState(key, value)
   const { line, throughMs, open, recent = [] } = stored
   const times = line && timesOf(line, throughMs - 1)
-  const fromMs = stored.skipsMissed ? Math.max(throughMs, nowMs) : throughMs
-  const { status, dueAtMs } = stateOf({ ...stored, throughMs: fromMs }, times, nowMs)
   const last = recent.at(-1)
+  const stateFrom = (fromMs: number) => stateOf({ ...stored, throughMs: fromMs }, times, nowMs)
+  // With `missed: 'skip'`, due times pass during a run or a restart by design. Two in a row without a run make it late.
+  const idleSinceMs = open.length > 0 ? nowMs : Math.max(throughMs, last?.endedAtMs ?? 0)
+  const { status } = stateFrom(stored.skipsMissed ? (times?.next(idleSinceMs) ?? nowMs) : throughMs)
+  const { dueAtMs } = stateFrom(stored.skipsMissed ? Math.max(throughMs, nowMs) : throughMs)
   const entry: WorkEntry = {
     ...{ kind: 'schedule', name, id: key, dueAtMs },
     status: status !== 'paused' && last?.error !== undefined ? 'failing' : status,
@@ -39,7 +42,7 @@ export function codeSchedules(): ScheduleGroup {
     name,
     space: scheduleSpace,
     facts: [{ label: 'Runs', text: 'functions of the application' }],
-    entryOf: (record, nowMs) => read(record, nowMs).entry,
+    entriesOf: async (records, nowMs) => records.map((record) => read(record, nowMs).entry),
     async detailOf(record, nowMs) {
       const { stored, times, entry } = read(record, nowMs)
       const ended = (stored.recent ?? []).map(

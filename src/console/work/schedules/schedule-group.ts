@@ -11,7 +11,8 @@ export interface ScheduleGroup {
   readonly name: string
   readonly space: string
   readonly facts: readonly WorkFact[]
-  entryOf(record: StoredRecord, nowMs: number): WorkEntry
+  /** In the order of `records`. */
+  entriesOf(records: readonly StoredRecord[], nowMs: number): Promise<WorkEntry[]>
   detailOf(record: StoredRecord, nowMs: number): Promise<WorkDetail>
   /** @returns `undefined` if the action would change nothing. */
   changed(record: StoredRecord, action: WorkAction, nowMs: number): Change | undefined
@@ -21,10 +22,10 @@ export interface ScheduleGroup {
 
 export type Change = Pick<RecordWrite, 'value' | 'dueInMs' | 'expiresInMs' | 'wakes'>
 
-/** `late`: a due time has passed and has not been begun. `failing`: the last run of a `schedule()` threw, or the record of a set cannot be read. */
+/** `late`: a due time has passed and has not been begun. `failing`: the latest run that has ended failed, or the record cannot be read. */
 export const statuses: readonly WorkStatus[] = [
   { status: 'active', tone: 'good', actions: ['run-now', 'pause', 'discard'] },
-  { status: 'late', tone: 'warn', actions: ['pause', 'discard'] },
+  { status: 'late', tone: 'bad', actions: ['pause', 'discard'] },
   { status: 'failing', tone: 'bad', actions: ['run-now', 'pause', 'discard'] },
   { status: 'paused', tone: 'warn', actions: ['resume', 'run-now', 'discard'] },
 ]

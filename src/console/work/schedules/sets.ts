@@ -16,6 +16,7 @@ import type { StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkEntry, WorkFact } from '../contract.ts'
 import { storeOf } from '../stores.ts'
 import { shownValueOf } from '../values.ts'
+import { type FailureOf, lastFailures } from './last-failures.ts'
 import {
   actionsOf,
   controlled,
@@ -56,6 +57,13 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
     return { stored, times, entry }
   }
 
+  const failuresOf = lastFailures(node, to)
+
+  function judged({ stored, entry }: ReturnType<typeof read>, failureOf: FailureOf): WorkEntry {
+    const error = failureOf(stored)
+    return error === undefined || stored.isPaused ? entry : { ...entry, status: 'failing', error }
+  }
+
   const jobOf = async (id: string) => (await (await storeOf(node, 'jobs'))?.get(to.name, [id]))?.[0]
 
   async function lastRunOf(id: string): Promise<WorkFact[]> {
@@ -67,16 +75,22 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
     name,
     space: `schedules/${name}`,
     facts,
-    entryOf(record, nowMs) {
-      try {
-        return read(record, nowMs).entry
-      } catch (cause) {
-        const error = errorMessage(cause)
-        return { kind: 'schedule', name, id: record.key, status: 'failing', error }
-      }
+    async entriesOf(records, nowMs) {
+      const all = records.map((record): ReturnType<typeof read> | WorkEntry => {
+        try {
+          return read(record, nowMs)
+        } catch (cause) {
+          const error = errorMessage(cause)
+          return { kind: 'schedule', name, id: record.key, status: 'failing', error }
+        }
+      })
+      const failureOf = await failuresOf(all.flatMap((one) => ('stored' in one ? one.stored : [])))
+      return all.map((one) => ('stored' in one ? judged(one, failureOf) : one))
     },
     async detailOf(record, nowMs) {
-      const { stored, times, entry } = read(record, nowMs)
+      const found = read(record, nowMs)
+      const { stored, times } = found
+      const entry = judged(found, await failuresOf([stored]))
       const { lastId, group, priority, input, version } = stored
       return {
         ...entry,
@@ -94,7 +108,7 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
           ...(version === undefined ? [] : [{ label: 'Input version', text: String(version) }]),
         ],
         values: [{ label: 'Input', value: shownValueOf(() => decodeValue(input)) }],
-        notes: notesOf(entry, stored),
+        notes: [...(entry.error ? [`Failing: ${entry.error}`] : []), ...notesOf(entry, stored)],
       }
     },
     beforeDiscard: (records, record) => rememberLastJob(records, name, record, jobOf),

@@ -17,12 +17,15 @@ import type {
   WorkSource,
 } from '../contract.ts'
 import { readEach, storeOf } from '../stores.ts'
+import { census } from './census.ts'
 import { codeSchedules } from './in-code.ts'
 import { type ScheduleGroup, statuses } from './schedule-group.ts'
 import { setOfSchedules } from './sets.ts'
 
 const pageSize = 200
 const pagesMax = 10
+/** One request counts for about this long. */
+const countingMs = 300
 const setsMax = 1_000
 const conflictsMax = 100
 
@@ -30,6 +33,7 @@ type Opened = ScheduleGroup & { readonly records: RecordStore }
 
 export function scheduleSource(node: HoldfastNode): WorkSource {
   const nowMs = (): number => Math.floor(node.runtime.clock.wallMs())
+  const counting = census(node.runtime.clock)
 
   async function groups(): Promise<Opened[]> {
     const records = await storeOf(node, 'records')
@@ -41,14 +45,13 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
 
   const groupOf = async (name: string) => (await groups()).find((one) => one.name === name)
 
-  async function counted(group: Opened): Promise<WorkName[]> {
-    const { name, space, records, facts } = group
-    const found = await records.list(space, { limit: pageSize + 1 })
-    const entries = found.slice(0, pageSize).map((record) => group.entryOf(record, nowMs()))
-    const count = (status: string) => entries.filter((one) => one.status === status).length
-    const counts = Object.fromEntries(statuses.map(({ status }) => [status, count(status)]))
-    const isPartial = found.length > pageSize
-    return found.length === 0 ? [] : [{ name, counts, isPartial, actions: [], facts }]
+  async function names(): Promise<WorkName[]> {
+    const untilMs = node.runtime.clock.monotonicMs() + countingMs
+    const all = await readEach(await groups(), async (group) => {
+      const { name, records, facts } = group
+      return { name, ...(await counting.count(group, records, untilMs)), actions: [], facts }
+    })
+    return all.filter(({ counts }) => Object.values(counts).some((count) => count > 0))
   }
 
   async function pageOf(group: Opened, query: WorkQuery): Promise<WorkPage> {
@@ -58,15 +61,14 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
     for (let pages = 0; pages < pagesMax; pages += 1) {
       const page = { limit: pageSize, ...(after === undefined ? {} : { after }) }
       const found = await group.records.list(group.space, page)
-      for (const record of found) {
+      for (const entry of await group.entriesOf(found, nowMs())) {
         if (entries.length === limit) return { entries, next: after }
-        const entry = group.entryOf(record, nowMs())
         const isInTime =
           entry.atMs === undefined
             ? query.fromMs === undefined && query.toMs === undefined
             : entry.atMs >= fromMs && entry.atMs <= toMs
         if (entry.status === status && isInTime) entries.push(entry)
-        after = record.key
+        after = entry.id
       }
       if (found.length < pageSize) return { entries }
     }
@@ -82,7 +84,9 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
       if (record === undefined || write === undefined) return false
       if (action === 'discard' && (await group.beforeDiscard?.(records, record)) === false) continue
       const version = await records.put({ space, key, expected: record.version, ...write })
-      if (version !== undefined) return true
+      if (version === undefined) continue
+      counting.forget(group.name)
+      return true
     }
     throw new StoreBusyError(`the schedule "${key}" keeps being changed by other processes`)
   }
@@ -92,7 +96,7 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
 
   return {
     statuses,
-    names: async () => (await readEach(await groups(), counted)).flat(),
+    names,
     async list(name, query) {
       const group = await groupOf(name)
       return group === undefined ? { entries: [] } : pageOf(group, query)
@@ -100,7 +104,7 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
     async find(id) {
       const found = await readEach(await groups(), async (group) => {
         const record = await recordOf(group, id)
-        return record === undefined ? [] : [group.entryOf(record, nowMs())]
+        return record === undefined ? [] : group.entriesOf([record], nowMs())
       })
       return found.flat()
     },

@@ -5,6 +5,7 @@ import { errorFields } from '../../../errors/describe-error.ts'
 import { CancelledError, LeaseLostError } from '../../../errors.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { markFailure } from '../../schedules/failures.ts'
 import type { Claim, ClaimWrite, ClaimWriteResult, JobCore } from '../core-contract.ts'
 import { retainMsOf } from '../options.ts'
 import { requestLengthMax } from '../store/lock-waits.ts'
@@ -251,6 +252,7 @@ export class LeasedJob implements Claim {
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
       internals.retention.trimSoon(move.status, this.#retainMinMs)
       internals.recorder.count(options.name, move.status)
+      if (move.status === 'failed') markFailure(options, id, move.inMs)
     }
     const late = this.#pending
     this.#leave()

@@ -89,6 +89,17 @@ function presence({ runtime, observer, release }: HoldfastNode, admin: JobAdmin)
   }
 }
 
+export type ListedWorker = AnnouncedWorker & Omit<AnnouncedNode, 'workers'>
+
+/** The live workers of all names, oldest first. */
+export async function announcedWorkers(admin: JobAdmin): Promise<ListedWorker[]> {
+  const found = (await admin.announcements()).flatMap(({ value, ageMs }) => {
+    const { workers, ...node }: AnnouncedNode = JSON.parse(value)
+    return workers.filter((one) => ageMs < listedMs(one)).map((one) => ({ ...node, ...one }))
+  })
+  return found.sort((one, other) => one.startedAtMs - other.startedAtMs)
+}
+
 /** The live workers of a name, oldest first. */
 export async function liveWorkers(
   node: HoldfastNode,
@@ -96,22 +107,21 @@ export async function liveWorkers(
   name: string,
 ): Promise<LiveWorker[]> {
   await presences.get(node)?.settled()
-  const [announced, leases] = await Promise.all([admin.announcements(), admin.leases(name, false)])
+  const [announced, leases] = await Promise.all([
+    announcedWorkers(admin),
+    admin.leases(name, false),
+  ])
   const held = new Map<string, string[]>()
   for (const { id, lease } of leases) {
     const ids = held.get(workerIdOf(lease)) ?? []
     held.set(workerIdOf(lease), ids)
     ids.push(id)
   }
-  const found = announced.flatMap(({ value, ageMs }) => {
-    const { workers, process, machine, release }: AnnouncedNode = JSON.parse(value)
-    return workers
-      .filter((worker) => worker.name === name && ageMs < listedMs(worker))
-      .map(({ id, concurrency, startedAtMs }): LiveWorker => {
-        const jobIds = (held.get(id) ?? []).sort()
-        const about = { id, process, machine, ...(release !== undefined && { release }) }
-        return { ...about, concurrency, inFlight: jobIds.length, jobIds, startedAtMs }
-      })
-  })
-  return found.sort((one, other) => one.startedAtMs - other.startedAtMs)
+  return announced
+    .filter((worker) => worker.name === name)
+    .map(({ id, process, machine, release, concurrency, startedAtMs }) => {
+      const jobIds = (held.get(id) ?? []).sort()
+      const about = { id, process, machine, ...(release !== undefined && { release }) }
+      return { ...about, concurrency, inFlight: jobIds.length, jobIds, startedAtMs }
+    })
 }

@@ -1,0 +1,73 @@
+/**
+ * Which pages the menu lists: those that the application uses. The others keep their addresses and keys.
+ */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { WorkKind } from '../../work/contract.ts'
+import { type ConsoleView, session, view } from '../data/view.ts'
+import { knownKinds, namesByKind } from '../work/requests.ts'
+import { type Place, places, route } from './route.ts'
+
+interface Signs {
+  /** The store has a name of one of these kinds, or cannot be read. */
+  readonly kinds?: readonly WorkKind[]
+  /** A process publishes a section, or offers a command, that begins with one of these. */
+  readonly published?: readonly string[]
+}
+
+const signs: Readonly<Partial<Record<Place['page'], Signs>>> = {
+  jobs: { kinds: ['job'] },
+  workflows: { kinds: ['workflow'] },
+  schedules: { kinds: ['schedule'] },
+  workers: { kinds: ['job', 'workflow'] },
+  queues: { kinds: ['message'], published: ['queues/', 'consumers/', 'groups/'] },
+  transactions: { kinds: ['saga'], published: ['sagas', 'commits'] },
+  webhooks: { kinds: ['webhook'] },
+  outboxes: { kinds: ['outbox'] },
+  locks: { published: ['locks', 'waiters', 'raft/'] },
+  services: { published: ['rpc', 'serving/', 'discovery/', 'policies/', 'limits/', 'caches/'] },
+  routes: { published: ['gateway/'] },
+  compute: { published: ['jobs/', 'aggregations/', 'workloads'] },
+  traces: { published: ['traces/'] },
+  logs: { published: ['logs/'] },
+  releases: { published: ['rollouts/'] },
+}
+
+/** The menu waits this long for a slow store. */
+const patienceMs = 3_000
+
+/** Empty until the first answers are in, and no entry is ever removed, so that none moves under the pointer. */
+export function useMenu(): typeof places {
+  const listed = useRef(new Set<Place['page']>()).current
+  const [isOverdue, setOverdue] = useState(false)
+  useEffect(() => {
+    const timer = setTimeout(() => setOverdue(true), patienceMs)
+    return () => clearTimeout(timer)
+  }, [])
+  const [now, known, answers] = [view.value, knownKinds.value, namesByKind.value]
+  const isRead = known.length > 0 && known.every((kind) => answers[kind] !== undefined)
+  const isLoaded = now !== undefined && (isRead || session.value?.readsStore === false)
+  if (listed.size === 0 && !isLoaded && !isOverdue) return []
+  const keys = now === undefined ? [] : publishedKeys(now)
+  const isStored = (kind: WorkKind): boolean =>
+    answers[kind]?.error !== undefined || (answers[kind]?.output?.names.length ?? 0) > 0
+
+  function isUsed(page: Place['page']): boolean {
+    if (page === 'overview' || page === route.value.page) return true
+    if (page === 'actions') return session.value?.readsStore === true
+    if (page === 'processes' || page === 'settings') return (now?.processes.length ?? 0) > 0
+    const { kinds = [], published = [] } = signs[page] ?? {}
+    return kinds.some(isStored) || published.some((one) => keys.some((key) => key.startsWith(one)))
+  }
+
+  for (const { page } of places) if (!listed.has(page) && isUsed(page)) listed.add(page)
+  return places.filter(({ page }) => listed.has(page))
+}
+
+function publishedKeys({ snapshots, silentSnapshots }: ConsoleView): string[] {
+  const all = [...Object.values(snapshots), ...Object.values(silentSnapshots)]
+  const keysOf = (sections: (typeof all)[number]) => [
+    ...Object.keys(sections),
+    ...Object.keys(sections.commands ?? {}),
+  ]
+  return [...new Set(all.flatMap(keysOf))]
+}

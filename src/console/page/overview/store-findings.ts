@@ -1,0 +1,234 @@
+/**
+ * Findings from the store, each with its remedy. They need no running process.
+ */
+import type { WorkKind, WorkName } from '../../work/contract.ts'
+import { type Outcomes, recentMs, type WorkHealth } from '../../work/health/contract.ts'
+import type { KindNames } from '../../work/stored-work.ts'
+import { counted, spoken, whole } from '../parts/quantity.tsx'
+import { kinds } from '../work/kinds.ts'
+import type { Finding } from './findings.ts'
+
+/** What is known of each kind. An answer can have both an error and the last output. */
+export type StoreAnswers = Partial<
+  Record<WorkKind, { readonly output?: KindNames; readonly error?: string }>
+>
+
+/** A restart may take this long. */
+const unservedMs = 15_000
+const oldMs = 60_000
+const growth = { spanMinMs: 30_000, factor: 1.25, countMin: 20, oldestMinMs: 10_000 } as const
+/** A live worker takes over an expired lease within this time. */
+const takeoverMs = 5_000
+const rising = { countMin: 5, share: 0.1, factor: 2, alwaysShare: 0.5 } as const
+const recently = `in the last ${recentMs / 60_000} minutes`
+
+/** Causes come first, and then larger numbers. */
+export function storeFindings(answers: StoreAnswers): Finding[] {
+  const all = Object.values(answers).flatMap(({ output }) => output ?? [])
+  const named = all.flatMap(({ kind, statuses, names }) =>
+    names.map((one) => ({ ...one, kind, statuses })),
+  )
+  const rules = [waiting, expired, failures, lateMessages, badStatuses, unretained]
+  const sizeOf = ({ hurt }: Finding): number => Number(hurt[0].replace(/\D/g, ''))
+  return [
+    ...unreadable(answers),
+    ...rules.flatMap((rule) => named.flatMap(rule).sort((a, b) => sizeOf(b) - sizeOf(a))),
+  ]
+}
+
+type Named = WorkName & Pick<KindNames, 'kind' | 'statuses'>
+
+const many = (count: number, kind: WorkKind, adjective = ''): string =>
+  counted(
+    count,
+    `${adjective} ${kinds[kind].one}`.trim(),
+    `${adjective} ${kinds[kind].many}`.trim(),
+  )
+
+function at({ kind, name }: Named, status?: string): Pick<Finding, 'at' | 'work'> {
+  return { at: [kinds[kind].page], work: { kind, name, status } }
+}
+
+function unreadable(answers: StoreAnswers): Finding[] {
+  const failed = Object.entries(answers).filter(([, { error }]) => error !== undefined)
+  const [kind, answer] = failed[0] ?? []
+  if (kind === undefined) return []
+  const titles = failed.map(([each]) => kinds[each as WorkKind].title.toLowerCase())
+  return [
+    {
+      tone: 'bad',
+      hurt: ['?', 'unknown'],
+      title: 'The store cannot be read',
+      why: `What is shown of ${titles.join(', ')} is old or missing: ${answer?.error}`,
+      remedy: 'Check the engine, and the console’s connection to it.',
+      at: [kinds[kind as WorkKind].page],
+    },
+  ]
+}
+
+/** At most one finding: the reason why ready work waits. */
+function waiting(named: Named): Finding[] {
+  const { kind, name, isPaused, health, counts } = named
+  if (health === undefined || health.ready === 0) return []
+  const { ready, oldestMs, workers, hasUnlistedWorker } = health
+  const backlog = `${many(ready, kind)} ${ready === 1 ? 'is' : 'are'} ready, and the oldest has waited ${spoken(oldestMs)}.`
+  const finding = (tone: Finding['tone'], title: string, remedy: string, more = ''): Finding[] => [
+    {
+      ...{ tone, title, remedy, why: `${backlog}${more}` },
+      hurt: [whole(ready), 'ready'],
+      ...at(named, counts.waiting ? 'waiting' : undefined),
+    },
+  ]
+  if (isPaused) return finding('warn', `${name} is paused`, 'Resume it on its page.')
+  if (workers?.concurrency === 0 && !hasUnlistedWorker) {
+    if (oldestMs < unservedMs) return []
+    if (workers.count > 0)
+      return finding(
+        'warn',
+        `The workers of ${name} have a concurrency of 0`,
+        'Raise it with resize(), or start another worker.',
+      )
+    const start = kind === 'job' ? 'calls consume() for this job' : 'defines this workflow'
+    return finding(
+      'bad',
+      `${name} has no worker`,
+      `Start a process that ${start}, on this store and namespace.`,
+    )
+  }
+  const remedy =
+    'Add workers or raise their concurrency. If they are idle, check the limits of this name.'
+  const before = grownFrom(health)
+  if (before !== undefined) {
+    const more = ` There were ${whole(before.ready)}, ${spoken(before.agoMs)} ago.`
+    return finding('warn', `The backlog of ${name} is growing`, remedy, more)
+  }
+  return oldestMs < oldMs ? [] : finding('warn', `${name} has an old backlog`, remedy)
+}
+
+/** It must have grown in both halves of the time, so a burst that is being worked off does not count. */
+function grownFrom({ backlog, ready, oldestMs }: WorkHealth) {
+  const [first, middle] = [backlog[0], backlog[Math.floor(backlog.length / 2)]]
+  if (first === undefined || middle === undefined) return undefined
+  const isSteady = first.ready < middle.ready && middle.ready < ready
+  const isLarge = ready >= Math.max(growth.factor * first.ready, first.ready + growth.countMin)
+  const isLong = first.agoMs >= growth.spanMinMs && oldestMs >= growth.oldestMinMs
+  return isSteady && isLarge && isLong ? first : undefined
+}
+
+function expired(named: Named): Finding[] {
+  const { kind, name, health } = named
+  if (health === undefined || health.expired === 0 || health.oldestMs < takeoverMs) return []
+  return [
+    {
+      tone: 'warn',
+      hurt: [whole(health.expired), 'expired'],
+      title: `${counted(health.expired, 'expired lease')} in ${name}`,
+      why: `A worker crashed, is blocked or has lost its connection, and no other has taken over its ${kinds[kind].many}.`,
+      remedy: 'Start a worker, and read the log of the one that stopped.',
+      ...at(named, 'running'),
+    },
+  ]
+}
+
+function failures(named: Named): Finding[] {
+  const { kind, name, health, counts } = named
+  if (health === undefined) return []
+  // Attempts show an outage before the first job has used up its own. Those of a run are attempts of steps.
+  const failedOf = (of: Outcomes) => (kind === 'job' ? of.failedAttempts : of.failed)
+  const totalOf = (of: Outcomes) => failedOf(of) + of.completed
+  const shareOf = (of: Outcomes) => failedOf(of) / Math.max(1, totalOf(of))
+  const { recent, earlier } = health
+  const [share, before] = [shareOf(recent), shareOf(earlier)]
+  const isRising = share >= Math.max(rising.share, rising.factor * before)
+  if (failedOf(recent) < rising.countMin || !(isRising || share >= rising.alwaysShare)) return []
+  const percent = (of: number): string => `${Math.round(100 * of)} %`
+  const isKnown = totalOf(earlier) > 0
+  const what = kind === 'job' ? 'attempts' : 'runs'
+  return [
+    {
+      tone: share >= rising.alwaysShare ? 'bad' : 'warn',
+      hurt: [percent(share), 'fail'],
+      title:
+        isRising && isKnown ? `Failures of ${name} are rising` : `Many ${what} of ${name} fail`,
+      why: `${whole(failedOf(recent))} of ${whole(totalOf(recent))} ${what} failed ${recently}${isKnown ? `, and ${percent(before)} in the hour before` : ''}.`,
+      remedy: 'Read the latest errors, and check the last deploy. Pause the name to save attempts.',
+      ...at(named, counts.failed ? 'failed' : counts.delayed ? 'delayed' : undefined),
+    },
+  ]
+}
+
+function lateMessages(named: Named): Finding[] {
+  const { kind, name, isPaused, counts, facts } = named
+  const oldestMs = facts?.find(({ label }) => label === 'Oldest')?.durationMs ?? 0
+  if (kind !== 'message' || oldestMs < oldMs) return []
+  return [
+    {
+      tone: 'warn',
+      hurt: [whole(counts.waiting ?? 0), 'waiting'],
+      title: `The oldest message of ${name} waits ${spoken(oldestMs)}`,
+      why: isPaused ? 'The queue is paused.' : 'Its consumers are missing or too slow.',
+      remedy: isPaused ? 'Resume it on its page.' : 'Start a consumer, or raise its concurrency.',
+      ...at(named, 'waiting'),
+    },
+  ]
+}
+
+type Advice = readonly [tone: Finding['tone'], why: string, remedy: string]
+
+const notRetried: Advice = [
+  'warn',
+  'No further attempt is made.',
+  'Fix the cause, then retry or discard.',
+]
+const adviceByStatus: Readonly<Record<string, Advice>> = {
+  parked: [
+    'bad',
+    'Parked work does not continue until an operator acts.',
+    'Read the reason and fix it, then retry.',
+  ],
+  late: [
+    'bad',
+    'A due time passed over a minute ago without a run.',
+    'Start a process that defines the schedule, or check why its previous run has not ended.',
+  ],
+  failing: ['bad', 'The latest run failed.', 'Read the error and fix it, then use Run now.'],
+  stuck: ['bad', 'No relay has sent them in time.', 'Start the relay, or read its log.'],
+}
+
+function badStatuses(named: Named): Finding[] {
+  const { kind, name, counts, isPartial, statuses } = named
+  return statuses.flatMap(({ status, tone: statusTone }): Finding[] => {
+    const count = counts[status] ?? 0
+    if (statusTone !== 'bad' || count === 0) return []
+    const [tone, why, remedy] = adviceByStatus[status] ?? notRetried
+    const word = status.replaceAll('-', ' ')
+    return [
+      {
+        ...{ tone, why, ...at(named, status) },
+        remedy:
+          kind === 'workflow' && status === 'failed'
+            ? 'Fix the cause, then run again or discard.'
+            : remedy,
+        hurt: [`${whole(count)}${isPartial ? '+' : ''}`, word],
+        title: `${many(count, kind, word)} in ${name}`,
+      },
+    ]
+  })
+}
+
+/** With a short retention, only the history knows of failures. */
+function unretained(named: Named): Finding[] {
+  const { kind, name, health, counts } = named
+  const failed = health?.recent.failed ?? 0
+  if (failed === 0 || counts.failed || failures(named).length > 0) return []
+  return [
+    {
+      tone: 'warn',
+      hurt: [whole(failed), 'failed'],
+      title: `${many(failed, kind)} of ${name} failed ${recently}`,
+      why: 'None is listed as failed now: they were retried, discarded, or not retained.',
+      remedy: 'To keep failures and their errors, raise retainFailedMs.',
+      ...at(named),
+    },
+  ]
+}

@@ -1,0 +1,54 @@
+/**
+ * What the store tells about the health of a job or workflow name, and about its workers. It has no user data.
+ */
+import type { JobKind } from '../../../ports/jobs/job-store.ts'
+
+export interface WorkHealth {
+  /** Those that need a worker now, and how long the oldest has waited. */
+  readonly ready: number
+  readonly oldestMs: number
+  /** Jobs whose lease has expired, and that no worker has taken over. Of runs this is not known. */
+  readonly expired: number
+  /** Live workers, and the sum of their concurrency. Absent if the store keeps no list of workers. */
+  readonly workers?: { readonly count: number; readonly concurrency: number } | undefined
+  /** A worker of release 0.3, which is not listed, holds a job or has just ended one. Only checked while jobs wait without a listed one. */
+  readonly hasUnlistedWorker?: boolean | undefined
+  /** `ready` as this console saw it in the last two minutes, oldest first. */
+  readonly backlog: readonly BacklogSample[]
+  /** The last `recentMs`, and about an hour before that. */
+  readonly recent: Outcomes
+  readonly earlier: Outcomes
+}
+
+export const recentMs = 600_000
+
+export interface BacklogSample {
+  readonly agoMs: number
+  readonly ready: number
+}
+
+export interface Outcomes {
+  readonly completed: number
+  readonly failed: number
+  readonly failedAttempts: number
+}
+
+export interface WorkWorker {
+  readonly kind: JobKind
+  readonly name: string
+  readonly id: string
+  /** Absent for a worker of release 0.3. */
+  readonly process?: string | undefined
+  /** Absent if it is known only by its leases: it has stopped its heartbeats, or it is of release 0.3. */
+  readonly announced?:
+    | {
+        readonly machine: string
+        readonly release?: string | undefined
+        readonly concurrency: number
+        readonly startedAtMs: number
+      }
+    | undefined
+  readonly inFlight: number
+  /** The first 20. */
+  readonly jobIds: readonly string[]
+}

@@ -1,0 +1,109 @@
+/**
+ * Reads the health of all names of a store. Workers and history take three calls, however many names there are.
+ */
+import { startOf } from '../../../jobs/core/history/counts.ts'
+import { processOf } from '../../../jobs/core/worker/lease-names.ts'
+import { announcedWorkers } from '../../../jobs/core/worker/presence.ts'
+import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import { type HistoryBucket, minuteMs, quarterHourMs } from '../../../ports/jobs/job-history.ts'
+import type { JobCounts, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
+import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './contract.ts'
+
+export type HealthOf = (name: JobName, counts: JobCounts) => Promise<WorkHealth>
+
+type OutcomesByName = ReadonlyMap<string, Outcomes>
+
+/** Workers store their history this often. */
+const historyKeptMs = 10_000
+const sampling = { everyMs: 10_000, keptMs: 120_000 } as const
+/** A worker of release 0.3 counts as alive for so long after it has ended a job. */
+const unlistedMs = 120_000
+const none: Outcomes = { completed: 0, failed: 0, failedAttempts: 0 }
+
+/** @returns reads what all names share. */
+export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<HealthOf> {
+  const { clock } = node.runtime
+  const samples = new Map<string, readonly { atMs: number; ready: number }[]>()
+  let history: { atMs: number; recent: OutcomesByName; earlier: OutcomesByName } | undefined
+
+  async function historyOf(admin: JobAdmin) {
+    const atMs = clock.monotonicMs()
+    if (history !== undefined && atMs - history.atMs < historyKeptMs) return history
+    const toMs = startOf(clock.wallMs(), minuteMs)
+    const fromMs = toMs - recentMs + minuteMs
+    const endMs = startOf(fromMs, quarterHourMs) - quarterHourMs
+    const [recent, earlier] = await Promise.all([
+      admin.history({ widthMs: minuteMs, fromMs, toMs }),
+      admin.history({ widthMs: quarterHourMs, fromMs: endMs - 3 * quarterHourMs, toMs: endMs }),
+    ])
+    history = { atMs, recent: summed(recent), earlier: summed(earlier) }
+    return history
+  }
+
+  function backlogOf(name: string, ready: number): BacklogSample[] {
+    const nowMs = Math.floor(clock.monotonicMs())
+    const kept = (samples.get(name) ?? []).filter(({ atMs }) => nowMs - atMs <= sampling.keptMs)
+    const isDue = kept.every(({ atMs }) => nowMs - atMs >= sampling.everyMs)
+    samples.set(name, ready === 0 ? [] : isDue ? [...kept, { atMs: nowMs, ready }] : kept)
+    return ready === 0 ? [] : kept.map((one) => ({ agoMs: nowMs - one.atMs, ready: one.ready }))
+  }
+
+  return async (store) => {
+    const { admin } = store
+    const [listed, outcomes] = admin
+      ? await Promise.all([announcedWorkers(admin), historyOf(admin)])
+      : []
+    return async ({ name, kind }, counts) => {
+      const { ready, oldestMs, leased, statuses, isPaused } = counts
+      const own = listed?.filter((worker) => worker.name === name)
+      const concurrency = own?.reduce((sum, worker) => sum + worker.concurrency, 0) ?? 0
+      const isUnserved = ready > 0 && concurrency === 0 && !isPaused
+      // A run that sleeps also has the status `running`.
+      const expired = kind === 'job' ? Math.min(ready, (statuses.running ?? 0) - leased) : 0
+      return {
+        ...{ ready, oldestMs, expired: Math.max(0, expired) },
+        workers: own && { count: own.length, concurrency },
+        hasUnlistedWorker:
+          isUnserved && (await hasUnlistedWorker(store, name, counts, clock.wallMs())),
+        backlog: backlogOf(name, ready),
+        recent: outcomes?.recent.get(name) ?? none,
+        earlier: outcomes?.earlier.get(name) ?? none,
+      }
+    }
+  }
+}
+
+function summed(buckets: readonly HistoryBucket[]): OutcomesByName {
+  const sums = new Map<string, Outcomes>()
+  for (const { name, completed, failed, failedAttempts } of buckets) {
+    const sum = sums.get(name) ?? none
+    sums.set(name, {
+      completed: sum.completed + completed,
+      failed: sum.failed + failed,
+      failedAttempts: sum.failedAttempts + failedAttempts,
+    })
+  }
+  return sums
+}
+
+/** The leases and receipts of release 0.3 name no process. */
+async function hasUnlistedWorker(
+  store: JobStore,
+  name: string,
+  { leased, statuses }: JobCounts,
+  nowMs: number,
+): Promise<boolean> {
+  const isUnlisted = (lease: string | undefined): boolean =>
+    lease !== undefined && processOf(lease) === undefined
+  const leases = leased === 0 ? [] : ((await store.admin?.leases(name, false)) ?? [])
+  if (leases.some(({ lease }) => isUnlisted(lease))) return true
+  const newest = { fromMs: Math.max(0, Math.floor(nowMs) - unlistedMs), toMs: neverMs, limit: 1 }
+  for (const status of ['completed', 'failed', 'delayed', 'running'] as const) {
+    if (!statuses[status]) continue
+    const { jobs } = await store.list(name, { ...newest, status, isNewestFirst: true })
+    if (jobs.some(({ receipt }) => isUnlisted(receipt))) return true
+  }
+  return false
+}

@@ -1,0 +1,50 @@
+/**
+ * The workers of jobs and workflows: those that announce themselves, and those that only hold leases.
+ */
+import { processOf, workerIdOf } from '../../../jobs/core/worker/lease-names.ts'
+import { announcedWorkers, type ListedWorker } from '../../../jobs/core/worker/presence.ts'
+import type { JobLease } from '../../../ports/jobs/job-admin.ts'
+import type { JobName } from '../../../ports/jobs/job-store.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { readEach, storeOf } from '../stores.ts'
+import type { WorkWorker } from './contract.ts'
+
+const idsMax = 20
+/** Stands for all workers of release 0.3, whose leases do not tell them apart. */
+const unlistedId = 'unlisted'
+
+/** @param name without it, of all names. */
+export async function storedWorkers(node: HoldfastNode, name?: string): Promise<WorkWorker[]> {
+  const store = await storeOf(node, 'jobs')
+  const admin = store?.admin
+  if (store === undefined || admin === undefined) return []
+  const names = (await store.names()).filter((one) => name === undefined || one.name === name)
+  if (names.length === 0) return []
+  const listed = await announcedWorkers(admin)
+  const read = async (one: JobName) => workersOf(one, listed, await admin.leases(one.name, false))
+  return (await readEach(names, read)).flat()
+}
+
+function workersOf(
+  { kind, name }: JobName,
+  listed: readonly ListedWorker[],
+  leases: readonly JobLease[],
+): WorkWorker[] {
+  type Found = Pick<WorkWorker, 'process' | 'announced'> & { readonly ids: string[] }
+  const byId = new Map<string, Found>()
+  for (const { id, process, machine, release, concurrency, startedAtMs, ...worker } of listed)
+    if (worker.name === name)
+      byId.set(id, { process, announced: { machine, release, concurrency, startedAtMs }, ids: [] })
+  for (const { id, lease } of leases) {
+    const process = processOf(lease)
+    const workerId = process === undefined ? unlistedId : workerIdOf(lease)
+    const found = byId.get(workerId) ?? { process, ids: [] }
+    byId.set(workerId, found)
+    found.ids.push(id)
+  }
+  return [...byId].map(([id, { ids, ...about }]) => ({
+    ...{ kind, name, id, ...about },
+    inFlight: ids.length,
+    jobIds: ids.sort().slice(0, idsMax),
+  }))
+}

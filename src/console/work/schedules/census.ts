@@ -1,0 +1,75 @@
+/**
+ * Counts the schedules of a group by status. Records have no index of status, so a large group is read over several requests, and
+ * its counts are then kept for a while.
+ */
+import type { RecordStore } from '../../../ports/record-store.ts'
+import type { Clock } from '../../../runtime/clock.ts'
+import type { WorkName } from '../contract.ts'
+import { type ScheduleGroup, statuses } from './schedule-group.ts'
+
+type Counted = Pick<WorkName, 'counts' | 'isPartial'>
+
+export interface Census {
+  /** @param untilMs by the monotonic clock. It reads at least one page. */
+  count(group: ScheduleGroup, records: RecordStore, untilMs: number): Promise<Counted>
+  /** After an action, the next request counts again. */
+  forget(name: string): void
+}
+
+interface State {
+  /** Of the last complete pass. */
+  last?: Counted
+  restUntilMs: number
+  pass?: Pass | undefined
+  reading?: Promise<void> | undefined
+}
+
+interface Pass {
+  readonly counts: Record<string, number>
+  after?: string
+  spentMs: number
+}
+
+const pageSize = 500
+/** Between two passes over a group of more than one page. */
+const rest = { minMs: 10_000, factor: 20 } as const
+
+export function census(clock: Clock): Census {
+  const states = new Map<string, State>()
+
+  async function read(group: ScheduleGroup, records: RecordStore, state: State, untilMs: number) {
+    const counts = Object.fromEntries(statuses.map(({ status }) => [status, 0]))
+    state.pass ??= { counts, spentMs: 0 }
+    const { pass } = state
+    do {
+      const { after } = pass
+      const beganMs = clock.monotonicMs()
+      const found = await records.list(group.space, { limit: pageSize, ...(after && { after }) })
+      for (const { status } of await group.entriesOf(found, Math.floor(clock.wallMs())))
+        pass.counts[status] = (pass.counts[status] ?? 0) + 1
+      pass.spentMs += clock.monotonicMs() - beganMs
+      pass.after = found.at(-1)?.key ?? ''
+      if (found.length < pageSize) {
+        const restMs = after === undefined ? 0 : Math.max(rest.minMs, rest.factor * pass.spentMs)
+        state.last = { counts: pass.counts, isPartial: false }
+        state.restUntilMs = clock.monotonicMs() + restMs
+        state.pass = undefined
+        return
+      }
+    } while (clock.monotonicMs() < untilMs)
+  }
+
+  return {
+    async count(group, records, untilMs) {
+      const state = states.get(group.name) ?? { restUntilMs: 0 }
+      states.set(group.name, state)
+      if (clock.monotonicMs() >= state.restUntilMs)
+        state.reading ??= read(group, records, state, untilMs).finally(() => {
+          state.reading = undefined
+        })
+      await state.reading
+      return state.last ?? { counts: { ...state.pass?.counts }, isPartial: true }
+    },
+    forget: (name) => void states.delete(name),
+  }
+}

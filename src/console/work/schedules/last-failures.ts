@@ -1,0 +1,65 @@
+/**
+ * Which schedules of a set are failing: those whose latest job that has ended failed, or whose run is parked.
+ */
+import { textOf } from '../../../errors/describe-error.ts'
+import { jobValues } from '../../../jobs/core/values.ts'
+import { failedJobIds } from '../../../jobs/schedules/failures.ts'
+import type { StoredSchedule, StoredSet } from '../../../jobs/schedules/stored-schedule.ts'
+import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { finalError, unreadable } from '../jobs/stored-entry.ts'
+import { storeOf } from '../stores.ts'
+
+type Begun = Pick<StoredSchedule, 'lastId' | 'previousId' | 'isPending'>
+
+const idsMax = 250
+
+/** @returns the error of a failing schedule, in one line. */
+export type FailureOf = (schedule: Begun) => string | undefined
+
+/** @returns reads the jobs of some schedules. The marks of deleted jobs are read once for all calls. */
+export function lastFailures(
+  node: HoldfastNode,
+  to: StoredSet['to'],
+): (schedules: readonly Begun[]) => Promise<FailureOf> {
+  const values = jobValues(node.encryption, to.name, `${to.kind} "${to.name}"`)
+  let marks: Promise<ReadonlySet<string> | undefined> | undefined
+
+  function errorOf(job: StoredJob): string | undefined {
+    if (job.status === 'parked') return 'Its last run is parked.'
+    try {
+      const error = finalError(values, job)
+      return error && textOf(error)
+    } catch (error) {
+      return unreadable(error)
+    }
+  }
+
+  return async (schedules) => {
+    if (schedules.every(({ lastId }) => lastId === undefined)) return () => undefined
+    const store = await storeOf(node, 'jobs')
+    const jobs = new Map<string, StoredJob>()
+    async function read(wanted: readonly (string | undefined)[]): Promise<void> {
+      const ids = wanted.filter((id) => id !== undefined)
+      for (let at = 0; at < ids.length; at += idsMax)
+        for (const job of (await store?.get(to.name, ids.slice(at, at + idsMax))) ?? [])
+          jobs.set(job.id, job)
+    }
+    function isOpen({ lastId = '', isPending = false }: Begun): boolean {
+      const status = jobs.get(lastId)?.status
+      return status === undefined ? isPending : !hasEnded(status) && status !== 'parked'
+    }
+    await read(schedules.map(({ lastId }) => lastId))
+    await read(schedules.filter(isOpen).map(({ previousId }) => previousId))
+    const endedIdOf = (one: Begun) => (isOpen(one) ? one.previousId : one.lastId) ?? ''
+    if (schedules.map(endedIdOf).some((id) => id !== '' && !jobs.has(id)))
+      marks ??= storeOf(node, 'records').then((records) => records && failedJobIds(records))
+    const failedIds = await marks
+    return (schedule) => {
+      const id = endedIdOf(schedule)
+      const job = jobs.get(id)
+      if (job !== undefined) return errorOf(job)
+      return failedIds?.has(id) ? 'Its last job failed, and is no longer retained.' : undefined
+    }
+  }
+}

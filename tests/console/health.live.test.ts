@@ -1,0 +1,102 @@
+/**
+ * The overview, the menu and the workers in a real browser, while a worker runs and after it was killed.
+ */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { job } from '../../src/jobs/index.ts'
+import { flawsOnPhone, keepPicture, openBrowser, openPage } from './browser.ts'
+import { nodeOn, servedConsole } from './stored-work.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-health-'))
+const app = nodeOn(sqlite(`${folder}/billing.db`))
+const exporting = job(app, 'export')
+let [browser, served, open, page, worker] = []
+
+const see = (text) =>
+  page.getByRole('main').getByText(text).locator('visible=true').first().waitFor()
+const follow = (name) =>
+  page.getByRole('main').getByRole('link', { name, exact: true }).first().click()
+const go = (place) => page.goto(`${served.url}#/${place}`)
+const menu = () =>
+  page.locator('nav [data-page]').evaluateAll((all) => all.map((one) => one.dataset.page))
+
+async function picture(name?: string): Promise<void> {
+  await expect.poll(() => flawsOnPhone(page), { message: name, timeout: 30_000 }).toEqual([])
+  if (name !== undefined) await keepPicture(page, name)
+}
+
+beforeAll(async () => {
+  await app.start()
+  worker = fork(new URL('health.live-child.mjs', import.meta.url), [`${folder}/billing.db`], {
+    execArgv: [],
+  })
+  await once(worker, 'message')
+  served = await servedConsole(nodeOn(sqlite(`${folder}/billing.db`)))
+  browser = await openBrowser()
+  open = await openPage(browser, served.url)
+  page = open.page
+  page.setDefaultTimeout(40_000)
+}, 180_000)
+afterAll(async () => {
+  worker?.kill('SIGKILL')
+  await browser?.close()
+  await served?.close()
+  await app.stop()
+  rmSync(folder, { recursive: true })
+})
+
+it('is calm at first, and lists only the pages in use', async () => {
+  await see('Nothing needs you now.')
+  await expect
+    .poll(menu)
+    .toEqual(['overview', 'jobs', 'workers', 'processes', 'actions', 'settings'])
+  await exporting.beginAll(
+    Array.from({ length: 12 }, (_, at) => ({ input: at, id: `export-${at}` })),
+  )
+  const errors = ['mailbox full', 'mailbox full', 'unknown recipient']
+  await job(app, 'send-mail').beginAll(errors.map((error) => ({ input: { error } })))
+  await go('locks')
+  await page.locator('[data-page=locks][aria-current]').waitFor()
+})
+
+it('shows who works on what', async () => {
+  await go('workers')
+  await see('2 live workers, 5 in flight')
+  await see('v42')
+  await picture('workers')
+  await follow('worker-1')
+  await see('5 of 5')
+  await see(/mailbox full.*\(2 times\)/)
+  await picture()
+  await follow('export')
+  await see('1 live worker, 5 in flight')
+  await picture()
+  await follow('export-0')
+  await see('on worker-1')
+})
+
+it('reports the expired leases and the missing worker after a crash', async () => {
+  worker.kill('SIGKILL')
+  await see('The next worker of this name takes it over.')
+  await picture()
+  await go('overview')
+  await see('export has no worker')
+  await see('3 failed jobs in send-mail')
+  await see('5 expired leases in export')
+  await picture('health')
+  await follow('5 expired leases in export')
+  await see('The lease has expired')
+  expect(open.complaints).toEqual([])
+})
+
+it('says so when the store cannot be read', async () => {
+  const error = { message: 'connection refused' }
+  await page.route(/api=work\/names/, (route) => route.fulfill({ status: 503, json: { error } }))
+  await go('overview')
+  await see('The store cannot be read')
+})
