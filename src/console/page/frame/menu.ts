@@ -67,7 +67,8 @@ function publishedKeys({ snapshots, silentSnapshots }: ConsoleView): string[] {
   const all = [...Object.values(snapshots), ...Object.values(silentSnapshots)]
   const keysOf = (sections: (typeof all)[number]) => [
     ...Object.keys(sections),
-    ...Object.keys(sections.commands ?? {}),
+    // Every process offers the commands of queues, jobs and rollouts.
+    ...Object.keys(sections.commands ?? {}).filter((name) => /^(traces|logs)\//.test(name)),
   ]
   return [...new Set(all.flatMap(keysOf))]
 }
