@@ -55,6 +55,10 @@ function remark(text: string, exitCode: number): number {
   return exitCode
 }
 
+function remarkUnsearched(count = 0): void {
+  if (count > 0) remark(`inputs that could not be searched, and are left out: ${count}`, 0)
+}
+
 const unitsMs = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** @param direction -1 if a duration lies in the past. */
@@ -123,8 +127,7 @@ export function list(request: NameRequest & { readonly limit: number }): Promise
       do {
         const limit = Math.min(left + 1, 1_000)
         const page = await work.list(kind, request.name, { ...filter, after, limit })
-        const { unsearched = 0 } = page.progress ?? {}
-        if (unsearched > 0) remark(`${unsearched} inputs could not be searched`, 0)
+        remarkUnsearched(page.progress?.unsearched)
         for (const entry of page.entries) {
           if (left-- === 0) return remark('there are more; raise --limit, or filter them', 0)
           print(request, entry, entryLine(entry))
@@ -187,6 +190,7 @@ export function act(request: ActRequest): Promise<number> {
           throw error
         })
       const { failure, next } = acted
+      remarkUnsearched(acted.unsearched)
       total.applied += acted.applied
       total.skipped += acted.skipped
       after = next

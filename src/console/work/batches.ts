@@ -25,7 +25,7 @@ export async function inBatches(target: WorkTarget, batching: Batching): Promise
   if (ids === undefined && filter === undefined)
     throw new InvalidArgumentError('this action has no target; expected ids or a filter')
   const counts = { applied: 0, skipped: 0 }
-  let next = target.after
+  let [next, unsearched] = [target.after, 0]
 
   async function applyTo(batch: readonly string[]): Promise<void> {
     if (batch.length === 0) return
@@ -43,13 +43,14 @@ export async function inBatches(target: WorkTarget, batching: Batching): Promise
     }
     for (let batch = 0; batch < batchesMax; batch += 1) {
       const page = await list({ ...filter, after: next, limit: batchSize })
+      unsearched += page.progress?.unsearched ?? 0
       const left = countMax - counts.applied - counts.skipped
       const found = page.entries.filter(matching(filter)).slice(0, left)
       await applyTo(found.map(({ id }) => id))
       next = found.length === left ? undefined : page.next
       if (next === undefined || isLate?.()) break
     }
-    return { ...counts, next }
+    return { ...counts, next, ...(unsearched > 0 && { unsearched }) }
   } catch (error) {
     if (!(error instanceof BatchFailure)) return { ...counts, failure: commandFailure(error).error }
     const applied = counts.applied + error.applied

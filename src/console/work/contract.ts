@@ -221,6 +221,8 @@ export interface WorkActed {
   readonly applied: number
   /** Entries that were gone, or in a status that does not allow the action. */
   readonly skipped: number
+  /** Entries that were left alone because their input could not be searched. Absent if there are none. */
+  readonly unsearched?: number | undefined
   /** More entries match the filter: call again with this as `after`. */
   readonly next?: string | undefined
   /** It stopped here. The counts are of what went before, and `outcome` speaks of the batch that failed. */

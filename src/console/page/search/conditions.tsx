@@ -111,7 +111,12 @@ export function EntryLabels({ entry }: { readonly entry: WorkEntry }): JSX.Eleme
 
 export function Preview({ entry: { preview } }: { readonly entry: WorkEntry }): JSX.Element | null {
   if (preview === undefined) return null
-  if ('json' in preview) return <p class="q preview">{String(preview.json)}</p>
+  if ('json' in preview)
+    return (
+      <p class="q preview" title={String(preview.json)}>
+        {String(preview.json)}
+      </p>
+    )
   return (
     <p class="q withheld" title={preview.hidden}>
       <Icon name="locks" /> The input cannot be read.
