@@ -65,6 +65,16 @@ test('selects jobs by tags, and reschedules them', async () => {
   expect((await run('cancel job scan b --tags kind=x')).status).toBe(2)
 })
 
+test('selects jobs by group and by input', async () => {
+  const { node, run } = application()
+  const scan = job(node, 'scan')
+  for (const id of ['t-1', 't-10']) await scan.begin({ to: `ann@${id}` }, { id, group: id })
+  expect((await run('list job scan --group t-1')).stdout).toMatch(/^job {2}scan {2}t-1 .*\n$/)
+  expect((await run('list job scan --text t-1')).stdout).toContain('t-10')
+  const cancelled = await run('cancel job scan --status waiting --input ann@t-1')
+  expect(cancelled.stdout).toBe('cancel: 1 applied, 0 skipped\n')
+})
+
 test('signals a run, and releases it from parking', async () => {
   const { node, run } = application()
   const order = workflow(node, 'order', {}, async (_, flow) => {
