@@ -18,6 +18,7 @@ import type { Rows } from '../server/mysql2.ts'
 import { addInTransaction, batchAdd } from './add.ts'
 import { jobAdmin } from './admin.ts'
 import { callProcedure } from './call.ts'
+import { countStatuses } from './counts.ts'
 import { exchangeBatch } from './exchange.ts'
 import { type ListSource, listJobs } from './list.ts'
 import { exactDue, runningJobs } from './procedures/leases.ts'
@@ -36,13 +37,6 @@ const outputStatement = `select value from holdfast_job_output_value
   where output_id = (select output_id from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
   order by position limit ?`
 
-/** The index of statuses does not say which jobs have expired, so those that `keepExpired` has kept are subtracted. */
-const statusesStatement = `select status, sum(jobs) as count from (
-    select status, count(*) as jobs from holdfast_job where scope = ? group by status
-    union all
-    select status, -count(*) from holdfast_job force index (holdfast_job_due) where scope = ? and state = 'ended' and due <= ${nowMs}
-      and (select lingers_until from holdfast_job_name where scope = ?) > ${nowMs} group by status
-  ) as parts group by status having sum(jobs) > 0`
 const loadStatement = `select queued + running - leased as ready, leased,
     ${nowMs} - least(coalesce(queued_since, ${neverMs}), coalesce(first_expiry, ${neverMs})) as oldest,
     (select paused from holdfast_job_name where scope = ?) as paused
@@ -169,7 +163,7 @@ export function mariadbJobs(
     async counts(name) {
       const key = scope(name)
       const [statuses, [load]] = await Promise.all([
-        connection.query<Row>(statusesStatement, [key, key, key]),
+        countStatuses(connection, key),
         connection.query<Row>(loadStatement, [key, key, key]),
       ])
       return countsOf(statuses, load)

@@ -16,6 +16,7 @@ import { baseline } from './baseline/baseline.ts'
 import { addDefinitions } from './procedures/add.ts'
 import { adminDefinitions } from './procedures/admin.ts'
 import { attachmentDefinitions } from './procedures/attachments.ts'
+import { countDefinitions } from './procedures/counts.ts'
 import { exchangeProcedure } from './procedures/exchange.ts'
 import { historyDefinitions } from './procedures/history.ts'
 import { leaseTable, storedJobColumns } from './procedures/leases.ts'
@@ -37,6 +38,7 @@ const batches = (server: ServerKind): readonly Definition[] => [
   ...[...addDefinitions(server), readJobs, writeProcedure],
   ...[...maintenanceProcedures, ...takeProcedures, exchangeProcedure],
   ...historyDefinitions,
+  ...countDefinitions,
 ]
 
 const schemaFor = (server: ServerKind): SqlSchema => ({

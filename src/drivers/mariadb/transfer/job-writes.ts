@@ -6,6 +6,7 @@ import type { JobRow, JobTransferTables, PageRows } from '../../shared/jobs/job-
 import { scopeOf } from '../../shared/names.ts'
 import type { MariadbConnection, MariadbValue } from '../client.ts'
 import { callProcedure } from '../jobs/call.ts'
+import { voidCountStatement } from '../jobs/counts.ts'
 import { keyRetentionMs } from '../jobs/procedures/add.ts'
 import { type TagDigests, tagDigests } from '../jobs/tags.ts'
 import type { MariadbTransferContext } from './context.ts'
@@ -153,6 +154,7 @@ export function jobWrites({
     async writeRows(name, page) {
       const scope = scopeOf(namespace, name)
       const seqs = await writeJobs(scope, page)
+      await connection.query(voidCountStatement, [scope])
       const indexRows = indexRowsOf(digestsOf, scope, page.jobs)
       for (const table of ['tag', 'debounce', 'unique'] as const)
         await insert(table, indexRows[table])

@@ -103,7 +103,8 @@ export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, ask: Ask):
       await ask(KEEP_EXPIRED, [scopeOf(name)])
     },
     async addHistory(buckets) {
-      await ask(ADD_HISTORY, [namespace, bucketsJson(buckets)])
+      const scopes = [...new Set(buckets.map(({ name }) => name))].map(scopeOf)
+      await ask(ADD_HISTORY, [namespace, bucketsJson(buckets), scopes])
     },
     async history(range) {
       const sql = rangeSql(range, (at) => `$${at}`)

@@ -36,4 +36,6 @@ begin
 end $history$;
 `
 
-export const ADD_HISTORY = 'select holdfast_job_add_history($1::text, $2::text)'
+/** It also moves the watermarks of the stored counts, so that a reader that comes rarely has few jobs to count. */
+export const ADD_HISTORY =
+  'select holdfast_job_add_history($1::text, $2::text), holdfast_job_advance_counts($3::text::text[], 20000)'

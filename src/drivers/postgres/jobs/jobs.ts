@@ -16,7 +16,7 @@ import type {
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { swept } from '../../shared/connection/outages.ts'
-import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
+import { entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
@@ -26,10 +26,11 @@ import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { type Ask, postgresJobAdmin } from './admin.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
+import { postgresCounts } from './counts/counts.ts'
 import { notifyAtCommit, postgresHints, type ScopedHint } from './hints.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
-import { jobScopeOf, nowMs } from './tables.ts'
+import { jobScopeOf } from './tables.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
@@ -70,30 +71,6 @@ const tagRange =
 const TAG_ENTRY = `select * from holdfast_job_tag_entry(${tagRange}, $9::int) as entry (changed bigint, id text)`
 const LIST_TAGGED = `
   select * from holdfast_job_list_tagged(${tagRange}, $9::text, $10::text, $11::text::jsonb, $12::int) as job (${typedJobColumns})`
-
-const now = `(select ${nowMs})`
-const dueIn = (state: string): string =>
-  `holdfast_job where scope || state = $1::text || '${state}' and due <= ${now}`
-/**
- * A row for each status, or one without, each with the totals. Waiting jobs are counted by their status, which reads only an
- * index; a count by state would read every row. Pinned ones have another status. Jobs that `keepExpired` keeps are subtracted.
- */
-const COUNTS = `
-  with statuses as (
-    select status, sum(count) as count from (
-      select status, count(*) from holdfast_job where scope = $1::text group by status
-      union all
-      select status, -count(*) from ${dueIn('ended')}
-        and exists (select from holdfast_job_linger where scope = $1::text and expires > ${now}) group by status) counted
-    group by status having sum(count) > 0),
-  load as materialized (
-    select count(*) + coalesce((select count from statuses where status = 'waiting'), 0)
-        + (select count(*) from holdfast_job where scope || '' = $1::text and state = 'waiting' and status <> 'waiting') as ready,
-      ${now} - least(min(due), (select due from ${dueIn('waiting')} order by due limit 1)) as oldest,
-      (select count(*) from holdfast_job where scope || state = $1::text || 'running' and due > ${now}) as leased,
-      (select paused::int from holdfast_job_name where scope = $1::text) as paused
-    from (select due from ${dueIn('delayed')} union all select due from ${dueIn('running')}) overdue)
-  select * from load left join statuses on true`
 
 /** A table or a function is missing. */
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
@@ -169,6 +146,7 @@ export function postgresJobs(
     }
   }
 
+  const counts = postgresCounts(ask, context.runtime.clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Together, so that a node with many names does not open its whole pool at the start. */
   const declare = turnBatch<string, JobKind>({
@@ -270,13 +248,7 @@ export function postgresJobs(
     output: async (name, id, after, limit) =>
       (await ask(OUTPUT, [scope(name), id, after, limit])).map(({ value }) => String(value)),
     list: (name, page) => listJobs(ask, scope(name), page),
-    async counts(name) {
-      const rows = await ask(COUNTS, [scope(name)])
-      return countsOf(
-        rows.filter(({ status }) => status !== null),
-        rows[0],
-      )
-    },
+    counts: (name) => counts(scope(name)),
     admin: postgresJobAdmin(namespace, scope, (text, values) =>
       tables().then(() => ask(text, values)),
     ),

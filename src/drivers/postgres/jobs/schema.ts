@@ -6,6 +6,7 @@ import { addFunctions } from './add-functions.ts'
 import { adminTables } from './admin.ts'
 import { baselineFunctions } from './baseline.ts'
 import { beginFunction } from './begin-function.ts'
+import { storedCounts } from './counts/stored-counts.ts'
 import { exchangeFunctions } from './exchange-functions.ts'
 import { readFunctions } from './read-functions.ts'
 import { jobTables } from './tables.ts'
@@ -27,7 +28,8 @@ export const postgresJobSchema: SqlSchema = {
           readFunctions +
           beginFunction +
           ownedSequence +
-          tagsAndOutput,
+          tagsAndOutput +
+          storedCounts,
       ],
     },
   ],

@@ -16,7 +16,7 @@ drop trigger if exists ${name} on holdfast_job;
 create trigger ${name} after ${event} on holdfast_job
   for each row when (${condition}) execute function holdfast_job_sync();`
 
-/** It locks `holdfast_job` until the commit, so it is the last part of its migration. It reads no row. */
+/** It locks `holdfast_job` until the commit, so it comes at the end of its migration. It reads no row. */
 export const tagsAndOutput: string = `
 create table if not exists holdfast_job_tag (
   changed bigint not null, tag bytea not null, status text collate "C" not null, id text collate "C" not null,

@@ -6,6 +6,7 @@ import { counterTable } from '../counter.ts'
 import { jobsSql, partsAfterSql, partsSql } from '../transfer/jobs.ts'
 import { adding } from './add.ts'
 import { expiredCounts, leasesSql, newestExcessSql, trimming } from './admin.ts'
+import { advanceSql, nextStepSql, statusesSql } from './counts.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedListSql } from './tags.ts'
 import { maintaining, surveying, taking } from './take.ts'
@@ -82,3 +83,13 @@ it.each([false, true])(
     }
   },
 )
+
+it.each([
+  ['counting by status', statusesSql, 4],
+  ['finding the next watermark', nextStepSql, 5],
+  ['moving a watermark', advanceSql, 3],
+])('%s reads only the index after the watermark', (_, sql, count) => {
+  const { rows } = database.prepare(`EXPLAIN QUERY PLAN ${sql}`).run(Array(count).fill(1))
+  const steps = rows.map(({ detail }) => detail).filter((step) => step.includes('job_listed'))
+  expect(steps).toEqual([expect.stringMatching(/COVERING INDEX .*status=\? AND changed>\?/)])
+})

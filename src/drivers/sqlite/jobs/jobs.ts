@@ -25,7 +25,8 @@ import type { SqliteStoresOptions } from '../store-files.ts'
 import { topicOf } from '../topic.ts'
 import { adding } from './add.ts'
 import { addingIn } from './add-in.ts'
-import { expiredCounts, NO_CLOCK, sqliteJobAdmin } from './admin.ts'
+import { NO_CLOCK, sqliteJobAdmin } from './admin.ts'
+import { countAdvancer, statusesSql, storedMin } from './counts.ts'
 import { inSequence, nothing, type Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
@@ -55,11 +56,6 @@ const listSql = ({ isNewestFirst, includesExpired }: JobPage): string => `
   WHERE ${visible(includesExpired)} AND status = ?5 AND (?6 IS NULL OR grp = ?6)
     AND ${isNewestFirst ? '(changed, id) < (?7, ?8) AND changed >= ?9' : '(changed, id) > (?7, ?8) AND changed <= ?9'}
   ORDER BY ${isNewestFirst ? 'changed DESC, id DESC' : 'changed, id'} LIMIT ?10 + 0`
-const STATUSES = `
-  SELECT status, sum(count) AS count FROM (
-    SELECT status, count(*) AS count FROM holdfast_job WHERE scope = ?4 GROUP BY status
-    UNION ALL SELECT status, -count FROM (${expiredCounts}))
-  GROUP BY status HAVING sum(count) > 0`
 const LOAD = `
   SELECT count(*) AS ready, ${nowToReaders} - min(due) AS oldest,
     (SELECT count(*) FROM holdfast_job WHERE scope = ?4 AND state = 'running' AND due > ${nowToReaders}) AS leased,
@@ -98,6 +94,8 @@ export function sqliteJobs(
     await tables()
     return true
   }
+
+  const advanceCounts = countAdvancer({ read, change }, options.outages)
 
   // The file has one lock, so no item is locked alone.
   const batch: JobBatchStore = {
@@ -165,9 +163,10 @@ export function sqliteJobs(
     },
     async counts(name) {
       const [statuses, [load]] = await Promise.all([
-        read(STATUSES, scope(name)),
+        read(statusesSql, scope(name)),
         read(LOAD, scope(name)),
       ])
+      if (statuses.some(({ live }) => Number(live) >= storedMin)) advanceCounts(scope(name))
       return countsOf(statuses, load)
     },
     admin: sqliteJobAdmin(namespace, { tables, opensTables, read, change }),

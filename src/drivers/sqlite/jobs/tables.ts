@@ -5,6 +5,7 @@
  * that change look for the mark.
  */
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import { countTable } from './counts.ts'
 import { historyTable } from './history.ts'
 
 const ofJob = (row: 'OLD' | 'NEW'): string => `scope = ${row}.scope AND job = ${row}.id`
@@ -15,6 +16,7 @@ const ofJob = (row: 'OLD' | 'NEW'): string => `scope = ${row}.scope AND job = ${
  */
 const tagsAndOutput = [
   ...historyTable,
+  ...countTable,
   `CREATE TABLE IF NOT EXISTS holdfast_job_output (
     scope TEXT NOT NULL, job TEXT NOT NULL, position INTEGER NOT NULL, value TEXT NOT NULL, UNIQUE (scope, job, position)) STRICT`,
   `CREATE TABLE IF NOT EXISTS holdfast_job_tag (

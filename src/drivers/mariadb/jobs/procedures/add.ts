@@ -18,6 +18,7 @@ import {
   wordText,
 } from '../sql.ts'
 import { deleteTags, digestsText, insertTags } from './attachments.ts'
+import { logRemoval } from './counts.ts'
 import {
   hasEnded,
   isTooLate,
@@ -57,6 +58,8 @@ const locals = `
   declare last_id, other_id, other_key, indexed_key ${idText};
   declare last_due, last_created, other_seq, other_entries, other_due, other_latest, debounced_seq bigint;
   declare is_expired, had_tags boolean;
+  declare other_status ${wordText};
+  declare other_changed bigint;
   declare digests_json ${digestsText};`
 
 const ofJob = (id: string): string => `where scope = one.scope and id = ${id}`
@@ -102,13 +105,14 @@ const insertJob = `
         set outcome = 'added', other_id = one.id, other_due = t + one.delay, other_latest = t + one.delay_max;
       else
         set other_seq = null, other_id = null;
-        select seq, entries, debounce, state = 'ended' and due <= t into other_seq, other_entries, other_key, is_expired
+        select seq, entries, debounce, state = 'ended' and due <= t, status, changed
+          into other_seq, other_entries, other_key, is_expired, other_status, other_changed
           from holdfast_job ${ofJob('one.id')} for update;
         if indexed_key is not null and (other_seq is null or other_key = indexed_key) then
           select id into other_id from holdfast_job force index (holdfast_job_debounce)
             where scope = one.scope and debounce = indexed_key for update;
           set indexed_key = null;${debounce}
-        elseif is_expired then
+        elseif is_expired then${logRemoval({ scope: 'one.scope', seq: 'other_seq', status: 'other_status', changed: 'other_changed' })}
           delete from holdfast_job ${ofJob('one.id')};
           for place in 1 .. other_entries do -- one range would lock its gaps
             delete from holdfast_job_entry where job = other_seq and position = place;

@@ -4,9 +4,11 @@
  */
 import { lingerMs } from '../../../../ports/jobs/job-admin.ts'
 import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
+import { watermarkLagMs } from '../../../shared/jobs/counts.ts'
 import { type Definition, innerProcedure } from '../../procedure.ts'
-import { deleteJob, idText, listText, scopeText, updateJob } from '../sql.ts'
+import { deleteJob, idText, listText, nowMs, scopeText, updateJob, wordText } from '../sql.ts'
 import { deletedValuesMax, deleteTags } from './attachments.ts'
+import { logRemoval, secondOf } from './counts.ts'
 import { deleteKeyOf } from './unique-keys.ts'
 
 /** Unless the status is pinned, it follows the state. */
@@ -29,6 +31,8 @@ export interface Task {
   readonly row: string
   /** Statements for the row `one`. */
   readonly each: string
+  /** Statements after the last row. */
+  readonly after?: string
   readonly locals?: string
 }
 
@@ -46,6 +50,7 @@ export const task = ({
   query,
   row,
   each,
+  after = '',
   locals = '',
 }: Task): Definition =>
   innerProcedure({
@@ -66,15 +71,16 @@ export const task = ({
         set rows_left = rows_left - 1, io_budget = io_budget - 1;${each}
       end if;
     end if;
-  end for;`,
+  end for;${after}`,
   })
 
 const ofJob = 'where scope = in_scope and id = one.id'
 const ofLease = 'where job_scope = in_scope and job_id = one.id'
 
 const dueJobs = (state: string): Pick<Task, 'columns' | 'query' | 'row'> => ({
-  columns: `id ${idText}, seq bigint, lease ${idText}, has_tags boolean, output_id bigint, unique_key ${idText}, created bigint`,
-  query: `select id, seq, lease, tags is not null as has_tags, output_id, unique_key, created
+  columns: `id ${idText}, seq bigint, lease ${idText}, has_tags boolean, output_id bigint, unique_key ${idText}, created bigint,
+    status ${wordText}, changed bigint`,
+  query: `select id, seq, lease, tags is not null as has_tags, output_id, unique_key, created, status, changed
     from holdfast_job force index (holdfast_job_due)
     where scope = in_scope and state = '${state}' and due <= in_now order by due`,
   row: `holdfast_job force index (primary) ${ofJob}
@@ -131,11 +137,25 @@ const promoteDue = task({
 /** How many values of output count as one row of the budget. */
 const valuesPerRow = deletedValuesMax / tendedMax
 
+/** Consecutive jobs of one status and second share a row. */
+const logRun = logRemoval({
+  ...{ scope: 'in_scope', seq: 'run_seq', status: 'run_status' },
+  ...{ changed: 'run_second', jobs: 'run_jobs' },
+})
+
 /** A job stays until its output is gone, which can take several calls. */
 const deleteExpired = task({
   name: 'holdfast_job_delete_expired',
   ...dueJobs('ended'),
-  locals: 'declare values_left int;',
+  locals: `
+  declare values_left, run_jobs int;
+  declare run_seq, run_second bigint;
+  declare run_status ${wordText};`,
+  after: `${logRun}
+  if run_second < ${nowMs} - ${watermarkLagMs / 2} then
+    set values_left = ${tendedMax};
+    call holdfast_job_delete_removals(in_scope, ${nowMs}, values_left, is_cut, out_seqs);
+  end if;`,
   each: `
       if one.output_id is not null then
         set values_left = (rows_left + 1) * ${valuesPerRow};
@@ -144,6 +164,10 @@ const deleteExpired = task({
           io_budget = io_budget + rows_left, is_cut = values_left = 0, out_is_cut = out_is_cut or is_cut;
       end if;
       if not is_cut then
+        if not (run_status <=> one.status and run_second <=> ${secondOf('one.changed')}) then${logRun}
+          set run_seq = one.seq, run_status = one.status, run_second = ${secondOf('one.changed')}, run_jobs = 0;
+        end if;
+        set run_jobs = run_jobs + 1;
         ${deleteJob('in_scope', 'one.id', 'one.seq')}
         if one.has_tags then ${deleteTags('one.seq')} end if;
         ${deleteKeyOf('in_scope', 'one.id', 'one.unique_key', 'one.created')}
@@ -168,4 +192,5 @@ export const maintenanceProcedures: readonly Definition[] = [
   deleteExpired,
   deleteExpiredRows('holdfast_job_delete_rates', 'holdfast_job_rate', 'grp'),
   deleteExpiredRows('holdfast_job_delete_keys', 'holdfast_job_debounce', 'name'),
+  deleteExpiredRows('holdfast_job_delete_removals', 'holdfast_job_removal', 'name'),
 ]

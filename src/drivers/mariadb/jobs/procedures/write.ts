@@ -17,6 +17,7 @@ import {
 } from '../sql.ts'
 import { keyRetentionMs } from './add.ts'
 import { deletedValuesMax, deleteTags, digestsText, insertTags } from './attachments.ts'
+import { logRemoval } from './counts.ts'
 import { isLarge, leaseExpiry, slackMs, storeExpiry } from './leases.ts'
 import { deleteKeyOf } from './unique-keys.ts'
 
@@ -33,9 +34,9 @@ const writes = jsonRows('in_writes', {
 const ofJob = 'where scope = one.scope and id = one.id'
 
 const readJob = `select seq, entries, state, status, lease, receipt, pinned, child, due, latest is not null and started is null,
-          tags is not null, output_id
+          tags is not null, output_id, changed
         into its_seq, its_entries, its_state, its_status, its_lease, its_receipt, is_pinned, is_child, its_due, is_debounced,
-          has_tags, its_output
+          has_tags, its_output, its_changed
         from holdfast_job ${ofJob}`
 
 const storeRenewal = storeExpiry('one.scope', 'one.id', 'one.lease', 'new_expiry')
@@ -95,8 +96,15 @@ const replaceTags = `
         set has_tags = one.tags <> '{}', appended_json = one.digests;
         ${insertTags('its_seq', 'appended_json')}`
 
+const uncount = logRemoval({
+  scope: 'one.scope',
+  seq: 'its_seq',
+  status: 'its_status',
+  changed: 'its_changed',
+})
+
 /** What is left of a long output is an orphan. */
-const remove = `
+const remove = `${uncount}
       select unique_key, created into its_key, its_created from holdfast_job ${ofJob};
       ${deleteKeyOf('one.scope', 'one.id', 'its_key', 'its_created')}
       ${deleteJob('one.scope', 'one.id', 'its_seq')}
@@ -141,6 +149,8 @@ const apply = `
       end if;
       set new_status = coalesce(one.end_status, one.pin,
           if(one.move in ('retry', 'promote') or (one.move in ('release', 'reschedule') and not is_pinned), new_state, its_status));
+      if its_state in ('ended', 'reporting') and new_status <> its_status then${uncount}
+      end if;
       if one.keeps_later = 1 and one.seen < its_entries then
         set seen_entries = one.seen;${clearSeen}
       elseif one.clears = 1 then
@@ -197,7 +207,7 @@ export const writeProcedure: Definition = innerProcedure({
   parameters: `in_now bigint, in_writes ${longText}, in_waits boolean, inout out_written ${listText}`,
   loops: [writes.columns],
   locals: `
-  declare its_seq, new_seq, its_created, its_due, new_due, its_expiry, new_expiry, its_output, output_length bigint;
+  declare its_seq, new_seq, its_created, its_changed, its_due, new_due, its_expiry, new_expiry, its_output, output_length bigint;
   declare its_entries, repeats, seen_entries, append_after, shift, given_priority int;
   declare deletable_values int default ${deletedValuesMax};
   declare its_state, its_status, new_state, new_status, outcome ${wordText};

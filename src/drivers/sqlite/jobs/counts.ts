@@ -1,0 +1,89 @@
+/**
+ * Stored counts on SQLite. For each name and status with many jobs, one row has the number of those whose status changed before
+ * a watermark. Triggers keep it exact, also for release 0.3, and write nothing for a job after the watermark.
+ */
+import { endStatuses } from '../../../ports/jobs/stored-job.ts'
+import { type Outages, unreported } from '../../shared/connection/outages.ts'
+import { unendedStatuses } from '../../shared/jobs/counts.ts'
+import { nowToReaders } from '../counter.ts'
+import { expiredCounts, type JobTables } from './admin.ts'
+
+/** Fewer jobs after a watermark are counted every time. */
+export const storedMin = 1_000
+/** The jobs that are counted under one write lock. */
+const stepMax = 10_000
+/** Most jobs leave a status sooner, and so never touch its row. */
+const lagMs = 10_000
+const task = 'storing the counts of jobs in SQLite'
+
+const covering = (job: 'OLD' | 'NEW'): string =>
+  `scope = ${job}.scope AND status = ${job}.status AND watermark > ${job}.changed`
+const isCovered = (job: 'OLD' | 'NEW'): string =>
+  `EXISTS (SELECT 1 FROM holdfast_job_count WHERE ${covering(job)})`
+const SUBTRACT = `UPDATE holdfast_job_count SET jobs = jobs - 1 WHERE ${covering('OLD')};`
+const ADD = `UPDATE holdfast_job_count SET jobs = jobs + 1 WHERE ${covering('NEW')};`
+
+export const countTable: readonly string[] = [
+  `CREATE TABLE IF NOT EXISTS holdfast_job_count (
+    scope TEXT NOT NULL, status TEXT NOT NULL, watermark INTEGER NOT NULL, jobs INTEGER NOT NULL,
+    PRIMARY KEY (scope, status)) STRICT, WITHOUT ROWID`,
+  `CREATE TRIGGER IF NOT EXISTS holdfast_job_count_insert AFTER INSERT ON holdfast_job WHEN ${isCovered('NEW')} BEGIN ${ADD} END`,
+  `CREATE TRIGGER IF NOT EXISTS holdfast_job_count_delete AFTER DELETE ON holdfast_job WHEN ${isCovered('OLD')} BEGIN ${SUBTRACT} END`,
+  `CREATE TRIGGER IF NOT EXISTS holdfast_job_count_update AFTER UPDATE OF status, changed ON holdfast_job
+    WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND (${isCovered('OLD')} OR ${isCovered('NEW')})
+    BEGIN ${SUBTRACT} ${ADD} END`,
+]
+
+const afterWatermark = (scope: string, status: string): string => `
+  holdfast_job INDEXED BY holdfast_job_listed WHERE scope = ${scope} AND status = ${status}
+    AND changed >= coalesce((SELECT watermark FROM holdfast_job_count WHERE scope = ${scope} AND status = ${status}), 0)`
+const statuses = [...unendedStatuses, ...endStatuses]
+const eachStatus = `json_each('${JSON.stringify(statuses)}') AS one`
+
+// Reads take the clock as ?1 to ?3, and the scope as ?4.
+/** `live` is how many jobs it had to count. */
+export const statusesSql: string = `
+  SELECT status, sum(stored + live) AS count, sum(live) AS live FROM (
+    SELECT one.value AS status, 0 AS stored, (SELECT count(*) FROM ${afterWatermark('?4', 'one.value')}) AS live FROM ${eachStatus}
+    UNION ALL SELECT status, jobs, 0 FROM holdfast_job_count WHERE scope = ?4
+    UNION ALL SELECT status, -count, 0 FROM (${expiredCounts}) LIMIT -1 OFFSET 0)
+  GROUP BY status HAVING sum(stored + live) > 0`
+export const nextStepSql: string = `
+  SELECT count(*) AS jobs, max(changed) + 1 AS watermark FROM (
+    SELECT changed FROM ${afterWatermark('?4', '?5')} AND changed < ${nowToReaders} - ${lagMs} ORDER BY changed LIMIT ${stepMax})`
+export const advanceSql: string = `
+  INSERT INTO holdfast_job_count (scope, status, watermark, jobs)
+  SELECT ?1, ?2, ?3, count(*) FROM ${afterWatermark('?1', '?2')} AND changed < ?3
+  ON CONFLICT DO UPDATE SET watermark = max(watermark, excluded.watermark), jobs = jobs + excluded.jobs`
+
+type Statements = Pick<JobTables, 'read' | 'change'>
+
+/** Moves the watermarks of a name in short transactions. Workers drain `waiting`, so a row for it would only cost them writes. */
+async function advance({ read, change }: Statements, scope: string): Promise<void> {
+  for (const status of statuses.filter((one) => one !== 'waiting')) {
+    for (;;) {
+      const [step] = await read(nextStepSql, scope, status)
+      if (Number(step?.jobs) < storedMin) break
+      const statements = [{ sql: advanceSql, parameters: [scope, status, Number(step?.watermark)] }]
+      await change({ statements, answer: () => undefined }, [], 'relaxed')
+    }
+  }
+}
+
+/** The result works in the background, because a reader must not wait for the write lock. */
+export function countAdvancer(
+  statements: Statements,
+  outages: Outages = unreported,
+): (scope: string) => void {
+  const advancing = new Set<string>()
+  return (scope) => {
+    if (advancing.has(scope)) return
+    advancing.add(scope)
+    const done = advance(statements, scope).finally(() => advancing.delete(scope))
+    // The task is named late, so that a call that the driver's closing cuts off is no outage.
+    done.then(
+      () => outages(task).recovered(),
+      (error: unknown) => outages(task).failed(error),
+    )
+  }
+}
