@@ -60,8 +60,6 @@ it('is calm at first, and lists only the pages in use', async () => {
   )
   const errors = ['mailbox full', 'mailbox full', 'unknown recipient']
   await job(app, 'send-mail').beginAll(errors.map((error) => ({ input: { error } })))
-  await go('locks')
-  await page.locator('[data-page=locks][aria-current]').waitFor()
 })
 
 it('shows who works on what', async () => {
@@ -92,6 +90,11 @@ it('reports the expired leases and the missing worker after a crash', async () =
   await follow('5 expired leases in export')
   await see('The lease has expired')
   expect(open.complaints).toEqual([])
+})
+
+it('opens a page that the menu does not list', async () => {
+  await go('locks')
+  await page.locator('[data-page=locks][aria-current]').waitFor()
 })
 
 it('says so when the store cannot be read', async () => {

@@ -41,12 +41,14 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
   const called = servicesOf(view).filter(({ incoming, calls }) => incoming.length + calls > 0)
   const sagas = transactionsOf(view)
   const stored = loads()
+  const hasProcesses = view.processes.length > 0
+  const isReading = session.value?.readsStore === true && namesByKind.value.job === undefined
   return (
     <>
       <Head title={first === undefined ? 'Overview' : `${first.title}${more}`} say={verdict} />
       {first !== undefined && <Needs findings={findings} view={view} />}
       <Traffic view={view} />
-      {(sagas.length > 0 || stored.length === 0) && (
+      {(sagas.length > 0 || (stored.length === 0 && hasProcesses && !isReading)) && (
         <Panel
           id="sagas"
           title="Transactions"
@@ -66,12 +68,14 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
       {sagas.length === 0 && stored.length > 0 && <Loads list={stored} />}
       <div class="c4 stack">
         <Must view={view} />
-        <Panel id="events" title="What happened">
-          <Events events={view.events} />
-        </Panel>
+        {hasProcesses && (
+          <Panel id="events" title="What happened">
+            <Events events={view.events} />
+          </Panel>
+        )}
       </div>
       {sagas.length > 0 && stored.length > 0 && <Loads list={stored} />}
-      <Charts view={view} />
+      {hasProcesses && <Charts view={view} />}
       {called.length > 0 && <CallCharts names={called.slice(0, 2).map(({ service }) => service)} />}
       <Warnings view={view} />
     </>

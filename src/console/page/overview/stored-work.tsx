@@ -22,10 +22,16 @@ export function loads(): Load[] {
     .sort((one, other) => open(other) - open(one))
 }
 
+/** A job whose lease has expired waits for a worker, whatever the store calls it. */
+function countOf({ counts, health }: Load, status: string): number {
+  const moved = status === 'running' ? -1 : status === 'waiting' ? 1 : 0
+  return (counts[status] ?? 0) + moved * (health?.expired ?? 0)
+}
+
 export function Loads({ list }: { readonly list: readonly Load[] }): JSX.Element {
   const count = (status: string, classes = 'num'): Column<Load> => [
     status,
-    ({ counts }) => whole(counts[status] ?? 0),
+    (load) => whole(countOf(load, status)),
     classes,
   ]
   const named = (load: Load) => (

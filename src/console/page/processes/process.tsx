@@ -127,10 +127,11 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
   )
   const workers = published<WorkerPart>(view, 'job-workers/').filter(isHere)
   const showsWorkers = workers.length > 0 && session.value?.readsStore === true
+  const showsSagas = sagas.length > 0 || !showsWorkers
   return (
     <>
       {showsWorkers && <WorkersOfProcess process={instance} />}
-      {(sagas.length > 0 || !showsWorkers) && (
+      {showsSagas && (
         <Panel id="sagas" title="Transactions that it leads" size="c8">
           {sagas.length === 0 ? (
             <Nothing title="None now">A transaction is led by one process at a time.</Nothing>
@@ -140,7 +141,7 @@ function InHand(props: { readonly view: ConsoleView; readonly instance: string }
           <More of={sagas.length} shown={sagasMax} />
         </Panel>
       )}
-      <Panel id="hands" title="In flight" size="c4">
+      <Panel id="hands" title="In flight" size={showsSagas ? 'c4' : ''}>
         <dl>
           {server && (
             <>

@@ -53,7 +53,7 @@ export function Workers(): JSX.Element {
   return (
     <>
       <Head title="Workers" say={workers && summaryOf(workers)}>
-        <Search label="Name, process or release" text={search} change={setSearch} />
+        <Search label="Name or process" text={search} change={setSearch} />
       </Head>
       <section class="panel work" aria-label="Workers">
         <Failure error={error} />
