@@ -65,7 +65,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
           )}
         </Panel>
       )}
-      {sagas.length === 0 && stored.length > 0 && <Loads list={stored} />}
+      {sagas.length === 0 && stored.length > 0 && <Loads list={stored} isWide={!hasProcesses} />}
       <div class="c4 stack">
         <Must view={view} />
         {hasProcesses && (

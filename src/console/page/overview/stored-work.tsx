@@ -28,7 +28,11 @@ function countOf({ counts, health }: Load, status: string): number {
   return (counts[status] ?? 0) + moved * (health?.expired ?? 0)
 }
 
-export function Loads({ list }: { readonly list: readonly Load[] }): JSX.Element {
+export function Loads(props: {
+  readonly list: readonly Load[]
+  readonly isWide?: boolean
+}): JSX.Element {
+  const { list, isWide } = props
   const count = (status: string, classes = 'num'): Column<Load> => [
     status,
     (load) => whole(countOf(load, status)),
@@ -43,7 +47,7 @@ export function Loads({ list }: { readonly list: readonly Load[] }): JSX.Element
     <Panel
       id="loads"
       title="Jobs and workflows"
-      size="c8"
+      size={isWide ? '' : 'c8'}
       aside={list.length > 10 && 'the 10 busiest'}
     >
       <ColumnTable<Load>
@@ -53,7 +57,12 @@ export function Loads({ list }: { readonly list: readonly Load[] }): JSX.Element
         columns={[
           ['name', named, 'wraps'],
           ['kind', ({ kind }) => kind, 'q w'],
-          ['workers', ({ health }) => health?.workers && whole(health.workers.count), 'num w'],
+          [
+            'workers',
+            ({ health }) =>
+              health?.hasUnlistedWorker ? 'of 0.3' : health?.workers && whole(health.workers.count),
+            'num w',
+          ],
           ...[
             count('running'),
             count('waiting'),

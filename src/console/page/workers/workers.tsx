@@ -32,7 +32,8 @@ function useWorkers(name?: string) {
 function summaryOf(workers: readonly WorkWorker[]): string {
   const live = workers.filter(({ announced }) => announced !== undefined)
   const inFlight = workers.reduce((sum, worker) => sum + worker.inFlight, 0)
-  return `${counted(live.length, 'live worker')}, ${whole(inFlight)} in flight`
+  const unlisted = workers.some(({ process }) => process === undefined) ? ' and some of 0.3' : ''
+  return `${counted(live.length, 'live worker')}${unlisted}, ${whole(inFlight)} in flight`
 }
 
 export function Workers(): JSX.Element {
