@@ -3,7 +3,7 @@
  * newer jobs are counted in the index. Ending a job writes nothing here.
  *
  * Triggers append a correction when ended jobs are deleted or retried, also by release 0.3. They do not read the watermark, which
- * may be moving. Whoever reads both in one snapshot applies the corrections before the watermark, and ignores the others.
+ * may be moving. A reader sees both in one snapshot, applies the corrections before the watermark, and ignores the others.
  */
 import { endStatuses } from '../../../../ports/jobs/stored-job.ts'
 import { unendedStatuses, watermarkLagMs } from '../../../shared/jobs/counts.ts'
