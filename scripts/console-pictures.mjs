@@ -7,9 +7,15 @@ import { mkdirSync } from 'node:fs'
 
 const folder = 'docs/images/console'
 mkdirSync(folder, { recursive: true })
-const tests = ['dashboard', 'releases', 'workloads', 'stored-work', 'history', 'health'].map(
-  (name) => `tests/console/${name}`,
-)
+const tests = [
+  'dashboard',
+  'releases',
+  'workloads',
+  'stored-work',
+  'runs-and-forms',
+  'history',
+  'health',
+].map((name) => `tests/console/${name}`)
 execFileSync(process.execPath, ['scripts/test-live.mjs', '--project=long', ...tests], {
   stdio: 'inherit',
   env: {

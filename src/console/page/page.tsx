@@ -5,6 +5,7 @@
 import { type JSX, render } from 'preact'
 import { Compute } from './compute/compute.tsx'
 import { type ConsoleView, connection, open, session, view } from './data/view.ts'
+import { OpenForm } from './forms/buttons.tsx'
 import { Find, finding } from './frame/find.tsx'
 import { Frame } from './frame/frame.tsx'
 import { listenToKeys } from './frame/keyboard.ts'
@@ -69,6 +70,7 @@ function Console(): JSX.Element {
       <Frame>{view.value ? <Current view={view.value} /> : <p class="q">Opening …</p>}</Frame>
       <Dialogs />
       <ActionDialogs />
+      <OpenForm />
       {finding.value && <Find />}
     </>
   )

@@ -17,6 +17,8 @@ export interface WorkCall {
     | 'history'
     | 'workers'
     | 'act'
+    | 'form'
+    | 'submit'
     | 'actions'
     | 'record'
   readonly args: readonly unknown[]
@@ -24,10 +26,22 @@ export interface WorkCall {
 
 /** @returns withdraws the offer. */
 export function offerWorkCommand(node: HoldfastNode): () => void {
-  const { names, list, find, show, history, workers, act, log } = storedWork(node)
+  const { names, list, find, show, history, workers, act, form, submit, log } = storedWork(node)
   const record = async (intent: ActionIntent, result: ActionResult) =>
     (await log.begin(intent))(result)
-  const methods = { names, list, find, show, history, workers, act, actions: log.list, record }
+  const methods = {
+    names,
+    list,
+    find,
+    show,
+    history,
+    workers,
+    act,
+    form,
+    submit,
+    actions: log.list,
+    record,
+  }
   return node.observer.command(workCommand, { access: 'act' }, (input) => {
     const { method, args }: WorkCall = Object(input)
     requireOneOf('method', method, Object.keys(methods))

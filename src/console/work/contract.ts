@@ -8,6 +8,7 @@ import type { CommandFailure } from '../../observability/publications.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { WorkHealth } from './health/contract.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
+import type { ForkPoint, RunActivity, RunDifference, RunStreams } from './runs/contract.ts'
 import type { SearchReport } from './search/contract.ts'
 
 export type WorkKind = 'job' | 'workflow' | 'schedule' | 'message' | 'saga' | 'webhook' | 'outbox'
@@ -121,6 +122,7 @@ export interface WorkEntry {
   readonly summary?: string | undefined
   /** The last error, in one line. */
   readonly error?: string | undefined
+  readonly activity?: RunActivity | undefined
 }
 
 export interface WorkDetail extends WorkEntry {
@@ -133,6 +135,8 @@ export interface WorkDetail extends WorkEntry {
   /** Oldest first. */
   readonly timeline?: readonly WorkStep[] | undefined
   readonly logs?: readonly WorkLogLine[] | undefined
+  readonly difference?: RunDifference | undefined
+  readonly streams?: RunStreams<WorkValue> | undefined
   /** The signals that it waits for now, to suggest to the operator. */
   readonly signals?: readonly string[] | undefined
   /** What the operator should know, such as why it is parked, or that a list was cut. */
@@ -186,6 +190,11 @@ export interface WorkStep {
   readonly startedAtMs?: number | undefined
   readonly endedAtMs?: number | undefined
   readonly dueAtMs?: number | undefined
+  /** It has not ended. Absent: its status tells. */
+  readonly isOpen?: true | undefined
+  readonly fork?: ForkPoint | undefined
+  /** Of a request. */
+  readonly reply?: WorkValue | undefined
   readonly value?: WorkValue | undefined
   readonly attemptList?: readonly WorkAttempt[] | undefined
   readonly link?: WorkRef | undefined

@@ -29,6 +29,7 @@ import type {
   WorkStatus,
   WorkTarget,
 } from './contract.ts'
+import type { WorkForms } from './forms/contract.ts'
 import type { WorkWorker } from './health/contract.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
 import { anyStatus } from './search/contract.ts'
@@ -54,7 +55,7 @@ export interface ActRequest extends WorkTarget {
   readonly action: WorkAction
 }
 
-export interface StoredWork {
+export interface StoredWork extends WorkForms {
   readonly kinds: readonly WorkKind[]
   readonly log: ActionLog
   names(kind: WorkKind): Promise<KindNames>
@@ -98,9 +99,13 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
     return source
   }
 
+  const forms = async () => (await import('./forms/forms.ts')).workForms(node, log)
+
   return {
     kinds,
     log,
+    form: async (request) => (await forms()).form(request),
+    submit: async (request, user) => (await forms()).submit(request, user),
     async names(kind) {
       const source = await sourceOf(kind)
       return { kind, statuses: source.statuses, names: await source.names() }

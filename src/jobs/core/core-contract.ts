@@ -167,7 +167,19 @@ export interface Claim {
   end(end: StoredEnd, write?: ClaimWrite, retainMinMs?: number): Promise<ClaimWriteResult>
 }
 
+/** Stored. What a process without the definition, such as a console, needs to begin a job that this worker can run. */
+export interface AnnouncedDefinition {
+  readonly versions: readonly {
+    readonly version: number
+    readonly timeoutMs?: number | undefined
+  }[]
+  readonly retainMs?: number | undefined
+  readonly retainFailedMs?: number | undefined
+}
+
 export interface WorkerOptions {
+  /** A function, because a workflow can get further versions. */
+  versions?(): AnnouncedDefinition['versions']
   readonly concurrency: number
   readonly ttlMs: number
   /**

@@ -78,6 +78,7 @@ export function jobConsumer(
     concurrency,
     ttlMs,
     attemptsMax,
+    versions: () => [{ version: definition.version ?? 1 }],
     work: (claim) => attempt(plan, claim),
     beforeRetry: (claim) => beforeRetry(plan, claim),
     open: threads?.check,

@@ -25,7 +25,13 @@ import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core
 import { targetOf } from '../core/targets.ts'
 import { encodeValue, metaOf, versionOf } from '../core/values.ts'
 import { dueIn } from './advance.ts'
-import type { ScheduleEntry, Schedules, SchedulesOptions } from './contract.ts'
+import type {
+  ScheduledJobOptions,
+  ScheduleEntry,
+  Schedules,
+  SchedulesOptions,
+  ScheduleTiming,
+} from './contract.ts'
 import { inheritedJob, rememberLastJob } from './deleted.ts'
 import { shown, shownIfReadable } from './found.ts'
 import type { RunnerPlan } from './plan.ts'
@@ -66,7 +72,7 @@ const entryNames = optionNames<ScheduleEntry<unknown>>(
     args: 'input',
   },
 )
-const inputLengthMax = 131_072
+export const inputLengthMax = 131_072
 const conflictsMax = 100
 /** How long a shutdown waits at least for the runner to give its records back. */
 const lastWritesMs = 1_000
@@ -151,7 +157,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
       requireKey(`key of ${subject}`, key)
       const wanted = await wantedOf(plan, entry)
       await registered()
-      await changed(key, (found, records) => store(plan, records, key, wanted, found))
+      await changed(key, (found, records) => storeSchedule(plan, records, key, wanted, found))
     },
     async find(key) {
       requireKey(`key of ${subject}`, key)
@@ -205,15 +211,13 @@ async function register(plan: RunnerPlan, records: RecordStore): Promise<void> {
   await records.put({ space: setsSpace, key, expected, value, evenIfFull: true })
 }
 
-/** @throws {InvalidArgumentError | SchemaMismatchError} */
-async function wantedOf(
-  { node, subject, target, timesOf }: RunnerPlan,
-  entry: ScheduleEntry<unknown>,
-): Promise<StoredSchedule> {
-  requireGiven(`a schedule of ${subject}`, entry)
-  checkOptionNames(node, `set() of ${subject}`, entry, entryNames)
+/** @throws {InvalidArgumentError} */
+export function checkedTiming(
+  { subject, timesOf }: Pick<RunnerPlan, 'subject' | 'timesOf'>,
+  entry: ScheduleTiming,
+  nowMs: number,
+): Timing {
   const { cron, timeZone, everyMs } = entry
-  const nowMs = Math.floor(node.runtime.clock.wallMs())
   if ((cron === undefined) === (everyMs === undefined)) {
     throw new InvalidArgumentError(
       `a schedule of ${subject} has ${cron === undefined ? 'neither' : 'both'} of cron and everyMs; expected one`,
@@ -229,6 +233,22 @@ async function wantedOf(
   }
   const timing: Timing = everyMs === undefined ? { cron, timeZone } : { everyMs, fromMs: nowMs }
   timesOf(timing, nowMs)
+  return timing
+}
+
+/** Release 0.3 knows only these two options. */
+export const formatOf = (options: ScheduledJobOptions): StoredSchedule['format'] =>
+  Object.keys(options).every((name) => name === 'group' || name === 'priority') ? 1 : 2
+
+/** @throws {InvalidArgumentError | SchemaMismatchError} */
+async function wantedOf(
+  { node, subject, target, timesOf }: RunnerPlan,
+  entry: ScheduleEntry<unknown>,
+): Promise<StoredSchedule> {
+  requireGiven(`a schedule of ${subject}`, entry)
+  checkOptionNames(node, `set() of ${subject}`, entry, entryNames)
+  const nowMs = Math.floor(node.runtime.clock.wallMs())
+  const timing = checkedTiming({ subject, timesOf }, entry, nowMs)
   const input = encodeValue(`input of ${subject}`, entry.input, inputLengthMax)
   const options = jobOptionsOf(entry)
   const ofAttempts = Object.keys(attemptNames).find((name) => name in options)
@@ -238,9 +258,8 @@ async function wantedOf(
     )
   }
   const version = versionOf(metaOf((await target.prepare(entry.input, options)).meta))
-  const format = ofAttempts === undefined && options.tags === undefined ? 1 : 2
   return {
-    format,
+    format: formatOf(options),
     timing,
     input,
     version: version === 1 ? undefined : version,
@@ -250,8 +269,8 @@ async function wantedOf(
 }
 
 /** @returns `undefined` on a conflict. */
-async function store(
-  plan: RunnerPlan,
+export async function storeSchedule(
+  plan: Pick<RunnerPlan, 'node' | 'name' | 'subject' | 'space' | 'timesOf'>,
   records: RecordStore,
   key: string,
   wanted: StoredSchedule,

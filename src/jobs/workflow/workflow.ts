@@ -220,7 +220,14 @@ function versionsOf(
     const runner = concurrency === 0 ? undefined : runnerOf(core, definitions)
     if (runner !== undefined) {
       node.part('workflow worker', name, {}, () =>
-        jobWorker(core, { concurrency, ttlMs, work: runner.work, beforeRetry: runner.beforeRetry }),
+        jobWorker(core, {
+          concurrency,
+          ttlMs,
+          work: runner.work,
+          beforeRetry: runner.beforeRetry,
+          versions: () =>
+            [...definitions.values()].map(({ version, timeoutMs }) => ({ version, timeoutMs })),
+        }),
       )
     }
     const { running } = lifecycle(core.subject, {

@@ -4,11 +4,13 @@
 import type { JSX } from 'preact'
 import type { WorkDetail, WorkKind, WorkLogLine } from '../../work/contract.ts'
 import { apiUrl } from '../data/view.ts'
+import { EntryForms } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { Copy, jsonText } from '../parts/copy.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { Head, Nothing, Panel } from '../parts/panel.tsx'
 import { When } from '../parts/when.tsx'
+import { Activity, Difference, Streams } from '../runs/run-parts.tsx'
 import { Actions } from './actions.tsx'
 import { kinds } from './kinds.ts'
 import { Attempts, Facts, Failure, Status, Value } from './parts.tsx'
@@ -28,7 +30,11 @@ export function EntryPage(props: {
   const say = detail && (
     <>
       <Status kind={kind} status={detail.leaseExpiredAtMs ? 'lease-expired' : detail.status} />{' '}
-      {detail.summary && `· ${detail.summary}`}
+      {detail.activity ? (
+        <Activity of={detail.activity} after={detail.status} />
+      ) : (
+        detail.summary && `· ${detail.summary}`
+      )}
     </>
   )
   return (
@@ -36,6 +42,7 @@ export function EntryPage(props: {
       <Head up={[page, title]} within={[list, name]} title={id} say={say ?? undefined}>
         {detail && (
           <div class="row">
+            <EntryForms detail={detail} />
             <Actions
               {...{ kind, name }}
               target={{ ids: [id] }}
@@ -72,8 +79,10 @@ export function EntryPanels({ detail }: { readonly detail: WorkDetail }): JSX.El
           <div>{note}</div>
         </div>
       ))}
+      {detail.difference && <Difference of={detail.difference} checkAtMs={detail.dueAtMs} />}
       <div class="c8 stack work">
-        {timeline && <Timeline steps={timeline} />}
+        {timeline && <Timeline steps={timeline} of={detail} />}
+        {detail.streams && <Streams of={detail.streams} />}
         {attemptList.length > 0 && (
           <Panel id="attempts" title={kinds[detail.kind].attempts ?? 'Attempts'}>
             <Attempts list={attemptList} />

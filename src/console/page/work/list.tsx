@@ -11,6 +11,7 @@ import { Nothing } from '../parts/panel.tsx'
 import { counted } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
 import { When } from '../parts/when.tsx'
+import { Activity } from '../runs/run-parts.tsx'
 import { EntryLabels, Preview } from '../search/conditions.tsx'
 import { ErrorGroups } from '../search/error-groups.tsx'
 import { isNarrowed, needsSearch, parametersOf } from '../search/filter-parameters.ts'
@@ -222,7 +223,7 @@ function Rows(props: {
   const { entries, hasStatus, ids = [], select } = props
   const has = (field: keyof WorkEntry): boolean => entries.some((each) => each[field] !== undefined)
   const [hasTime, hasDue, hasAttempts] = [has('atMs'), has('dueAtMs'), has('attempts')]
-  const hasDetails = has('error') || has('preview') || entries.some(summaryOf)
+  const hasDetails = has('activity') || has('error') || has('preview') || entries.some(summaryOf)
   const time = (entries[0] && kinds[entries[0].kind].time) ?? 'since'
   const box = (label: string, own: readonly string[]) =>
     select && (
@@ -283,6 +284,7 @@ function Rows(props: {
             )}
             {hasDetails && (
               <td class="details">
+                {entry.activity && <Activity of={entry.activity} />}
                 {summaryOf(entry) && <p class="q">{entry.summary}</p>}
                 {entry.error && <p title={entry.error}>{entry.error}</p>}
                 <Preview entry={entry} />

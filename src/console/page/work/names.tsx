@@ -4,6 +4,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { WorkKind, WorkName } from '../../work/contract.ts'
+import { NameForms } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { HistoryCharts, hasHistory } from '../history/history-charts.tsx'
 import { LastHour, useLastHour } from '../history/last-hour.tsx'
@@ -124,6 +125,7 @@ export function NamePage(props: { readonly kind: WorkKind; readonly name: string
   return (
     <>
       <Head up={[page, title]} title={name} say={<FactLine facts={of?.facts} />}>
+        {of && <NameForms kind={kind} of={of} />}
         <Actions {...{ kind, name }} target={{}} what={name} actions={of?.actions ?? []} />
       </Head>
       {of?.isPaused && (

@@ -34,6 +34,10 @@ const byStatus = new Map<string, Look>([
   ['not-run', ['stop', '']],
   ['skipped', ['next', '']],
   ['paused', ['pause', 'warn']],
+  ['replied', byTone.good],
+  ['retrying', byTone.warn],
+  ['waiting-for-a-worker', byTone.warn],
+  ['gone', byTone.bad],
 ])
 
 export function lookOf(status: string, kind?: WorkKind): Look {

@@ -3,8 +3,9 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { WorkStep } from '../../work/contract.ts'
+import type { WorkDetail, WorkStep } from '../../work/contract.ts'
 import { view } from '../data/view.ts'
+import { ForkButton } from '../forms/buttons.tsx'
 import { workHref } from '../frame/route.ts'
 import { Copy, jsonText } from '../parts/copy.tsx'
 import { Panel } from '../parts/panel.tsx'
@@ -13,9 +14,14 @@ import { When } from '../parts/when.tsx'
 import { Attempts, Facts, lookOf, Status, Value } from './parts.tsx'
 
 const rowsMax = 100
-const isOpen = ({ status }: WorkStep): boolean => ['running', 'waiting', 'parked'].includes(status)
+const isOpen = (step: WorkStep): boolean =>
+  step.isOpen ?? ['running', 'waiting', 'parked'].includes(step.status)
 
-export function Timeline({ steps }: { readonly steps: readonly WorkStep[] }): JSX.Element {
+export function Timeline(props: {
+  readonly steps: readonly WorkStep[]
+  readonly of: WorkDetail
+}): JSX.Element {
+  const { steps, of } = props
   const [shownMax, setShownMax] = useState(rowsMax)
   const nowMs = view.value?.nowMs ?? Date.now()
   const endOf = (step: WorkStep) => step.endedAtMs ?? (isOpen(step) ? nowMs : step.startedAtMs)
@@ -38,7 +44,7 @@ export function Timeline({ steps }: { readonly steps: readonly WorkStep[] }): JS
       )}
       <ol class="timeline">
         {shown.map((step, at) => (
-          <Step key={hidden + at} step={step} endMs={endOf(step)} fromMs={fromMs} toMs={toMs} />
+          <Step key={hidden + at} endMs={endOf(step)} {...{ step, of, fromMs, toMs }} />
         ))}
       </ol>
     </Panel>
@@ -47,11 +53,12 @@ export function Timeline({ steps }: { readonly steps: readonly WorkStep[] }): JS
 
 function Step(props: {
   readonly step: WorkStep
+  readonly of: WorkDetail
   readonly endMs: number | undefined
   readonly fromMs: number
   readonly toMs: number
 }): JSX.Element {
-  const { step, endMs, fromMs, toMs } = props
+  const { step, of, endMs, fromMs, toMs } = props
   const { type, label, status, startedAtMs = endMs, attemptList = [], link } = step
   const failures = attemptList.filter(({ error }) => error !== undefined).length
   const [isShown, setShown] = useState(status === 'failed' || (isOpen(step) && failures > 0))
@@ -76,14 +83,14 @@ function Step(props: {
           </span>
           <span class="num q">{tookMs === undefined ? '' : spoken(tookMs)}</span>
         </summary>
-        {isShown && <StepBody step={step} />}
+        {isShown && <StepBody step={step} of={of} />}
       </details>
     </li>
   )
 }
 
-function StepBody({ step }: { readonly step: WorkStep }): JSX.Element {
-  const { startedAtMs, endedAtMs, dueAtMs, value, attemptList = [] } = step
+function StepBody({ step, of }: { readonly step: WorkStep; readonly of: WorkDetail }): JSX.Element {
+  const { startedAtMs, endedAtMs, dueAtMs, value, reply, fork, attemptList = [] } = step
   const facts = [
     { label: 'Started', atMs: startedAtMs },
     { label: 'Ended', atMs: endedAtMs },
@@ -98,7 +105,14 @@ function StepBody({ step }: { readonly step: WorkStep }): JSX.Element {
           {'json' in value && <Copy what="JSON" text={jsonText(value.json)} />}
         </div>
       )}
+      {reply && (
+        <div>
+          <p class="q">Reply</p>
+          <Value value={reply} />
+        </div>
+      )}
       {attemptList.length > 0 && <Attempts list={attemptList} />}
+      {fork && <ForkButton detail={of} point={fork} />}
     </div>
   )
 }

@@ -13,6 +13,7 @@ import { mergedWork } from './merged-work.ts'
 
 const timeoutMs = 30_000
 const offersKeptMs = 5_000
+const writes: readonly WorkCall['method'][] = ['act', 'submit', 'record']
 
 /** @returns gives `undefined` until a process has offered the command. */
 export function lentWork(source: ViewSource, ask: Ask): () => Promise<StoredWork | undefined> {
@@ -64,7 +65,7 @@ function workThrough(ready: () => readonly ProcessView[], ask: Ask): StoredWork 
     } as const
     let failure: Error = new UnavailableError('no process that can read the store is ready')
     // Only a read is repeated, once, in case that its process has just ended.
-    for (const { instance } of ready().slice(0, method === 'act' || method === 'record' ? 1 : 2)) {
+    for (const { instance } of ready().slice(0, writes.includes(method) ? 1 : 2)) {
       const result = await ask(instance, request)
       if ('json' in result) return JSON.parse(result.json) ?? undefined
       const { code, outcome, message } = result.error
@@ -83,6 +84,8 @@ function workThrough(ready: () => readonly ProcessView[], ask: Ask): StoredWork 
     find: (id) => call('find', id),
     show: (kind, name, id) => call('show', kind, name, id),
     act: (request) => call('act', request),
+    form: (request) => call('form', request),
+    submit: (request) => call('submit', request),
     log: {
       list: (page) => call('actions', page),
       // A command must work while the log cannot be reached. Its process has emitted `operatorActed`.

@@ -5,6 +5,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import type { ActionLog } from '../../work/action-log.ts'
 import type { WorkActed, WorkEntry, WorkKind } from '../../work/contract.ts'
+import type { FormRequest } from '../../work/forms/contract.ts'
 import { addReports, type SearchReport } from '../../work/search/contract.ts'
 import { workSources } from '../../work/sources.ts'
 import type { ActRequest, Found, StoredWork } from '../../work/stored-work.ts'
@@ -16,7 +17,19 @@ import { mergedHistory } from './merged-history.ts'
 export function mergedWork(lenders: () => readonly Lender[]): StoredWork {
   const { distinct, names, of } = holders(lenders)
   const kinds = Object.keys(workSources) as WorkKind[]
+
+  /** A form goes to one service only: the first that has its entry, or else its name. */
+  async function workFor(request: FormRequest): Promise<StoredWork> {
+    const { kind, name, id } = Object(request) as FormRequest
+    const all = await of(kind, name)
+    for (const { work } of all.length > 1 && id !== undefined ? all : [])
+      if ((await work.show(kind, name, id as string)) !== undefined) return work
+    return (all[0] as Lender).work
+  }
+
   return {
+    form: async (request) => (await workFor(request)).form(request),
+    submit: async (request) => (await workFor(request)).submit(request),
     kinds,
     names,
     log: mergedLog(lenders),

@@ -7,6 +7,7 @@ import { commandFailure } from '../../../observability/publications.ts'
 import { requireInteger, requireText } from '../../../ports/arguments.ts'
 import type { LoggedAction } from '../../work/action-log.ts'
 import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/contract.ts'
+import type { FormRequest } from '../../work/forms/contract.ts'
 import type { HistoryQuery } from '../../work/history.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
 import type { Session } from '../view.ts'
@@ -47,11 +48,19 @@ const routes: Readonly<Record<string, Route>> = {
     const page = await work.log.list({ after, limit })
     return access === 'act' ? page : { ...page, actions: page.actions.map(withoutSearchedInput) }
   },
-  async 'POST work/act'(work, { body }, { access, user }) {
+  'POST work/act': ofOperator<ActRequest>((work, body, user) => work.act(body, user)),
+  'POST work/form': ofOperator<FormRequest>((work, body) => work.form(body)),
+  'POST work/submit': ofOperator<FormRequest>((work, body, user) => work.submit(body, user)),
+}
+
+function ofOperator<Body>(
+  run: (work: StoredWork, body: Body, user: string | undefined) => Promise<unknown>,
+): Route {
+  return async (work, { body }, { access, user }) => {
     if (access !== 'act')
       throw new HoldfastError('forbidden', 'invalid', 'this action requires act access')
-    return work.act((await body()) as ActRequest, user)
-  },
+    return run(work, (await body()) as Body, user)
+  }
 }
 
 /** @returns `undefined` if there is no such route. */
@@ -104,7 +113,16 @@ function forViewer(detail: WorkDetail): WorkDetail {
     actions: [],
     logs: undefined,
     values: detail.values.map(({ label }) => ({ label, value: withheld })),
-    timeline: detail.timeline?.map((step) => ({ ...step, value: step.value && withheld })),
+    timeline: detail.timeline?.map((step) => ({
+      ...step,
+      value: step.value && withheld,
+      reply: step.reply && withheld,
+      fork: undefined,
+    })),
+    streams: detail.streams && {
+      count: detail.streams.count,
+      items: detail.streams.items.map((item) => ({ ...item, value: withheld })),
+    },
   }
 }
 

@@ -11,6 +11,7 @@ import { inBatches } from '../batches.ts'
 import type { WorkFilter, WorkName, WorkSource } from '../contract.ts'
 import { type HealthOf, healthReader } from '../health/health.ts'
 import { withLease } from '../health/leases.ts'
+import { runActivities } from '../runs/activities.ts'
 import { scanJobs } from '../search/job-scan.ts'
 import { requestDeadline } from '../search/search.ts'
 import { readEach, storeOf } from '../stores.ts'
@@ -24,6 +25,7 @@ import { workflowDetail } from './workflow-detail.ts'
 export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
   const statuses = statusesOf[kind]
   const readHealth = healthReader(node)
+  const withActivities = runActivities(node)
 
   async function readings(): Promise<(Reading & JobName)[]> {
     const store = await storeOf(node, 'jobs')
@@ -67,7 +69,10 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
     async list(name, query) {
       const isLate = requestDeadline(node.runtime.clock)
       const reading = await readingOf(name)
-      return reading === undefined ? { entries: [] } : scanJobs(reading, query, isLate)
+      if (reading === undefined) return { entries: [] }
+      const page = await scanJobs(reading, query, isLate)
+      if (query.tally !== undefined) return page
+      return { ...page, entries: await withActivities(reading, page.entries) }
     },
     async find(id) {
       const found = await readEach(await readings(), async (reading) =>
@@ -81,7 +86,9 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       const reading = await readingOf(name)
       const [job] = reading === undefined ? [] : await stored(reading.store, name, [id])
       if (reading === undefined || job === undefined) return undefined
-      const plain = await (kind === 'job' ? jobDetail : workflowDetail)(reading, job)
+      const plain = await (kind === 'job'
+        ? jobDetail(reading, job)
+        : workflowDetail(reading, job, node))
       const detail = withLease(plain, job, reading.nowMs)
       const [again] = await stored(reading.store, name, [idAgain(node, id)])
       if (again === undefined) return detail

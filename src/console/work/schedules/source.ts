@@ -51,7 +51,11 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
       const { name, records, facts } = group
       return { name, ...(await counting.count(group, records, untilMs)), actions: [], facts }
     })
-    return all.filter(({ counts }) => Object.values(counts).some((count) => count > 0))
+    // An empty set is listed, so that its first schedule can be created.
+    return all.filter(
+      ({ counts, facts }) =>
+        facts.some(({ link }) => link) || Object.values(counts).some((count) => count > 0),
+    )
   }
 
   async function pageOf(group: Opened, query: WorkQuery): Promise<WorkPage> {

@@ -4,8 +4,10 @@
 import { errorFields } from '../../../errors/describe-error.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { keyIdOf } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { LiveWorker } from '../contract.ts'
+import type { AnnouncedDefinition } from '../core-contract.ts'
 import { workerIdOf } from './lease-names.ts'
 
 /** Stored. */
@@ -15,6 +17,7 @@ export interface AnnouncedWorker {
   readonly concurrency: number
   readonly ttlMs: number
   readonly startedAtMs: number
+  readonly definition?: AnnouncedDefinition | undefined
 }
 
 /** Stored. */
@@ -22,6 +25,8 @@ interface AnnouncedNode {
   readonly process: string
   readonly machine: string
   readonly release?: string | undefined
+  /** Of the secret that encrypts its values. Each encrypted value shows it too. */
+  readonly keyId?: string | undefined
   readonly workers: readonly AnnouncedWorker[]
 }
 
@@ -45,7 +50,9 @@ export function presenceOf(node: HoldfastNode, admin: JobAdmin): Presence {
   return found
 }
 
-function presence({ runtime, observer, release }: HoldfastNode, admin: JobAdmin): Presence {
+function presence(node: HoldfastNode, admin: JobAdmin): Presence {
+  const { runtime, observer, release, encryption } = node
+  const keyId = keyIdOf(encryption.encrypt('', []))
   const { process, machine } = runtime.identity
   const byId = new Map<string, AnnouncedWorker>()
   let id: string | undefined
@@ -61,7 +68,13 @@ function presence({ runtime, observer, release }: HoldfastNode, admin: JobAdmin)
     const times = workers.map(listedMs)
     if (workers.length > 0)
       renewal = runtime.timers.schedule(Math.min(...times) / 3, announce, { background: true })
-    const value = JSON.stringify({ process, machine, release, workers } satisfies AnnouncedNode)
+    const value = JSON.stringify({
+      process,
+      machine,
+      release,
+      keyId,
+      workers,
+    } satisfies AnnouncedNode)
     try {
       await admin.announce(id as string, value, Math.max(0, ...times))
       failures = 0

@@ -54,6 +54,10 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
     concurrency: options.concurrency,
     ttlMs: options.ttlMs,
     startedAtMs: 0,
+    get definition() {
+      const { retainMs, retainFailedMs } = core.options
+      return options.versions && { versions: options.versions(), retainMs, retainFailedMs }
+    },
   }
   let running: RunningWorker | undefined
   let presence: Presence | undefined

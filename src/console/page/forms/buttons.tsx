@@ -1,0 +1,77 @@
+/**
+ * The buttons that open forms. Viewers get none.
+ */
+import type { JSX } from 'preact'
+import type { WorkDetail, WorkKind, WorkName } from '../../work/contract.ts'
+import type { ForkPoint } from '../../work/runs/contract.ts'
+import { mayAct } from '../data/view.ts'
+import { kinds } from '../work/kinds.ts'
+import { EntryForm } from './entry-form.tsx'
+import { ForkForm } from './fork-form.tsx'
+import { openForm } from './form.tsx'
+
+/** It stands outside the page, so that a form stays open when its button goes. */
+export const OpenForm = (): JSX.Element | null => openForm.value ?? null
+
+function Opens(props: {
+  readonly label: string
+  readonly form: JSX.Element
+  readonly isSmall?: boolean
+}): JSX.Element | null {
+  if (!mayAct()) return null
+  const open = (): void => {
+    openForm.value = props.form
+  }
+  return (
+    <button type="button" class={props.isSmall ? 'small' : ''} onClick={open}>
+      {props.label} …
+    </button>
+  )
+}
+
+/** Only a set of `schedules()` links to what it begins. */
+const isSet = ({ facts = [] }: Pick<WorkName, 'facts'>): boolean =>
+  facts.some(({ label, link }) => label === 'Begins' && link !== undefined)
+
+export function NameForms({
+  kind,
+  of,
+}: {
+  readonly kind: WorkKind
+  readonly of: WorkName
+}): JSX.Element | null {
+  const { name } = of
+  if (kind === 'job' || kind === 'workflow')
+    return (
+      <Opens
+        label={`Begin a ${kinds[kind].one}`}
+        form={<EntryForm asked={{ form: 'begin', kind, name }} />}
+      />
+    )
+  if (kind !== 'schedule' || !isSet(of)) return null
+  return (
+    <Opens label="Create a schedule" form={<EntryForm asked={{ form: 'create', kind, name }} />} />
+  )
+}
+
+export function EntryForms({ detail }: { readonly detail: WorkDetail }): JSX.Element | null {
+  const { kind, name, id, status, timeline = [] } = detail
+  if (kind === 'job' && (status === 'delayed' || status === 'waiting'))
+    return (
+      <Opens
+        label="Reschedule"
+        form={<EntryForm asked={{ form: 'reschedule', kind, name, id }} />}
+      />
+    )
+  if (kind === 'schedule' && isSet(detail))
+    return <Opens label="Edit" form={<EntryForm asked={{ form: 'edit', kind, name, id }} />} />
+  const point = timeline.findLast(({ fork }) => fork !== undefined)?.fork
+  return point ? <Opens label="Fork" form={<ForkForm detail={detail} point={point} />} /> : null
+}
+
+export function ForkButton(props: {
+  readonly detail: WorkDetail
+  readonly point: ForkPoint
+}): JSX.Element {
+  return <Opens label="Fork from here" form={<ForkForm {...props} />} isSmall />
+}

@@ -1,0 +1,206 @@
+/**
+ * What the application's definition of a name would put into a new job, for a console that may lack it. The evidence is, in this
+ * order: the definition on this node, what the live workers announce, and the newest stored job.
+ */
+import { jobCore, statusesOf } from '../../../jobs/core/core.ts'
+import type { AnnouncedDefinition, JobCore } from '../../../jobs/core/core-contract.ts'
+import { isImpossibleId } from '../../../jobs/core/options.ts'
+import { targets } from '../../../jobs/core/targets.ts'
+import { metaOf, versionOf } from '../../../jobs/core/values.ts'
+import { announcedWorkers } from '../../../jobs/core/worker/presence.ts'
+import type { JobOptions } from '../../../jobs/job/contract.ts'
+import type { Versions } from '../../../jobs/workflow/definition.ts'
+import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { parseWith, type Schema } from '../../../ports/schema.ts'
+import { keyIdOf } from '../../../primitives/encryption/keyring.ts'
+import { readEach, storeOf } from '../stores.ts'
+import { atField, refused } from './fields.ts'
+
+export interface Version {
+  readonly version: number
+  readonly timeoutMs?: number | undefined
+  readonly schema?: Schema<unknown> | undefined
+}
+
+export interface KnownDefinition extends Omit<AnnouncedDefinition, 'versions'> {
+  readonly kind: JobKind
+  readonly name: string
+  readonly store: JobStore
+  readonly source: 'node' | 'workers' | 'stored' | 'none'
+  readonly versions: readonly Version[]
+  /** With which the application encrypts now, as far as that can be seen. */
+  readonly keyIds: readonly string[]
+}
+
+/** So many other names are searched for a key id. */
+const otherNamesMax = 5
+
+export async function definitionOf(
+  node: HoldfastNode,
+  kind: JobKind,
+  name: string,
+): Promise<KnownDefinition> {
+  const store = await storeOf(node, 'jobs')
+  const names = (await store?.names()) ?? []
+  const own = names.find((one) => one.name === name && one.kind === kind)
+  if (store === undefined || own === undefined)
+    throw refused(`the store has no ${kind} named "${name}"`)
+  const about = { kind, name, store }
+  const local = localDefinition(node, kind, name)
+  if (local !== undefined) return { ...local, ...about, source: 'node', keyIds: [] }
+
+  const announced = store.admin ? await announcedWorkers(store.admin) : []
+  const workers = announced.filter((one) => one.name === name).reverse()
+  const versions = workers.flatMap(({ definition }) => definition?.versions ?? [])
+  if (versions.length > 0) {
+    const keyIds = workers.flatMap(({ keyId }) => keyId ?? [])
+    return { ...workers[0]?.definition, ...about, source: 'workers', versions, keyIds }
+  }
+
+  const newest = await newestOf(store, own)
+  if (newest !== undefined) {
+    const meta = metaOf(newest.meta)
+    // The timeout of a job belongs to that job, not to its definition.
+    const timeoutMs = kind === 'workflow' ? meta.timeoutMs : undefined
+    const { retainMs, retainFailedMs } = meta
+    const versions = [{ version: versionOf(meta), timeoutMs }]
+    return {
+      ...about,
+      source: 'stored',
+      versions,
+      retainMs,
+      retainFailedMs,
+      keyIds: [keyIdOf(newest.input)],
+    }
+  }
+  const keyIds = announced.flatMap(({ keyId }) => keyId ?? [])
+  for (const other of names.filter((one) => one !== own).slice(0, otherNamesMax)) {
+    const job = keyIds.length > 0 ? undefined : await newestOf(store, other)
+    if (job !== undefined) keyIds.push(keyIdOf(job.input))
+  }
+  return { ...about, source: 'none', versions: [], keyIds }
+}
+
+function localDefinition(node: HoldfastNode, kind: JobKind, name: string) {
+  const part = node.findPart(kind === 'job' ? 'background job' : 'workflow', name)
+  const core =
+    kind === 'job' ? part && targets.get(part)?.core : (part as Versions | undefined)?.core
+  if (core === undefined) return undefined
+  const { retainMs, retainFailedMs, version = 1, schema } = core.options as JobOptions<unknown>
+  const versions: Version[] =
+    kind === 'job' ? [{ version, schema }] : [...(part as Versions).definitions.values()]
+  return { retainMs, retainFailedMs, versions }
+}
+
+async function newestOf(store: JobStore, { name, kind }: JobName): Promise<StoredJob | undefined> {
+  const page = { fromMs: 0, toMs: neverMs, isNewestFirst: true, limit: 1 }
+  const pages = await readEach(statusesOf[kind], (status) => store.list(name, { ...page, status }))
+  const found = pages.flatMap(({ jobs }) => jobs)
+  return found.sort((one, other) => other.createdAtMs - one.createdAtMs)[0]
+}
+
+/**
+ * Refuses unless this node encrypts as the application does.
+ * @param hasRead this node has read the value that it replaces or copies, which is enough if there is no other evidence.
+ */
+export function requireSameEncryption(
+  { encryption }: HoldfastNode,
+  { source, keyIds, name }: KnownDefinition,
+  hasRead = false,
+): void {
+  if (source === 'node') return
+  if (keyIds.length === 0 && !hasRead) {
+    throw refused(
+      `the console cannot tell whether the application encrypts its values, because it finds no worker and no stored job. Start a worker of "${name}" first.`,
+    )
+  }
+  const own = keyIdOf(encryption.encrypt('', []))
+  const other = keyIds.find((keyId) => keyId !== own)
+  if (other === undefined) return
+  const difference =
+    other === keyIdOf('')
+      ? 'the console encrypts values and the application does not'
+      : encryption.isOn
+        ? 'the console encrypts values with another secret than the application'
+        : 'the application encrypts its values and the console has no secret'
+  throw refused(`${difference}. Give the console the same secrets, in the same order.`)
+}
+
+const numbersOf = ({ versions }: KnownDefinition): number[] =>
+  [...new Set(versions.map(({ version }) => version))].sort((one, other) => one - other)
+
+/** Only if there is no choice. */
+export function suggestedVersion(known: KnownDefinition): number | undefined {
+  const numbers = numbersOf(known)
+  return numbers.length === 1 ? numbers[0] : undefined
+}
+
+export function versionHint(known: KnownDefinition): string {
+  const list = numbersOf(known).join(', ')
+  return {
+    node: `This process defines version ${list}.`,
+    workers: `The live workers have version ${list}.`,
+    stored: `No live worker tells its version. The newest stored ${known.kind === 'job' ? 'job' : 'run'} has version ${list}; check that the code still does.`,
+    none: 'No live worker or stored job tells it. It is 1 unless the definition has the option “version”.',
+  }[known.source]
+}
+
+/** The operator states the version, so none is ever assumed. */
+export function chosenVersion(known: KnownDefinition, version: number | undefined): Version {
+  if (version === undefined)
+    throw refused(`the version is missing. ${versionHint(known)}`, 'version')
+  const found = known.versions.find((one) => one.version === version)
+  if (found === undefined && (known.source === 'node' || known.source === 'workers'))
+    throw refused(`version ${version} is unknown. ${versionHint(known)}`, 'version')
+  return found ?? { version }
+}
+
+/** @param version `undefined`: it is not chosen yet. */
+export function inputHint({ source, versions, name }: KnownDefinition, version?: number): string {
+  const defined = versions.filter((one) => (version ?? one.version) === one.version)
+  if (source !== 'node' || defined.length === 0)
+    return `Not checked: the console does not have the definition of ${name}${source === 'node' ? ` in version ${version}` : ''}.`
+  if (defined.every(({ schema }) => schema !== undefined)) return `The schema of ${name} checks it.`
+  return defined.some(({ schema }) => schema !== undefined)
+    ? 'It is checked only if the version has a schema.'
+    : `Not checked: ${name} has no schema.`
+}
+
+/** @param copy of the input, because a schema may change it. */
+export async function checkInput(
+  { versions }: KnownDefinition,
+  version: number | undefined,
+  copy: unknown,
+): Promise<void> {
+  const schema = versions.find((one) => one.version === version)?.schema
+  await atField('input', () => parseWith(schema, copy, 'the input'))
+}
+
+export async function storedJob(
+  { store, kind, name }: KnownDefinition,
+  id: string,
+): Promise<StoredJob> {
+  const [job] = isImpossibleId(id) ? [] : await store.get(name, [id])
+  if (job !== undefined) return job
+  throw refused(`${kind} "${name}" has no id "${id}": it was discarded, or is no longer retained`)
+}
+
+/** Gives `use` a core without a worker. */
+export async function withCore<Result>(
+  node: HoldfastNode,
+  { kind, name, retainMs, retainFailedMs }: KnownDefinition,
+  use: (core: JobCore) => Promise<Result>,
+): Promise<Result> {
+  const core = jobCore({
+    ...{ node, name, kind, isPublished: false },
+    ...(retainMs !== undefined && { retainMs }),
+    ...(retainFailedMs !== undefined && { retainFailedMs }),
+  })
+  try {
+    return await use(core)
+  } finally {
+    await core.close(new Error('the action has ended'))
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Checks that several forms share. Each refusal names its field.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError, isHoldfastError } from '../../../errors.ts'
+import { durationMaxMs, requireKey, requireTags } from '../../../jobs/core/options.ts'
+import { encodeValue } from '../../../jobs/core/values.ts'
+import { requireInteger } from '../../../ports/arguments.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { plainJson, revived } from '../values.ts'
+import type { FormFields, FormRefusal, FormRequest, FormState, Submitted } from './contract.ts'
+
+export interface CheckedRequest extends FormRequest {
+  /** Empty in a form that creates something. */
+  readonly id: string
+  readonly fields: FormFields
+}
+
+export interface Form {
+  open(node: HoldfastNode, request: CheckedRequest): Promise<FormState>
+  submit(node: HoldfastNode, request: CheckedRequest): Promise<Submitted>
+}
+
+export const refused = (message: string, field?: string, cause?: unknown): Error =>
+  new InvalidArgumentError(message, { cause, details: { field } })
+
+/** `undefined` for a failure that is not the request's fault. */
+export function refusalOf(error: unknown): FormRefusal | undefined {
+  if (!isHoldfastError(error) || error.outcome !== 'invalid') return undefined
+  const { field } = error.details
+  return { field: typeof field === 'string' ? field : undefined, message: error.message }
+}
+
+/** Blames this field if `check` refuses. */
+export async function atField<Checked>(
+  field: string,
+  check: () => Checked | Promise<Checked>,
+): Promise<Checked> {
+  try {
+    return await check()
+  } catch (error) {
+    if (refusalOf(error) === undefined) throw error
+    throw refused(errorMessage(error), field, error)
+  }
+}
+
+/** The year 9999. */
+const timeMaxMs = 253_402_300_799_999
+const checks: Readonly<Record<string, (value: never) => void>> = {
+  id: (id) => requireKey('the id', id),
+  version: (version) => requireInteger('the version', version, 1, 1_000_000),
+  dueAtMs: (atMs) => requireInteger('the due time', atMs, 0, timeMaxMs),
+  priority: (priority) => requireInteger('the priority', priority, 0, 1_000),
+  group: (group) => requireKey('the group', group),
+  tags: (tags) => requireTags('the tags', tags),
+  attemptsMax: (count) => requireInteger('the number of attempts', count, 1, 1_000_000),
+  timeoutMs: (ms) => requireInteger('the timeout in milliseconds', ms, 1, durationMaxMs),
+}
+const removable = ['priority', 'group', 'tags', 'attemptsMax', 'timeoutMs']
+
+export async function checkFields(fields: FormFields): Promise<void> {
+  for (const [field, check] of Object.entries(checks)) {
+    const value = fields[field as keyof FormFields]
+    if (value === undefined || (value === null && removable.includes(field))) continue
+    await atField(field, () => check(value as never))
+  }
+}
+
+export function newId({ id }: FormFields): string {
+  if (id === undefined) throw refused('the id is missing; expected 1 to 200 characters', 'id')
+  return id
+}
+
+export const inputText = (input: unknown): string =>
+  input === undefined ? '' : JSON.stringify(plainJson(input), null, 2)
+
+/** @param stored the input that is edited. If it is plain JSON, `$` fields in the text are ordinary ones. */
+export function parsedInput(text: unknown = '', stored?: unknown): Promise<unknown> {
+  return atField('input', () => {
+    if (typeof text !== 'string') throw refused('the input is not a string; expected JSON text')
+    if (text.trim() === '') return undefined
+    const json = parsedJson(text)
+    const plain = JSON.stringify(plainJson(stored))
+    const hasOwnMarks = plain.includes('"$') && encodeValue('input', stored) === plain
+    return stored !== undefined && hasOwnMarks ? json : revived(json)
+  })
+}
+
+function parsedJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (cause) {
+    throw refused(`the input is not valid JSON: ${errorMessage(cause)}`, 'input', cause)
+  }
+}
+
+export const revisionOf = ({ runtime }: HoldfastNode, parts: readonly unknown[]): string =>
+  runtime.cryptography.hmac(new Uint8Array(32), JSON.stringify(parts))
+
+export const changedMeanwhile = (what: string): Error =>
+  refused(
+    `${what} was changed while this form was open, so nothing was saved. Close the form and open it again.`,
+  )

@@ -1,0 +1,81 @@
+/**
+ * The current step of each run in a list. It is read from the end of the journal, so a row costs the same however long its
+ * run is, and an unchanged row is not read again by each poll.
+ */
+import { History } from '../../../jobs/workflow/replay/history.ts'
+import { hasEnded, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import type { WorkEntry } from '../contract.ts'
+import type { Reading } from '../jobs/stored-entry.ts'
+import { readEach } from '../stores.ts'
+import { activityOf, openCalls, type RunPosition, surroundingsOf } from './open-calls.ts'
+
+const rowsMax = 100
+/** The longer one is read only if the shorter one has no open call. */
+const tailLengths = [8, 128]
+/** Of one row. Each open child costs a row of the store. */
+const callsMax = 2
+const kept = { countMax: 2_000, forMs: 30_000 }
+
+export type WithActivities = (
+  reading: Reading,
+  entries: readonly WorkEntry[],
+) => Promise<readonly WorkEntry[]>
+
+export function runActivities({ runtime: { clock } }: HoldfastNode): WithActivities {
+  const known = new Map<string, { readonly position: RunPosition; readonly atMs: number }>()
+
+  async function positionOf(reading: Reading, run: StoredJob): Promise<RunPosition> {
+    const { id, createdAtMs, entries, status, state, dueAtMs } = run
+    const due = state === 'running' ? 0 : dueAtMs
+    // After `continueAsNew` all of these can be as before, so an answer also expires.
+    const key = JSON.stringify([reading.name, id, createdAtMs, entries, status, due])
+    const found = known.get(key)
+    if (found !== undefined && clock.monotonicMs() - found.atMs < kept.forMs) return found.position
+    const position = await readPosition(reading, run)
+    if (known.size >= kept.countMax) known.delete(known.keys().next().value as string)
+    known.set(key, { position, atMs: clock.monotonicMs() })
+    return position
+  }
+
+  return async (reading, entries) => {
+    const { store, name } = reading
+    const ids = entries
+      .filter(({ kind, status }) => kind === 'workflow' && !hasEnded(status as StoredStatus))
+      .slice(0, rowsMax)
+      .map(({ id }) => id)
+    if (ids.length === 0) return entries
+    const runs = await readEach(await store.get(name, [...new Set(ids)]), async (run) => ({
+      run,
+      position: await positionOf(reading, run),
+    }))
+    const open = runs.flatMap(({ position }) => position.open)
+    const around = await surroundingsOf(store, clock.wallMs(), open)
+    const byId = new Map(
+      runs.map(({ run, position }) => [run.id, activityOf(around, name, run, position)]),
+    )
+    return entries.map((entry) => ({ ...entry, activity: byId.get(entry.id) }))
+  }
+}
+
+async function readPosition(reading: Reading, run: StoredJob): Promise<RunPosition> {
+  const { store, name, values } = reading
+  let position: RunPosition = { open: [] }
+  for (const length of run.entries === 0 ? [] : tailLengths) {
+    const from = Math.max(0, run.entries - length)
+    const tail = await store.journal(name, run.id, from, length)
+    // The end of a call follows its start, so what is open in a tail is open.
+    const history = new History(run.id, values)
+    try {
+      for (const stored of tail) history.append(stored)
+    } catch {
+      return { open: [], isPartial: true } // the page of the run says why it cannot be read
+    }
+    const open = openCalls(history, run).slice(0, callsMax)
+    position = { open, parkedKey: history.parked?.keys[0], isPartial: from > 0 }
+    const isFound = run.status === 'parked' ? history.parked !== undefined : open.length > 0
+    // A leased run is usually in a step that is too short to be stored before its end.
+    if (isFound || from === 0 || run.state === 'running') break
+  }
+  return position
+}

@@ -1,0 +1,170 @@
+/**
+ * The true status of a run's open calls. The journal says only that a call has not ended; whether anything works on it
+ * follows from the row of the run, and for a child from the child's row.
+ */
+import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
+import { callOf } from '../../../jobs/workflow/client/view.ts'
+import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'
+import { partsOf } from '../../../jobs/workflow/replay/entries.ts'
+import type { History } from '../../../jobs/workflow/replay/history.ts'
+import type { JobName, JobStore } from '../../../ports/jobs/job-store.ts'
+import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { readEach } from '../stores.ts'
+import type { RunActivity } from './contract.ts'
+
+export type OpenCall = Pick<
+  CallRecord,
+  'key' | 'kind' | 'isWork' | 'startedAtMs' | 'dueAtMs' | 'child' | 'errors'
+>
+type Child = NonNullable<OpenCall['child']>
+export type LiveStatus = Pick<RunActivity, 'status' | 'sinceMs' | 'dueAtMs'>
+
+/** The rows that statuses depend on, at one time. */
+export interface Surroundings {
+  readonly nowMs: number
+  readonly names: ReadonlyMap<string, JobName>
+  /** By `childKey`. `undefined`: the store does not have it. Absent: it was not read. */
+  readonly children: ReadonlyMap<string, StoredJob | undefined>
+}
+
+export const childrenMax = 250
+export const needsWorker = 'waiting-for-a-worker'
+/** For the difference between clocks, and for the time that a free worker needs. */
+const graceMs = 1_000
+/** A parent stores the id of a child before it adds the child. */
+const startingMs = 10_000
+
+const childKey = ({ name, id }: Child): string => JSON.stringify([name, id])
+
+export async function surroundingsOf(
+  store: JobStore,
+  nowMs: number,
+  calls: readonly OpenCall[],
+): Promise<Surroundings> {
+  const names = new Map((await store.names()).map((one) => [one.name, one]))
+  const wanted = calls.flatMap(({ child }) => child ?? []).slice(0, childrenMax)
+  const children = new Map<string, StoredJob | undefined>()
+  for (const child of wanted) children.set(childKey(child), undefined)
+  const stored = [...new Set(wanted.map(({ name }) => name))].filter((name) => names.has(name))
+  await readEach(stored, async (name) => {
+    const ids = wanted.filter((child) => child.name === name).map(({ id }) => id)
+    for (const job of await store.get(name, [...new Set(ids)]))
+      children.set(childKey({ name, id: job.id }), job)
+  })
+  return { nowMs, names, children }
+}
+
+/** Newest first. */
+export function openCalls(history: History, run: StoredJob): CallRecord[] {
+  if (hasEnded(run.status)) return []
+  return [...history.records.values()]
+    .filter((record) => record.end === undefined && record.kind !== 'begin')
+    .filter((record) => callOf(history, record, false).status !== 'cancelled')
+    .sort((one, other) => other.lastAt - one.lastAt)
+}
+
+export function titleOf(key: string): { readonly type: string; readonly label: string } {
+  const { kind, name, number, isUndo } = partsOf(key)
+  const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep'
+  return {
+    type: isUndo ? 'compensation' : isNamed ? kind : 'wait',
+    label: number === 1 ? name : `${name} #${number}`,
+  }
+}
+
+export const linkOf = ({ names }: Surroundings, child: Child | undefined): RunActivity['link'] =>
+  child && { kind: names.get(child.name)?.kind ?? 'job', ...child }
+
+const unattended = ({ names }: Surroundings, name: string, sinceMs: number): LiveStatus => ({
+  status: names.get(name)?.isPaused ? 'paused' : needsWorker,
+  sinceMs,
+})
+
+/** Without a worker nothing changes a row, so a delay or a lease may be long over. */
+const isDue = ({ state, dueAtMs }: StoredJob, nowMs: number): boolean =>
+  state === 'waiting' || dueAtMs < nowMs - graceMs
+
+/** Of a job or run as a whole. */
+function rowStatus(around: Surroundings, name: string, job: StoredJob): LiveStatus {
+  const { state, status, changedAtMs: sinceMs } = job
+  if (hasEnded(status) || status === 'parked') return { status, sinceMs }
+  if (isDue(job, around.nowMs)) return unattended(around, name, job.dueAtMs)
+  if (state === 'running' || status === 'compensating') return { status, sinceMs }
+  const dueAtMs = job.dueAtMs < neverMs ? job.dueAtMs : undefined
+  // The row of a run does not say since when it sleeps or waits.
+  if (status === 'running') return { status: 'waiting', dueAtMs }
+  const isRetry = around.names.get(name)?.kind === 'job' && attemptOf(job.attempt) > 0
+  return { status: isRetry ? 'retrying' : 'delayed', sinceMs, dueAtMs }
+}
+
+function childStatus(around: Surroundings, child: Child, startedAtMs: number): LiveStatus {
+  const job = around.children.get(childKey(child))
+  if (job !== undefined) return rowStatus(around, child.name, job)
+  const isGone = around.children.has(childKey(child)) && startedAtMs < around.nowMs - startingMs
+  return { status: isGone ? 'gone' : 'pending', sinceMs: isGone ? undefined : startedAtMs }
+}
+
+export function callStatus(
+  around: Surroundings,
+  name: string,
+  run: StoredJob,
+  call: OpenCall,
+): LiveStatus {
+  const { child, isWork, startedAtMs, dueAtMs, errors } = call
+  if (child !== undefined) return childStatus(around, child, startedAtMs)
+  const { nowMs } = around
+  const isLeased = run.state === 'running' && !isDue(run, nowMs)
+  const failedAtMs = errors.at(-1)?.endedAtMs
+  if (!isWork && (isLeased || run.status === 'parked' || (dueAtMs ?? neverMs) > nowMs - graceMs))
+    return { status: 'waiting', sinceMs: startedAtMs, dueAtMs }
+  if (run.status === 'parked') return { status: 'parked', sinceMs: run.changedAtMs }
+  if (dueAtMs !== undefined && dueAtMs > nowMs - (isLeased ? 0 : graceMs))
+    return { status: 'retrying', sinceMs: failedAtMs, dueAtMs }
+  if (isLeased) return { status: 'running', sinceMs: dueAtMs ?? startedAtMs }
+  return unattended(around, name, dueAtMs ?? Math.min(run.dueAtMs, nowMs))
+}
+
+const waits: Readonly<Record<string, string>> = {
+  sleep: 'sleeping',
+  signal: 'waiting-for-a-signal',
+  request: 'waiting-for-a-request',
+  any: 'waiting-for-a-signal-or-request',
+}
+/** A call with such a status explains a stuck run better than a newer call does. */
+const troubles = ['gone', 'parked', 'paused', needsWorker, 'retrying']
+
+/** What the journal, or its end, says about where a run is. */
+export interface RunPosition {
+  readonly open: readonly OpenCall[]
+  readonly parkedKey?: string | undefined
+  /** Earlier entries were not read. */
+  readonly isPartial?: boolean | undefined
+}
+
+export function activityOf(
+  around: Surroundings,
+  name: string,
+  run: StoredJob,
+  { open, parkedKey, isPartial }: RunPosition,
+): RunActivity | undefined {
+  if (hasEnded(run.status)) return undefined
+  const own = rowStatus(around, name, run)
+  if (own.status === 'parked') return { ...own, ...(parkedKey !== undefined && titleOf(parkedKey)) }
+  const all = open.map((call) => ({ call, live: callStatus(around, name, run, call) }))
+  const troubled = troubles.flatMap(
+    (status) => all.find(({ live }) => live.status === status) ?? [],
+  )
+  const current = troubled[0] ?? all[0]
+  if (current === undefined) {
+    // A run without an open call is released only by a worker that lacks its version or secret.
+    const isPassedOn = own.status === 'waiting' && own.dueAtMs !== undefined && !isPartial
+    return isPassedOn ? { status: needsWorker } : own
+  }
+  const { call, live } = current
+  const isStalled = own.status === needsWorker || own.status === 'paused'
+  const status = (live.status === 'waiting' && waits[call.kind]) || live.status
+  const hasOthers = open.length > 1
+  // Without the link, because it is not the child that waits.
+  if (isStalled) return { ...own, ...titleOf(call.key), hasOthers }
+  return { ...live, status, ...titleOf(call.key), link: linkOf(around, call.child), hasOthers }
+}
