@@ -61,6 +61,16 @@ it('counts, lists and finds the work of every store once', async () => {
   expect(await work.show('job', 'place', 'order-42')).toMatchObject({ status: 'waiting' })
 })
 
+it('lists the workers of every store once', async () => {
+  const { work, nodes } = await system()
+  for (const node of nodes) {
+    job(node, 'send').consume(() => {})
+    await node.start()
+  }
+  for (const name of ['send', undefined])
+    expect((await work.workers(name)).map((worker) => worker.name)).toEqual(['send', 'send'])
+})
+
 it('adds up the history of every store once', async () => {
   const { work, nodes } = await system()
   const startMs = Date.now() - (Date.now() % 60_000)
