@@ -1,12 +1,21 @@
 /**
- * The refusals of a move. They only read.
+ * The refusals of a move, and what it skips. They only read.
  */
 import { ConfigurationError, LimitExceededError, StoreBusyError } from '../errors.ts'
 import type { TransferItem } from '../ports/transfer/collection.ts'
-import type { Activity, CollectionKind } from '../ports/transfer/transfer.ts'
+import type { MoveMark } from '../ports/transfer/move-mark.ts'
+import type { Activity, CollectionKind, Leftover } from '../ports/transfer/transfer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
-import { collectionOf, isAdditionSpace, namesOf, pagesOf, type Store } from './store.ts'
+import { portsIn } from './plan.ts'
+import {
+  collectionOf,
+  foreignAmong,
+  isAdditionSpace,
+  namesOf,
+  pagesOf,
+  type Store,
+} from './store.ts'
 
 const shownMax = 10
 const listed = (names: readonly string[]): string =>
@@ -50,14 +59,7 @@ export async function requireFreeTarget(stores: Stores, replace: boolean): Promi
   const { namespace, source, target, kinds } = stores
   const occupied = await contentsOf(target, kinds)
   if (occupied.size === 0) return
-  if (replace) {
-    // SQL servers store the queue `eu:orders` of `shop` as they store `orders` of `shop:eu`.
-    const nested = (await target.namespaces()).find((one) => one.startsWith(`${namespace}:`))
-    if (nested === undefined || !(occupied.has('queues') || occupied.has('logs'))) return
-    throw new ConfigurationError(
-      `${target.title} also has the namespace "${nested}", whose queues and topics --replace could delete; use an empty target`,
-    )
-  }
+  if (replace) return
   const own = [...(await contentsOf(source, kinds)).keys()]
   const free = own.filter((kind) => !occupied.has(kind))
   const part =
@@ -66,6 +68,80 @@ export async function requireFreeTarget(stores: Stores, replace: boolean): Promi
     `${target.title} already has data of the namespace "${namespace}": ${[...occupied.values()].join(', ')}.${part} ` +
       'To delete that data, add --replace',
   )
+}
+
+/** Going back after a move of some ports must not delete the others, which have stayed in use. */
+export async function requireOnlyOldCopy(
+  { target, kinds }: Stores,
+  targetMark: MoveMark,
+): Promise<void> {
+  const old = [...portsIn(targetMark, 'left'), ...portsIn(targetMark, 'arriving')]
+  if (old.length === 0) return
+  const current = await contentsOf(
+    target,
+    kinds.filter((kind) => !old.includes(kind)),
+  )
+  if (current.size === 0) return
+  throw new ConfigurationError(
+    `${target.title} has ${[...current.values()].join(', ')} that no move has copied, and --replace would delete them. ` +
+      `To replace only the old copy, add --ports ${old.join(',')}; to delete them too, name their ports as well`,
+  )
+}
+
+const messageKinds = (kinds: readonly CollectionKind[]): readonly CollectionKind[] =>
+  kinds.filter((kind) => kind === 'queues' || kind === 'logs')
+
+/** SQL servers store the queue `eu:orders` of `shop` as they store `orders` of `shop:eu`. Redis does so for `shop:queue` and `shop:log`. */
+export async function requireOwnNames({ namespace, source, target, kinds }: Stores): Promise<void> {
+  for (const kind of messageKinds(kinds)) {
+    const names = await namesOf(source, kind)
+    const taken = await foreignAmong(target, kind, names)
+    const doubtful = (await namesOf(target, kind)).filter(
+      (name) => name.includes(':') && !names.includes(name),
+    )
+    const canShare = async (): Promise<boolean> =>
+      target.foreignTest !== undefined ||
+      (await target.namespaces()).some((one) => one.startsWith(`${namespace}:`))
+    const shared = doubtful.length > 0 && (await canShare()) ? [...taken, ...doubtful] : taken
+    if (shared.length === 0) continue
+    throw new ConfigurationError(
+      `in ${target.title}, the ${kind} (${listed(shared)}) of "${namespace}" cannot be told from those of another namespace, ` +
+        `which the move could damage; use another database or schema`,
+    )
+  }
+}
+
+/** The queues and topics that `namesOf` skips in the source. */
+export async function foreignLeftovers({
+  namespace,
+  source,
+  kinds,
+}: Stores): Promise<readonly Leftover[]> {
+  const found: Leftover[] = []
+  for (const kind of messageKinds(kinds)) {
+    const names = await foreignAmong(source, kind, await collectionOf(source, kind).names())
+    if (names.length === 0) continue
+    found.push({
+      what: `${kind} of other namespaces (${listed(names.map((name) => `${namespace}:${name}`))})`,
+      count: names.length,
+      consequence: 'they move with those namespaces',
+    })
+  }
+  return found
+}
+
+/** The features that need records which are never forgotten, by their spaces. */
+const needLastingRecords = new Map([
+  ['counter', 'counters'],
+  ['sequence', 'sequences'],
+  ['snowflake', 'snowflake ids'],
+  ['http-fence', 'HTTP fences'],
+])
+
+export async function unsupportedFeatures({ target, kinds }: Stores): Promise<readonly string[]> {
+  const spaces =
+    target.forgetsRecords && kinds.includes('records') ? await namesOf(target, 'records') : []
+  return spaces.flatMap((space) => needLastingRecords.get(space) ?? [])
 }
 
 /** Reads all values of a kind that the target limits. */
@@ -108,6 +184,8 @@ const jitterMs = 50
 
 /**
  * A running process renews what it holds, and a crashed one does not. So this waits until that has expired, for at most `watchMs`.
+ * @param earlier what an earlier call returned. It does not wait for that again.
+ * @returns what crashed processes have left.
  * @throws {StoreBusyError}
  */
 export async function requireStopped(
@@ -118,9 +196,11 @@ export async function requireStopped(
     watchMs,
     waiting,
   }: { readonly namespace: string; readonly watchMs: number; waiting(what: string): void },
-): Promise<void> {
+  earlier: readonly Activity[] = [],
+): Promise<readonly Activity[]> {
   let current = await store.activity()
-  const first = new Map(current.map(({ id, endsAtMs }) => [id, endsAtMs]))
+  const first = new Map([...current, ...earlier].map(({ id, endsAtMs }) => [id, endsAtMs]))
+  const watched = new Set(earlier.map(({ id }) => id))
   const startMs = clock.monotonicMs()
   for (;;) {
     const waitedMs = clock.monotonicMs() - startMs
@@ -135,10 +215,10 @@ export async function requireStopped(
       )
     }
     const nowMs = await store.nowMs()
-    const open = current.find(({ endsAtMs }) =>
-      endsAtMs === undefined ? true : endsAtMs > nowMs && waitedMs < watchMs,
+    const open = current.find(({ id, endsAtMs }) =>
+      endsAtMs === undefined ? true : endsAtMs > nowMs && waitedMs < watchMs && !watched.has(id),
     )
-    if (open === undefined) return
+    if (open === undefined) return current
     waiting(`checking whether ${open.what} on ${store.title} is still alive`)
     await sleep(timers, pollMs)
     current = await store.activity()

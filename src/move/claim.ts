@@ -34,19 +34,23 @@ export interface Claim {
   mark(): TargetMark
   /** @throws {StoreBusyError} another process has taken over. After any failure, all later calls fail too. */
   update(change: (mark: TargetMark) => TargetMark): Promise<void>
+  /** Renews the claim if that is overdue: while this process was suspended, another may have finished the move. @throws as `update` */
+  confirm(): Promise<void>
   /** Lets the next process continue at once, if the target answers. */
   release(): Promise<void>
 }
 
 /** The first `update` takes the claim. @param text what `idleMark` returned. */
 export function claimOf(
-  { timers, random }: Runtime,
+  { clock, timers, random }: Runtime,
   target: Store,
   text: string | undefined,
 ): Claim {
   const owner = random.id('move')
   let stored = text
   let writes = 0
+  /** By the wall clock, which also runs while the machine sleeps. */
+  let renewedAtMs = 0
   let last: Promise<void> = Promise.resolve()
   let isReleased = false
 
@@ -57,7 +61,9 @@ export function claimOf(
       const heartbeat = isReleased ? undefined : `${owner} ${writes}`
       const next = JSON.stringify({ ...rest, run: run && { ...run, heartbeat } })
       if (next === stored) return
+      const sentAtMs = clock.wallMs()
       if (!(await target.swapMark(stored, next))) throw busy(target)
+      renewedAtMs = sentAtMs
       stored = next
     })
     return last
@@ -76,6 +82,7 @@ export function claimOf(
   return {
     mark: () => parseMark(stored),
     update,
+    confirm: () => (clock.wallMs() - renewedAtMs < 2 * heartbeatMs ? last : update((mark) => mark)),
     async release() {
       isReleased = true
       timer.cancel()

@@ -11,6 +11,8 @@ export interface CopyOptions {
   readonly from: Position | undefined
   /** Subtracted from the versions of records, because nodes add it again. */
   readonly gap: bigint
+  /** Comes before each write. */
+  confirm(): Promise<void>
   save(position: Position): Promise<void>
   copied(kind: CollectionKind, name: string, count: number): void
 }
@@ -31,6 +33,7 @@ export async function copyAll(
         (after) => reader.read(name, after),
         begun?.after,
       )) {
+        await options.confirm()
         if (kind !== 'records') state = await writer.write(name, items, state)
         else if (items.length > 0)
           await writer.write(
@@ -52,7 +55,10 @@ function lowered(item: TransferItem, gap: bigint): RecordItem {
 }
 
 /** It has no checkpoint: a crash repeats all of it. @returns when the last of them expires, or 0. */
-export async function copyAdditions({ source, target }: Stores): Promise<number> {
+export async function copyAdditions(
+  { source, target }: Stores,
+  confirm: CopyOptions['confirm'],
+): Promise<number> {
   const nowMs = await source.nowMs()
   let untilMs = 0
   for await (const page of pagesOf(source.additions)) {
@@ -62,6 +68,7 @@ export async function copyAdditions({ source, target }: Stores): Promise<number>
         untilMs = Math.max(untilMs, expiresAtMs)
         return { type: 'record', key: digest, value: answer, expiresAtMs, local: { version: '1' } }
       })
+    await confirm()
     if (items.length > 0)
       await collectionOf(target, 'records').write(additionSpace, items, undefined)
   }

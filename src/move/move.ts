@@ -20,11 +20,15 @@ import { type CollectionKind, type Leftover, numbersPerMs } from '../ports/trans
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import {
+  foreignLeftovers,
   requireFreeTarget,
+  requireOnlyOldCopy,
+  requireOwnNames,
   requireSourceData,
   requireStopped,
   requireValuesFit,
   type Stores,
+  unsupportedFeatures,
 } from './checks.ts'
 import { type Claim, claimOf, idleMark } from './claim.ts'
 import { compareAll, type KindSummary } from './compare.ts'
@@ -33,7 +37,6 @@ import { type Plan, planOf, portsIn } from './plan.ts'
 import {
   type Checkpoint,
   kindsOf,
-  namesOf,
   openStore,
   type Store,
   type StoreAddress,
@@ -122,43 +125,41 @@ async function moveBetween(
     await source.prepare([])
     await markSource(move, 'left')
   } else if (plan.step !== 'none') {
-    await check(move, plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined)
+    const hasBegun = plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined
+    const checkSourceAgain = await check(move, marks.targetMark, hasBegun)
     const claim = claimOf(runtime, target, targetText)
-    summaries = await run(move, plan, claim, sourceText).finally(claim.release)
+    summaries = await run(move, plan, claim, sourceText, checkSourceAgain).finally(claim.release)
   }
   const { offers } = target.driver
   return {
-    ...{ ports, summaries, leftovers: await source.leftovers() },
+    ...{
+      ports,
+      summaries,
+      leftovers: [...(await source.leftovers()), ...(await foreignLeftovers(move))],
+    },
     unsupported: await unsupportedFeatures(move),
     missingPorts: Object.keys(source.driver.offers).filter((port) => !Object.hasOwn(offers, port)),
     skewMs: await Promise.all([target.nowMs(), source.nowMs()]).then(([one, other]) => one - other),
   }
 }
 
-/** The features that need records which are never forgotten, by their spaces. */
-const needLastingRecords = new Map([
-  ['counter', 'counters'],
-  ['sequence', 'sequences'],
-  ['snowflake', 'snowflake ids'],
-  ['http-fence', 'HTTP fences'],
-])
-
-async function unsupportedFeatures({ target, kinds }: Move): Promise<readonly string[]> {
-  const spaces =
-    target.forgetsRecords && kinds.includes('records') ? await namesOf(target, 'records') : []
-  return spaces.flatMap((space) => needLastingRecords.get(space) ?? [])
-}
-
 const sameStore = (): Error =>
   new InvalidArgumentError('the source and the target are the same store; expected two')
 
-async function check(move: Move, hasBegun: boolean): Promise<void> {
+/** @returns a second check for running processes on the source. */
+async function check(
+  move: Move,
+  targetMark: MoveMark,
+  hasBegun: boolean,
+): Promise<() => Promise<unknown>> {
   const { namespace, source, target, kinds, options, progress } = move
   const { runtime, watchMs = 15_000, replace = false } = options
   progress('checking both sides')
   if (!hasBegun) {
     await requireSourceData(move)
     await requireFreeTarget(move, replace)
+    await requireOwnNames(move)
+    if (replace && options.ports === undefined) await requireOnlyOldCopy(move, targetMark)
     if (kinds.includes('records')) await requireValuesFit(move, 'records')
   }
   const watch = { namespace, watchMs, waiting: progress }
@@ -166,13 +167,19 @@ async function check(move: Move, hasBegun: boolean): Promise<void> {
   const verdicts = await Promise.allSettled(
     watched.map((store) => requireStopped(runtime, store, watch)),
   )
-  for (const verdict of verdicts) if (verdict.status === 'rejected') throw verdict.reason
+  const [ofSource, ofTarget] = verdicts.map((verdict) => {
+    if (verdict.status === 'rejected') throw verdict.reason
+    return verdict.value
+  })
   // It creates no tables of jobs in a source without jobs.
   const hasJobs =
     kinds.includes('jobs') && ((await source.collections.jobs?.names())?.length ?? 0) > 0
   await source.prepare(kinds.filter((kind) => kind !== 'jobs' || hasJobs))
   for (const kind of kinds) if (!hasBegun && kind !== 'records') await requireValuesFit(move, kind)
   await target.prepare(kinds)
+  // The waits and migrations above leave a process time to start.
+  if (!hasBegun) await requireStopped(runtime, target, watch, ofTarget)
+  return () => requireStopped(runtime, source, watch, ofSource)
 }
 
 async function run(
@@ -180,6 +187,7 @@ async function run(
   plan: Plan,
   claim: Claim,
   sourceText: string | undefined,
+  checkSourceAgain: () => Promise<unknown>,
 ): Promise<readonly KindSummary[]> {
   const { id, ports, source } = move
   const before = claim.mark().run
@@ -188,14 +196,21 @@ async function run(
     run: plan.step === 'continue' ? before : { id, ports },
   }))
   if (plan.step === 'begin') {
-    const marked = withPorts(parseMark(sourceText), move, 'leaving', move.target.place)
-    if (!(await source.swapMark(sourceText, JSON.stringify(marked)))) {
+    const unmarked = parseMark(sourceText)
+    const marked = JSON.stringify(withPorts(unmarked, move, 'leaving', move.target.place))
+    if (!(await source.swapMark(sourceText, marked))) {
       const isSame = (parseMark(await source.readMark()) as TargetMark).run?.id === id
       await claim.update((mark) => ({ ...mark, run: before }))
       throw isSame
         ? sameStore()
         : new StoreBusyError(`another "holdfast move" has just begun on ${source.title}`)
     }
+    // A process that started since the first check has not read the mark.
+    await checkSourceAgain().catch(async (error: unknown) => {
+      await source.swapMark(marked, JSON.stringify(unmarked))
+      await claim.update((mark) => ({ ...mark, run: before }))
+      throw error
+    })
   }
   try {
     if (claim.mark().run?.checkpoint === undefined) await markTarget(move, claim)
@@ -281,17 +296,18 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
 
   if (checkpoint.mustClear) {
     progress('deleting the old data of the target')
-    for (const kind of kinds) await target.clear(kind)
+    for (const kind of kinds) await claim.confirm().then(() => target.clear(kind))
     await save({ mustClear: false })
   }
   const gap = BigInt(checkpoint.gap)
   await copyAll(move, {
     from: checkpoint.position,
     gap,
+    confirm: claim.confirm,
     save: (position) => save({ position }),
     copied: counting('copied'),
   })
-  const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move) : 0
+  const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
 
   const { summaries, difference } = await compareAll(move, counting('compared'))
   if (difference !== undefined) {

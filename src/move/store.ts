@@ -7,7 +7,7 @@ import { silentObserver } from '../observability/observer.ts'
 import type { Driver } from '../ports/driver.ts'
 import type { Collection, TransferItem } from '../ports/transfer/collection.ts'
 import { additionSpace, type MovablePort, type MoveMark } from '../ports/transfer/move-mark.ts'
-import type { CollectionKind, Transfer } from '../ports/transfer/transfer.ts'
+import { type CollectionKind, joinedNamesSpace, type Transfer } from '../ports/transfer/transfer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 export interface StoreAddress {
@@ -91,9 +91,24 @@ export function collectionOf(store: Store, kind: CollectionKind): Collection<Tra
   throw new CapabilityMissingError(`${store.title} cannot transfer ${kind}`)
 }
 
+/** Those of these names that the store takes for the queues or topics of another namespace. */
+export async function foreignAmong(
+  store: Store,
+  kind: CollectionKind,
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const canBe = names.length > 0 && (kind === 'queues' || kind === 'logs')
+  const isForeign = canBe ? await store.foreignTest?.() : undefined
+  return names.filter((name) => isForeign?.(kind, name))
+}
+
 /** Sorted, which is the order of copying. */
-export const namesOf = async (store: Store, kind: CollectionKind): Promise<readonly string[]> =>
-  [...new Set(await collectionOf(store, kind).names())].sort()
+export async function namesOf(store: Store, kind: CollectionKind): Promise<readonly string[]> {
+  const names = new Set(await collectionOf(store, kind).names())
+  for (const name of await foreignAmong(store, kind, [...names])) names.delete(name)
+  if (kind === 'records') names.delete(joinedNamesSpace)
+  return [...names].sort()
+}
 
 /** Remembered ids expire within days, and on MariaDB they include those of other namespaces, which may be running. */
 export const isAdditionSpace = (kind: CollectionKind, name: string): boolean =>

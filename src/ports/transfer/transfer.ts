@@ -20,6 +20,11 @@ export interface Transfer {
   readonly forgetsRecords?: boolean
   /** All that have data in this store. */
   namespaces(): Promise<readonly string[]>
+  /**
+   * Only where queues and topics are stored as `namespace:name`, so that `names` may list those of another namespace. `activity`
+   * and `clear` skip them.
+   */
+  foreignTest?(): Promise<ForeignTest>
   /** What processes of the namespace keep alive. Those that have crashed leave it until it expires. */
   activity(): Promise<readonly Activity[]>
   /** The store's clock. Fencing tokens, record versions and incarnations are at least `numbersPerMs` times this. */
@@ -41,6 +46,11 @@ export interface Transfer {
   clear(kind: CollectionKind): Promise<void>
   close(): Promise<void>
 }
+
+export type ForeignTest = (kind: CollectionKind, name: string) => boolean
+
+/** These records tell which namespace uses a joined name in their store. So a move neither copies them, nor deletes them from SQL servers. */
+export const joinedNamesSpace = 'joined-names'
 
 export const numbersPerMs = 1_024n
 

@@ -5,13 +5,10 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { scopeOf } from '../../shared/names.ts'
-import {
-  type ActivitySearch,
-  namespacesIn,
-  sqlActivity,
-} from '../../shared/transfer/sql-activity.ts'
+import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
 import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
+import { foreignTest, namespacesIn } from '../../shared/transfer/sql-owners.ts'
 import { sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { type Mysql2Pool, mariadbConnection } from '../client.ts'
@@ -77,6 +74,7 @@ const searches: readonly ActivitySearch[] = [
       id: 'c.id',
       endsAtMs: 'c.alive_until div 1000',
       by: 'joined',
+      name: 'q.name',
     },
     from: 'holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue where q.name >= ? and q.name < ?',
   },
@@ -87,6 +85,7 @@ const searches: readonly ActivitySearch[] = [
       id: 'concat(m.group_id, m.name)',
       endsAtMs: 'm.ends div 1000',
       by: 'joined',
+      name: 'l.name',
     },
     from: `holdfast_log_member m join holdfast_log_group g on g.id = m.group_id join holdfast_log l on l.id = g.log
       where l.name >= ? and l.name < ?`,
@@ -130,6 +129,7 @@ export async function mariadbTransfer(
     valueBytesMax:
       packetBytes < packetBytesDefault ? { jobs: max, queues: max, logs: max, records: max } : {},
     namespaces: () => namespacesIn(store),
+    foreignTest: () => foreignTest(store),
     activity: async () => sqlActivity(store, searches, await nowMs()),
     async highestNumber() {
       const highest = (table: string, number: string, name: string) =>

@@ -69,6 +69,20 @@ const checks = [
   ),
 ].join('')
 
+/**
+ * As `movedError`: no worker would run a job that is stored after `holdfast move` has locked the port. A store that has only jobs
+ * may lack the table of the mark.
+ */
+const requireUnmoved = `
+  if has_table_privilege(to_regclass('holdfast_record'), 'select') then
+    select r.value::json #> '{ports,jobs}' into v_move from holdfast_record r where r.space = v_scope and r.key = 'move';
+  end if;
+  if v_move ->> 'state' in ('leaving', 'left', 'arriving') then
+    raise object_not_in_prerequisite_state using message = format('the jobs of the namespace %L %s %s', namespace,
+      case v_move ->> 'state' when 'left' then 'were moved to' when 'leaving' then 'are being moved to' else 'are being moved here from' end,
+      v_move ->> 'peer');
+  end if;`
+
 /** The key that marks a value of the lossless codec, with each character as it is or escaped. */
 const codecMark = [...'$devalue']
   .map((letter) => `([${letter}]|[\\\\\\\\]u00${letter.charCodeAt(0).toString(16)})`)
@@ -99,12 +113,14 @@ declare
   v_version int := coalesce(version, 1);
   v_scope text;
   v_kind text;
+  v_move json;
   v_result json;
   v_bytes bytea;
   v_high bigint := ${0xcbf29ce4};
   v_low bigint := ${0x84222325};
 begin${checks}
-  v_scope := ${lengthOf('namespace')} || ':' || namespace || ':' || name;
+  v_scope := ${lengthOf('namespace')} || ':' || namespace || ':';${requireUnmoved}
+  v_scope := v_scope || name;
   v_scope := ${lengthOf('v_scope')} || ':' || v_scope || ':';
   select n.kind into v_kind from holdfast_job_name n where n.scope = v_scope;
   if not found then

@@ -2,11 +2,8 @@
  * Finds the processes of a namespace on Postgres.
  */
 import type { Activity } from '../../../ports/transfer/transfer.ts'
-import {
-  type ActivitySearch,
-  namespacesIn,
-  sqlActivity,
-} from '../../shared/transfer/sql-activity.ts'
+import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
+import { namespacesIn } from '../../shared/transfer/sql-owners.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'
 import { msOf } from './records.ts'
 
@@ -48,6 +45,7 @@ const searches: readonly ActivitySearch[] = [
       id: 'c.id::text',
       endsAtMs: msOf('c.alive_until'),
       by: 'joined',
+      name: 'q.name',
     },
     from: 'holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue where q.name >= ? and q.name < ?',
   },
@@ -58,6 +56,7 @@ const searches: readonly ActivitySearch[] = [
       id: 'm.group_id || m.name',
       endsAtMs: msOf('m.until'),
       by: 'joined',
+      name: 'l.name',
     },
     from: `holdfast_log_member m join holdfast_log_group g on g.id = m.group_id join holdfast_log l on l.id = g.log
       where l.name >= ? and l.name < ?`,

@@ -6,9 +6,9 @@ import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { namespacesIn } from '../../shared/transfer/sql-activity.ts'
 import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
+import { foreignTest, namespacesIn } from '../../shared/transfer/sql-owners.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { type PostgresConnection, postgresConnection } from '../client.ts'
@@ -82,6 +82,7 @@ export async function postgresTransfer(
     },
     ...{ identity, nowMs, close, valueBytesMax: {} },
     namespaces: () => namespacesIn(store),
+    foreignTest: () => foreignTest(store),
     activity: async () => postgresActivity(store, schema, await nowMs()),
     async highestNumber() {
       const range = prefixRange(scopeOf(namespace, ''))

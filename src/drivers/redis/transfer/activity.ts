@@ -39,7 +39,7 @@ export function redisActivity(
   namespace: string,
 ): () => Promise<readonly Activity[]> {
   let watched: Map<string, string> | undefined
-  /** Reading a key resets its idle time, so only the first reading counts. */
+  /** Reading a key resets its idle time, so only the first reading of a count is used. */
   const probeEnds = new Map<string, number>()
 
   async function findKeys(): Promise<Map<string, string>> {
@@ -58,8 +58,9 @@ export function redisActivity(
       return { what, id: key, endsAtMs: Number(await connection.script(endScript, [key], [])) }
     }
     const [count, endsAtMs] = (await connection.script(probeScript, [key], [])) as [string, number]
-    if (!probeEnds.has(key)) probeEnds.set(key, count === '' ? 0 : endsAtMs)
-    return { what, id: `${key} ${count}`, endsAtMs: probeEnds.get(key) }
+    const id = `${key} ${count}`
+    if (!probeEnds.has(id)) probeEnds.set(id, count === '' ? 0 : endsAtMs)
+    return { what, id, endsAtMs: probeEnds.get(id) }
   }
 
   return async () => {

@@ -1,8 +1,9 @@
 /**
  * Deletes one kind of a namespace's data from SQL tables. The row of a name goes last, so a repeat finds what a crash has left.
  */
-import type { CollectionKind } from '../../../ports/transfer/transfer.ts'
+import { type CollectionKind, joinedNamesSpace } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
+import { foreignTest } from './sql-owners.ts'
 import { prefixRange, type SqlStore, type Value } from './sql-store.ts'
 
 /** Tables without their prefix, in the order of deletion, each with a condition that has one parameter. */
@@ -52,8 +53,9 @@ export async function clearSql(
       postgres: ['record', 'record_addition'],
       mysql: ['record'],
     }
-    const range = prefixRange(scopeOf(namespace, ''))
-    for (const table of tables[dialect]) await remove(table, 'space > ? and space < ?', range)
+    const values = [...prefixRange(scopeOf(namespace, '')), scopeOf(namespace, joinedNamesSpace)]
+    for (const table of tables[dialect])
+      await remove(table, 'space > ? and space < ? and space <> ?', values)
     return
   }
   const [table, id, deletions] = (
@@ -63,11 +65,13 @@ export async function clearSql(
       logs: ['holdfast_log', 'id', ofLog],
     } as const
   )[kind]
-  const select = `select ${id} as id from ${table} where`
+  const select = `select ${id} as id, name from ${table} where`
   const names = await (kind === 'jobs' || dialect === 'sqlite'
     ? store.askIfExists(table, `${select} namespace = ?`, [namespace])
     : store.askIfExists(table, `${select} name >= ? and name < ?`, prefixRange(`${namespace}:`)))
+  const isForeign = await foreignTest(store)
   for (const row of names) {
+    if (isForeign(kind, String(row.name).slice(namespace.length + 1))) continue
     for (const [name, condition] of deletions) await remove(name, condition, [row.id as Value])
   }
 }

@@ -1,0 +1,36 @@
+/**
+ * Postgres, MariaDB and MySQL store the queue or topic `orders` of `shop:eu` under the same name as `eu:orders` of `shop`. This
+ * tells the owner by what nodes have recorded (`node/shared-names.ts`), and otherwise by the namespaces that have other data.
+ */
+import { type ForeignTest, joinedNamesSpace } from '../../../ports/transfer/transfer.ts'
+import { sqlNamespaces } from '../connection/namespaces.ts'
+import { scopeOf } from '../names.ts'
+import type { SqlStore, Value } from './sql-store.ts'
+
+export function namespacesIn(store: SqlStore): Promise<readonly string[]> {
+  const ask = (text: string, ...values: unknown[]) =>
+    store.askIfExists(/holdfast_\w+/.exec(text)?.[0] ?? '', text, values as Value[])
+  return sqlNamespaces({ session: async () => ({ tx: undefined, ask, release() {} }) })
+}
+
+export async function foreignTest(store: SqlStore): Promise<ForeignTest> {
+  const { dialect, namespace } = store
+  if (dialect === 'sqlite') return () => false
+  const rows = await store.askIfExists(
+    'holdfast_record',
+    `select ${dialect === 'mysql' ? 'name' : 'key'} as id from holdfast_record where space = ?`,
+    [scopeOf(namespace.replace(/(?<=.)[:/].*/s, ''), joinedNamesSpace)],
+  )
+  const recorded = new Set(rows.map(({ id }) => String(id)))
+  const longer = new Set((await namespacesIn(store)).filter((one) => one.length > namespace.length))
+  return (kind, name) => {
+    if (kind !== 'queues' && kind !== 'logs') return false
+    const joined = `${namespace}:${name}`
+    const isRecorded = (split: number): boolean =>
+      recorded.has(`${kind === 'queues' ? 'queue' : 'topic'}/${split}/${joined}`)
+    if (isRecorded(namespace.length)) return false
+    return [...joined.matchAll(/:/g)].some(
+      ({ index }) => isRecorded(index) || longer.has(joined.slice(0, index)),
+    )
+  }
+}
