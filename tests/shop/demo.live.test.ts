@@ -89,6 +89,30 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
   expect(await shop.brokenInvariants()).toEqual([])
 })
 
+it('opens on jobs and workflows, with a parked run and an approval that are left to the visitor', async () => {
+  const browser = await openBrowser()
+  try {
+    const { page, complaints } = await openPage(browser, shop.url)
+    page.setDefaultTimeout(60_000)
+    const loads = page.getByRole('region', { name: 'Jobs and workflows' })
+    for (const name of ['send-email', 'render-invoice', 'sync-catalog', 'wholesale-order'])
+      await loads.getByRole('link', { name, exact: true }).first().waitFor()
+    await page.locator('[data-finding$="failed jobs in send-email"]').waitFor()
+
+    await page.locator('[data-finding="1 parked run in wholesale-order"] a').click()
+    await page.getByRole('link', { name: 'w-express' }).click()
+    await page.getByText('no express courier is available').first().waitFor()
+    await page.getByRole('button', { name: 'Retry', exact: true }).click()
+    await page.getByText('in-transit').first().waitFor()
+
+    await page.goto(page.url().replace('w-express', 'w-large'))
+    await page.getByText('approved').first().waitFor()
+    expect(complaints).toEqual([])
+  } finally {
+    await browser.close()
+  }
+})
+
 it('refuses a busy port, a folder in use and an unusable folder, each in one line', () => {
   const file = join(house.freshFolder(), 'file')
   writeFileSync(file, '')

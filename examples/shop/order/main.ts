@@ -8,6 +8,11 @@ import { serveIncidents } from './incidents.ts'
 import { startOrder } from './start.ts'
 
 await serviceProcess(async (context) => {
-  await startOrder(await onThisMachine(context), serveIncidents)
+  const customers = process.env.SHOP_CUSTOMERS
+  const wholesale = customers === undefined ? undefined : await import('../wholesale/start.ts')
+  await startOrder(await onThisMachine(context), (node, parts, served) => {
+    serveIncidents(node, parts, served)
+    wholesale?.addWholesale(node, customers === 'on' && context.instance === 'order-1')
+  })
   return {}
 })
