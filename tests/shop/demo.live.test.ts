@@ -94,7 +94,7 @@ it('opens on jobs and workflows, with a parked run and an approval that are left
   try {
     const { page, complaints } = await openPage(browser, shop.url)
     page.setDefaultTimeout(60_000)
-    const loads = page.getByRole('region', { name: 'Jobs and workflows' })
+    const loads = page.getByRole('table', { name: 'Jobs and workflows' })
     for (const name of ['send-email', 'render-invoice', 'sync-catalog', 'wholesale-order'])
       await loads.getByRole('link', { name, exact: true }).first().waitFor()
     await page.locator('[data-finding$="failed jobs in send-email"]').waitFor()
@@ -111,6 +111,7 @@ it('opens on jobs and workflows, with a parked run and an approval that are left
   } finally {
     await browser.close()
   }
+  expect(shop.output()).not.toMatch(/the mail server timed out|w-express is parked/)
 })
 
 it('refuses a busy port, a folder in use and an unusable folder, each in one line', () => {

@@ -15,7 +15,18 @@ export async function runDemo({ idle, ...request }: DemoRequest): Promise<void> 
   process.env.HOLDFAST_SHOP_OBSERVE ??= 'traces'
   process.env.SHOP_CUSTOMERS = idle ? 'off' : 'on'
   stopWithParent()
-  await bringUp({ ...request, plan, isDisposable: true })
+  await bringUp({ ...request, plan, isDisposable: true, isPrinted: withoutSimulatedFaults() })
+}
+
+/** The simulated faults of `examples/shop/wholesale` and their stacks would push the console's address off the screen. */
+function withoutSimulatedFaults(): (line: string) => boolean {
+  const fault = /job (send-email|render-invoice): \S+ failed on attempt|w-express is parked/
+  const isInFault = new Map<string, boolean>()
+  return (line) => {
+    const [instance = ''] = line.split(':', 1)
+    if (!line.startsWith(`${instance}:     at `)) isInFault.set(instance, fault.test(line))
+    return !isInFault.get(instance)
+  }
 }
 
 /** npm and npx start a command through a shell, which can end without passing the signal on. */

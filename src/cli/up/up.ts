@@ -36,6 +36,8 @@ export interface UpRequest {
   readonly registry: string | undefined
   readonly records: string | undefined
   readonly queues: string | undefined
+  /** Selects the lines for the terminal. The console's logs keep all that the services write. */
+  isPrinted?(line: string): boolean
 }
 
 /** Longest time for all instances to become ready. */
@@ -61,7 +63,9 @@ export async function bringUp(request: UpRequest): Promise<void> {
   requireEntries(plan, dirname(path))
   const dataFolder = dataFolderOf(request.data)
   if (request.data !== undefined) lockFolder(dataFolder, plan.name)
-  const log = (line: string): void => void process.stdout.write(`${line}\n`)
+  const log = (line: string): void => {
+    if (request.isPrinted?.(line) !== false) process.stdout.write(`${line}\n`)
+  }
   log(`${plan.name}: data in ${dataFolder}`)
   const { attach, write: output } = processLogs(plan.name, dataFolder)
   const running = attach(

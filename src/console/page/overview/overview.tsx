@@ -47,6 +47,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
     <>
       <Head title={first === undefined ? 'Overview' : `${first.title}${more}`} say={verdict} />
       {first !== undefined && <Needs findings={findings} view={view} />}
+      {sagas.length > 0 && stored.length > 0 && <Loads list={stored} isWide />}
       <Traffic view={view} />
       {(sagas.length > 0 || (stored.length === 0 && hasProcesses && !isReading)) && (
         <Panel
@@ -74,7 +75,6 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
           </Panel>
         )}
       </div>
-      {sagas.length > 0 && stored.length > 0 && <Loads list={stored} />}
       {hasProcesses && <Charts view={view} />}
       {called.length > 0 && <CallCharts names={called.slice(0, 2).map(({ service }) => service)} />}
       <Warnings view={view} />

@@ -4,9 +4,11 @@
 import type { JSX } from 'preact'
 import type { WorkKind, WorkName } from '../../work/contract.ts'
 import { workHref } from '../frame/route.ts'
+import { LastHour, useLastHour } from '../history/last-hour.tsx'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
 import { whole } from '../parts/quantity.tsx'
+import { byName } from '../parts/rows.tsx'
 import { Status } from '../work/parts.tsx'
 import { namesByKind } from '../work/requests.ts'
 
@@ -33,6 +35,13 @@ export function Loads(props: {
   readonly isWide?: boolean
 }): JSX.Element {
   const { list, isWide } = props
+  const hours = { job: useLastHour('job'), workflow: useLastHour('workflow') }
+  const lastHour = ({ kind, name }: Load) => {
+    const histories = hours[kind === 'job' ? kind : 'workflow'].byName
+    return histories && <LastHour history={histories.get(name)} />
+  }
+  // By name, so that rows do not move under the pointer.
+  const rows = list.slice(0, 10).sort((one, other) => byName(one.name, other.name))
   const count = (status: string, classes = 'num'): Column<Load> => [
     status,
     (load) => whole(countOf(load, status)),
@@ -52,11 +61,12 @@ export function Loads(props: {
     >
       <ColumnTable<Load>
         label="Jobs and workflows"
-        rows={list.slice(0, 10)}
+        rows={rows}
         keyOf={({ name }) => name}
         columns={[
           ['name', named, 'wraps'],
           ['kind', ({ kind }) => kind, 'q w'],
+          ['last hour', lastHour, 'w'],
           [
             'workers',
             ({ health }) =>
@@ -68,6 +78,7 @@ export function Loads(props: {
             count('waiting'),
             count('delayed', 'num w'),
             count('completed', 'num w'),
+            count('failed', 'num w'),
           ],
         ]}
       />
