@@ -102,7 +102,7 @@ it('finds a run by its id, signals it, and skips the step of a parked one', asyn
   await page.keyboard.press('Control+k')
   await page.getByRole('searchbox', { name: 'Name or id' }).fill('order-43')
   await page.keyboard.press('Enter')
-  await see('current wait: packed')
+  await see('wait packed waiting for a signal')
   await click('Signal …')
   await page.getByLabel('Payload').fill('{ "station": ')
   await see('is not valid JSON')

@@ -25,7 +25,7 @@ export function Activity(props: {
 }): JSX.Element {
   const { status, type, label, sinceMs, dueAtMs, link, hasOthers } = props.of
   const nowMs = view.value?.nowMs ?? Date.now()
-  const isRepeated = status === props.after && label === undefined
+  const isRepeated = status === props.after
   return (
     <span class="activity">
       {label !== undefined && (
@@ -73,8 +73,7 @@ export function Difference(props: {
           <>
             <dt>Next check</dt>
             <dd>
-              <When atMs={props.checkAtMs} withDistance /> The run goes on by itself once the code
-              fits.
+              <When atMs={props.checkAtMs} />. The run goes on by itself once the code fits.
             </dd>
           </>
         )}
@@ -94,7 +93,7 @@ export function Streams({
   const rows = items.map(({ stream, origin, value }, at) => (
     <li key={first + at}>
       <span class="q">
-        {whole(first + at)} <b>{stream}</b> {origin}
+        #{whole(first + at)} <b>{stream}</b> {origin}
       </span>
       {'json' in value ? (
         <code>{JSON.stringify(value.json)}</code>

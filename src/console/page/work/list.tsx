@@ -222,7 +222,8 @@ function Rows(props: {
 }): JSX.Element {
   const { entries, hasStatus, ids = [], select } = props
   const has = (field: keyof WorkEntry): boolean => entries.some((each) => each[field] !== undefined)
-  const [hasTime, hasDue, hasAttempts] = [has('atMs'), has('dueAtMs'), has('attempts')]
+  const [hasTime, hasAttempts] = [has('atMs'), has('attempts')]
+  const hasDue = has('dueAtMs') && !has('activity')
   const hasDetails = has('activity') || has('error') || has('preview') || entries.some(summaryOf)
   const time = (entries[0] && kinds[entries[0].kind].time) ?? 'since'
   const box = (label: string, own: readonly string[]) =>

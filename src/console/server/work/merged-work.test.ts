@@ -109,3 +109,13 @@ it('acts once in each store, and merges the action logs', async () => {
   expect(new Set([...first.actions, ...rest.actions].map(({ key }) => key)).size).toBe(5)
   expect(rest.next).toBeUndefined()
 })
+
+it('sends a form to one store only, and to the one that has its job', async () => {
+  const { work } = await system()
+  const send = { kind: 'job', name: 'send' }
+  await work.submit({ ...send, form: 'begin', fields: { id: 'new', version: 1 } })
+  const { entries } = await work.list('job', 'send', { status: 'waiting', limit: 10 })
+  expect(entries.filter(({ id }) => id === 'new')).toHaveLength(1)
+  const change = { ...send, form: 'reschedule', id: 'o1', fields: { priority: 9 } }
+  expect(await work.submit(change)).toEqual({ id: 'o1', isApplied: true })
+})

@@ -10,7 +10,13 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkAction, WorkDetail, WorkStep } from '../contract.ts'
 import type { RunDifference } from '../runs/contract.ts'
 import { forkFacts } from '../runs/forks.ts'
-import { activityOf, childrenMax, openCalls, surroundingsOf } from '../runs/open-calls.ts'
+import {
+  activityOf,
+  childrenMax,
+  missingVersion,
+  openCalls,
+  surroundingsOf,
+} from '../runs/open-calls.ts'
 import { streamsOf } from '../runs/streams.ts'
 import { stepsMax, timelineOf } from '../runs/timeline.ts'
 import { failureOf } from '../values.ts'
@@ -43,6 +49,7 @@ export async function workflowDetail(
     const activity = activityOf(around, name, job, { open, parkedKey: parked?.keys[0] })
     const timeline = timelineOf(around, name, job, history)
     const difference = parked && differenceOf(parked)
+    const version = missingVersion(around, name, job)
     const count = records.size + messages.size
     return {
       ...plain,
@@ -58,6 +65,8 @@ export async function workflowDetail(
       signals: open.filter(({ kind }) => kind === 'signal').map(({ key }) => partsOf(key).name),
       notes: [
         parked !== undefined && difference === undefined && `Parked: ${parked.reason}`,
+        version !== undefined &&
+          `No live worker has version ${version}. Deploy that version again, so that the run can go on.`,
         ...timeline.flatMap(childNote).slice(0, 5),
         open.filter(({ child }) => child !== undefined).length > childrenMax &&
           `Only the last ${childrenMax} open children were looked up. The others are shown as pending.`,

@@ -2,7 +2,9 @@
  * The true status of a run's open calls. The journal says only that a call has not ended; whether anything works on it
  * follows from the row of the run, and for a child from the child's row.
  */
+import { metaOf, versionOf } from '../../../jobs/core/values.ts'
 import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
+import { announcedWorkers } from '../../../jobs/core/worker/presence.ts'
 import { callOf } from '../../../jobs/workflow/client/view.ts'
 import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'
 import { partsOf } from '../../../jobs/workflow/replay/entries.ts'
@@ -23,6 +25,8 @@ export type LiveStatus = Pick<RunActivity, 'status' | 'sinceMs' | 'dueAtMs'>
 export interface Surroundings {
   readonly nowMs: number
   readonly names: ReadonlyMap<string, JobName>
+  /** Of the live workers, by name. */
+  readonly versions: ReadonlyMap<string, readonly number[]>
   /** By `childKey`. `undefined`: the store does not have it. Absent: it was not read. */
   readonly children: ReadonlyMap<string, StoredJob | undefined>
 }
@@ -33,6 +37,8 @@ export const needsWorker = 'waiting-for-a-worker'
 const graceMs = 1_000
 /** A parent stores the id of a child before it adds the child. */
 const startingMs = 10_000
+/** A worker that lacks the version of a run delays it for less than this, again and again. */
+const passedOnMs = 6_000
 
 const childKey = ({ name, id }: Child): string => JSON.stringify([name, id])
 
@@ -51,7 +57,12 @@ export async function surroundingsOf(
     for (const job of await store.get(name, [...new Set(ids)]))
       children.set(childKey({ name, id: job.id }), job)
   })
-  return { nowMs, names, children }
+  const versions = new Map<string, number[]>()
+  for (const { name, definition } of store.admin ? await announcedWorkers(store.admin) : []) {
+    const own = definition?.versions.map(({ version }) => version) ?? []
+    versions.set(name, [...(versions.get(name) ?? []), ...own])
+  }
+  return { nowMs, names, versions, children }
 }
 
 /** Newest first. */
@@ -84,10 +95,24 @@ const unattended = ({ names }: Surroundings, name: string, sinceMs: number): Liv
 const isDue = ({ state, dueAtMs }: StoredJob, nowMs: number): boolean =>
   state === 'waiting' || dueAtMs < nowMs - graceMs
 
+/** The version of a run, if it has live workers and none of them can execute it. */
+export function missingVersion(
+  around: Surroundings,
+  name: string,
+  job: StoredJob,
+): number | undefined {
+  const versions = around.versions.get(name) ?? []
+  const version = versionOf(metaOf(job.meta))
+  const isOpenRun = around.names.get(name)?.kind === 'workflow' && !hasEnded(job.status)
+  return isOpenRun && versions.length > 0 && !versions.includes(version) ? version : undefined
+}
+
 /** Of a job or run as a whole. */
 function rowStatus(around: Surroundings, name: string, job: StoredJob): LiveStatus {
   const { state, status, changedAtMs: sinceMs } = job
   if (hasEnded(status) || status === 'parked') return { status, sinceMs }
+  const isSoonDue = state !== 'running' && job.dueAtMs < around.nowMs + passedOnMs
+  if (isSoonDue && missingVersion(around, name, job) !== undefined) return { status: needsWorker }
   if (isDue(job, around.nowMs)) return unattended(around, name, job.dueAtMs)
   if (state === 'running' || status === 'compensating') return { status, sinceMs }
   const dueAtMs = job.dueAtMs < neverMs ? job.dueAtMs : undefined

@@ -90,6 +90,18 @@ test('says what a run waits for, and when it lacks a worker', async ({ node, ano
   expect(timeline).toMatchObject([{ status: 'waiting-for-a-worker' }])
 })
 
+test('shows a run whose version no worker has as waiting for one', async ({ node, another }) => {
+  await using sender = another()
+  workflow(node, 'order', { version: 2 }, () => {})
+  await node.start()
+  await workflow(sender, 'order', { concurrency: 0 }, () => {}).begin({}, { id: 'o' })
+  await pass(node, 62_000)
+  expect(await workOf(node).show('workflow', 'order', 'o')).toMatchObject({
+    activity: { status: 'waiting-for-a-worker' },
+    notes: [expect.stringContaining('No live worker has version 1')],
+  })
+})
+
 test('reads only the end of a long journal for a list, and only once', async ({ node }) => {
   const order = workflow(node, 'order', {}, async (_, flow) => {
     for (let at = 0; at < 1_000; at += 1) await flow.step('count', () => at)
