@@ -31,6 +31,11 @@ export { topic } from './topic/topic.ts'
 export type { EntryOptions, EntryToSend } from './topic/topic-sender.ts'
 export { halfMessageTables } from './transactional-message/evidence.ts'
 export {
+  type CheckBackAnswer,
+  type CheckBackRequest,
+  type CheckedMessage,
+  type CheckedMessageOptions,
+  type CheckedWork,
   type HalfMessage,
   type ParkedMessage,
   type TransactionalMessage,

@@ -80,18 +80,18 @@ export const features = [
   mutant(
     'half-message-forgets-first',
     'halfMessage',
-    `${halfMessage}/transactional-message.ts`,
+    `${halfMessage}/marker-sender.ts`,
     'const outcome = await asked',
     `const outcome = await asked
-      await forgetEvidence(site, half)`,
+      await forgetEvidence(half)`,
     'the evidence is deleted before its message is sent',
   ),
   mutant(
     'half-message-sent-early',
     'halfMessage',
-    `${halfMessage}/transactional-message.ts`,
-    "      if (outcome === 'committed') await publish(site, state, false)",
-    '      await publish(site, state, false)',
+    `${halfMessage}/marker-sender.ts`,
+    "      if (outcome === 'committed') await publish(context, state, false)",
+    '      await publish(context, state, false)',
     'the message is sent whatever became of its transaction',
   ),
   mutant(

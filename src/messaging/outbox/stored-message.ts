@@ -1,7 +1,7 @@
 /**
  * A message that is stored now and sent later, by an outbox or as a transactional message.
  */
-import { CorruptDataError } from '../../errors.ts'
+import { CorruptDataError, SchemaMismatchError } from '../../errors.ts'
 import {
   causedBy,
   creationContext,
@@ -13,6 +13,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import { type SenderInternals, senders } from '../dispatch/senders.ts'
 import { checkMessage } from '../queue/message-options.ts'
+import { versionHeader } from '../queue/payloads.ts'
 import type { Destination, SentLater } from './destination.ts'
 
 export interface StoredMessage {
@@ -100,6 +101,28 @@ export function orderKeyOf(message: string): string | undefined {
     // Without the cause, which quotes the payload.
     throw new CorruptDataError('the row does not hold a message that Holdfast has written')
   }
+}
+
+/**
+ * The payload as a consumer would receive it.
+ * @throws {SchemaMismatchError} this process lacks its version or codec, or it does not match.
+ */
+export async function storedPayload(
+  to: Destination<unknown>,
+  id: string,
+  message: string,
+): Promise<unknown> {
+  const { payloads } = internalsOf(to)
+  const { payload, form = payloads.plainForm } = JSON.parse(message) as StoredMessage
+  const body =
+    payloads.contentType !== undefined && form === payloads.plainForm
+      ? await payloads.encode(payload) // an asynchronous byte codec: the row holds JSON
+      : payloads.encoded(JSON.stringify(payload), form)
+  const readable = { id, body: body.text, headers: { [versionHeader]: body.form } }
+  if (payloads.knows(readable)) return payloads.decode(readable)
+  throw new SchemaMismatchError(
+    `message ${id} has the version or codec "${body.form}", which this process cannot read`,
+  )
 }
 
 /**

@@ -1,18 +1,17 @@
 /**
- * The check-back of half messages: once a local transaction has had its time, any process asks its database what became
- * of it, and sends the message or drops it. The sender itself does the same as soon as its work is over.
+ * The check-back of half messages: once a sender has had its time, any process finds out what became of its work, and
+ * sends the message or drops it. The evidence is a commit marker in SQL, or the answer of the user's function.
  */
 import { errorFields, errorText } from '../../errors/describe-error.ts'
-import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
+import { isHoldfastError, isRefusal, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
-import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
+import type { Decisions, Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Destination } from '../outbox/destination.ts'
 import { sendStored } from '../outbox/stored-message.ts'
-import { forget, type LocalOutcome, localOutcome } from './evidence.ts'
+import type { LocalOutcome } from './evidence.ts'
 
 /** As it is stored. */
 export interface HalfState {
@@ -25,101 +24,184 @@ export interface HalfState {
   readonly failures: number
   /** Known to be committed: its evidence is needed no more. */
   readonly isCommitted?: true
-  /** Why its destination will never take it. It waits for an operator. */
+  /** Why it is parked. It waits for an operator. */
   readonly reason?: string
+  /** Calls of the user's `checkBack` since it was stored or redriven. */
+  readonly checks?: number
+  /** The identity of the database that holds its commit marker. Absent up to 0.3. */
+  readonly database?: string
 }
 
-export interface Site {
+export interface SenderContext {
   readonly node: HoldfastNode
   readonly name: string
-  /** Namespace and name. */
-  readonly sender: string
-  /** Of the records' keys. */
+  /** Of the keys of the half messages that this sender stores. */
   readonly prefix: string
   readonly to: Destination<unknown>
-  readonly database: DatabaseStore
+  readonly timeoutMs: number
+  readonly runner: DecisionRunner
+  readonly stored: Decisions
 }
 
 export type HalfKind = DecisionKind<HalfState, LocalOutcome>
+export type OwnedHalf = Ownership<HalfState, LocalOutcome>
+
+/** What differs between commit markers and a `checkBack` function. */
+export interface Evidence {
+  /** `false`: this process has no evidence for the message, which another definition has stored. */
+  covers(state: HalfState): boolean
+  /**
+   * @returns `undefined`: still undecided, and `own` was released.
+   * @throws the evidence is unavailable; the check is repeated with a backoff.
+   */
+  check(own: OwnedHalf, state: HalfState): Promise<LocalOutcome | undefined>
+  /** Called once the message is sent and its decision is settled. Never rejects. */
+  forget?(half: string): Promise<void>
+}
+
+export interface HalfSender<Message = unknown> extends Evidence {
+  /** Stores the half message, runs the work, and sends or drops the message. */
+  send(state: HalfState, work: (message: Message) => unknown): Promise<void>
+}
 
 /** Each may wait for a transaction that is about to commit, on a connection that the user's own work needs, too. */
 const inFlightMax = 4
-const ttlMs = 10_000
 const pauseAfterFailure = { baseMs: 1_000, capMs: 600_000, jitter: 'equal' } as const
-
-const nowMs = ({ node }: Site): number => Math.round(node.runtime.clock.wallMs())
-
-/** @throws what the database says: it is not known yet. */
-export async function outcomeOfLocal(site: Site, half: string): Promise<LocalOutcome> {
-  return localOutcome(site.database, { sender: site.sender, half }, nowMs(site))
-}
+/** How long a due message is left to a process that has its evidence, during a rolling deploy. */
+const unclaimedMs = 120_000
+const unclaimedMax = 1_000
 
 /** Safe to repeat: its destination remembers the id, and when it was cancelled. */
 export async function publish(
-  site: Site,
+  { node, to }: SenderContext,
   { id, message, atMs }: HalfState,
   mayRepeat: boolean,
 ): Promise<void> {
-  await sendStored(site.node, site.to, { id, message, at: atMs }, mayRepeat)
+  await sendStored(node, to, { id, message, at: atMs }, mayRepeat)
 }
 
-/** Only once the decision is settled: until then others may have to read it. */
-export async function forgetEvidence({ database, sender }: Site, half: string): Promise<void> {
-  // A row that stays takes room, and nothing else.
-  await database.run(forget({ sender, half })).catch(() => {})
+/** @returns the half message's key, without the prefix. */
+export async function storeHalf(
+  { node, runner, prefix }: SenderContext,
+  state: HalfState,
+  dueInMs: number,
+): Promise<string> {
+  const half = `${state.id}/${node.runtime.random.id('half-message')}`
+  await runner
+    .open({ prefix }, half, () => state, dueInMs)
+    .catch((cause: unknown) => {
+      if (outcomeOf(cause) !== 'unknown') throw cause
+      // If it is there, the check-back finds no evidence and drops it.
+      throw new UnavailableError(`message "${state.id}" could not be stored`, { cause })
+    })
+  return half
 }
 
-export function checkBack(site: Site): HalfKind {
-  const { node, name, prefix, to } = site
-  const { observer, runtime } = node
+/** A message that was parked undecided and then committed by hand keeps its reason until a process takes it. */
+export function isParked(state: HalfState, outcome: unknown): boolean {
+  return state.reason !== undefined && (outcome === undefined || state.isCommitted === true)
+}
 
-  async function putOff(
-    own: Ownership<HalfState, LocalOutcome>,
-    before: HalfState,
-    error: unknown,
-  ): Promise<void> {
-    const answered = own.requests.map((request) => request.id)
-    const { id } = before
-    const text = errorText(error)
-    if (before.isCommitted && isFinal(error)) {
-      await own.giveUp({ state: { ...before, reason: text }, answered })
-      observer.event('halfMessageParked', { name, id, to: to.name, ...errorFields(error) })
-      node.emit('transactionParked', { name, id, step: 'send' })
-      return
-    }
-    const failures = before.failures + 1
-    const pauseMs = backoffMs(pauseAfterFailure, runtime.random, 'half-message-pause', failures)
-    const dueInMs = Math.ceil(pauseMs)
-    await own.giveUp({ state: { ...before, failures }, answered, dueInMs })
-    observer.event('halfMessageDelayed', { name, id, ...errorFields(error), retryMs: dueInMs })
-  }
+export const requestIds = (own: OwnedHalf): string[] => own.requests.map(({ id }) => id)
+
+export async function parkUndecided(
+  { node, name }: SenderContext,
+  own: OwnedHalf,
+  state: HalfState,
+  reason: string,
+): Promise<undefined> {
+  const { id } = state
+  await own.giveUp({ state: { ...state, reason }, answered: requestIds(own) })
+  node.observer.event('halfMessageParked', { name, id, reason })
+  node.emit('transactionParked', { name, id, step: 'check-back' })
+  return undefined
+}
+
+/**
+ * Handles the half messages under `prefix`. One that `evidence` does not cover is never decided here: it is sent if it is
+ * known to be committed, and parked if no other process takes it.
+ * @param uncovered the reason with which such a message is parked.
+ */
+export function checkBack(
+  context: SenderContext,
+  prefix: string,
+  evidence: Evidence | undefined,
+  uncovered: string,
+): HalfKind {
+  const { node, name, timeoutMs } = context
+  const isUnclaimed = unclaimedTracker(node)
 
   return {
     prefix,
     concurrency: inFlightMax,
-    ttlMs,
-    accepts: () => true,
+    // The runner polls twice in this time.
+    ttlMs: Math.min(10_000, Math.max(2_000, timeoutMs)),
+    accepts: (state, { epoch, outcome }) =>
+      outcome !== undefined ||
+      state.isCommitted === true ||
+      evidence?.covers(state) === true ||
+      isUnclaimed(state, epoch),
     async work(own) {
-      const half = own.key.slice(prefix.length)
-      const { reason, ...unparked } = own.state
-      let state: HalfState = unparked
-      if (reason !== undefined && !own.requests.some(({ id }) => id === redriveRequest)) {
-        return own.giveUp({ state: own.state, answered: own.requests.map(({ id }) => id) })
+      const { reason, checks, ...rest } = own.state
+      let state: HalfState = reason === undefined ? own.state : rest
+      if (isParked(own.state, own.outcome) && !requestIds(own).includes(redriveRequest)) {
+        return own.giveUp({ state: own.state, answered: requestIds(own) })
       }
-      let outcome: LocalOutcome = 'committed'
+      let outcome = state.isCommitted ? 'committed' : own.outcome
       try {
-        if (!state.isCommitted) outcome = await outcomeOfLocal(site, half)
+        outcome ??= evidence?.covers(state)
+          ? await evidence.check(own, state)
+          : await parkUndecided(context, own, state, uncovered)
+        if (outcome === undefined) return
         if (outcome === 'committed') {
           state = { ...state, isCommitted: true }
-          await publish(site, state, true)
+          await publish(context, state, true)
         }
       } catch (error) {
-        return putOff(own, state, error)
+        return retryOrPark(context, own, state, error)
       }
       const { won } = await own.settle(outcome, state)
-      if (outcome === 'committed') await forgetEvidence(site, half)
-      else if (won) observer.event('halfMessageRolledBack', { name, id: state.id })
+      if (outcome === 'committed') await evidence?.forget?.(own.key.slice(prefix.length))
+      else if (won) node.observer.event('halfMessageRolledBack', { name, id: state.id })
     },
+  }
+}
+
+async function retryOrPark(
+  { node, name, to }: SenderContext,
+  own: OwnedHalf,
+  before: HalfState,
+  error: unknown,
+): Promise<void> {
+  const { observer, runtime } = node
+  const answered = requestIds(own)
+  const { id } = before
+  if (before.isCommitted && isFinal(error)) {
+    await own.giveUp({ state: { ...before, reason: errorText(error) }, answered })
+    const reason = `${to.name} permanently rejected it`
+    observer.event('halfMessageParked', { name, id, to: to.name, reason, ...errorFields(error) })
+    node.emit('transactionParked', { name, id, step: 'send' })
+    return
+  }
+  const failures = before.failures + 1
+  const pauseMs = backoffMs(pauseAfterFailure, runtime.random, 'half-message-pause', failures)
+  const dueInMs = Math.ceil(pauseMs)
+  await own.giveUp({ state: { ...before, failures }, answered, dueInMs })
+  observer.event('halfMessageDelayed', { name, id, ...errorFields(error), retryMs: dueInMs })
+}
+
+/** The returned function says whether a message has been due for `unclaimedMs` without a new owner. */
+function unclaimedTracker({ runtime }: HoldfastNode): (state: HalfState, epoch: number) => boolean {
+  const firstSeenMs = new Map<string, number>()
+  return ({ id, atMs }, epoch) => {
+    const nowMs = runtime.clock.monotonicMs()
+    for (const [old, seenMs] of firstSeenMs) {
+      if (nowMs - seenMs < 3 * unclaimedMs) break
+      firstSeenMs.delete(old)
+    }
+    const key = `${epoch}/${atMs}/${id}`
+    if (!firstSeenMs.has(key) && firstSeenMs.size < unclaimedMax) firstSeenMs.set(key, nowMs)
+    return nowMs - (firstSeenMs.get(key) ?? nowMs) >= unclaimedMs
   }
 }
 

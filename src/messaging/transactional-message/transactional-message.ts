@@ -1,63 +1,55 @@
 /**
- * Transactional messages: half messages with check-back. The message is stored unseen before your local transaction
- * begins, and sent if and only if that commits, though the process dies in between.
+ * Transactional messages: half messages with check-back. The message is stored unseen before your local work begins, and
+ * sent if and only if that commits, though the process dies in between. The evidence is a commit marker in your SQL
+ * transaction, or the answer of your `checkBack` function.
  *
- * Promised: a transaction that commits with `message.commit(tx)` has its message delivered at least once; without that
- * commit nobody ever sees it. Who is late is refused in `commit`, and rolls back.
  * Not promised: only one delivery. Let handlers take effect once by `id`, as with every queue. And no order: that is what
  * an outbox is for, which also needs fewer writes. Take this one if your database should not hold the messages.
  */
 
-import { errorFields } from '../../errors/describe-error.ts'
-import { afterPossibleEffect, unlessRefusal } from '../../errors/inner-outcome.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import {
-  DeadlineExceededError,
-  InvalidArgumentError,
-  outcomeOf,
-  UnavailableError,
-} from '../../errors.ts'
-import {
-  requireFunction,
   requireGiven,
   requireInteger,
   requireNode,
+  requireOneOf,
   requireText,
+  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
-import type { Decisions } from '../../primitives/decision/decision-contract.ts'
-import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
+import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import {
-  type ParkedDecisions,
-  parked,
-  redriveParked,
-  requireIds,
-} from '../../primitives/decision/parked-decisions.ts'
-import { join } from '../../primitives/join/join.ts'
+import { requireIds } from '../../primitives/decision/parked-decisions.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { type DatabaseIdentity, databaseIdentity } from '../outbox/database-identity.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
 import { checkLaterOptions, prepareMessage } from '../outbox/stored-message.ts'
 import { checkPage } from '../queue/dead-letters.ts'
 import type { SendOptions } from '../queue/queue.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { requireKeyName } from '../webhook/destination-url.ts'
+import { checkBack, type HalfSender, type SenderContext } from './check-back.ts'
 import {
-  checkBack,
-  forgetEvidence,
-  type HalfKind,
-  type HalfState,
-  outcomeOfLocal,
-  publish,
-  type Site,
-} from './check-back.ts'
-import { committing, halfMessageSchema, type LocalOutcome } from './evidence.ts'
+  type CheckBackAnswer,
+  type CheckBackRequest,
+  type CheckBackSettings,
+  type CheckedWork,
+  functionSender,
+} from './function-sender.ts'
+import { type HalfMessage, markerSender } from './marker-sender.ts'
+import {
+  functionPrefix,
+  markerPrefix,
+  type ParkedMessage,
+  parkedMessages,
+  redriveMessages,
+  resolveMessage,
+} from './parked-messages.ts'
+
+export type { CheckBackAnswer, CheckBackRequest, CheckedWork, HalfMessage, ParkedMessage }
 
 export interface TransactionalMessageOptions<Payload, Options extends EntryOptions = SendOptions> {
   /** A queue or a topic of the same node. */
@@ -70,12 +62,33 @@ export interface TransactionalMessageOptions<Payload, Options extends EntryOptio
   readonly timeoutMs?: number
 }
 
-export interface HalfMessage {
+export interface CheckedMessageOptions<Payload, Options extends EntryOptions = SendOptions> {
+  /** A queue or a topic of the same node. */
+  readonly to: Destination<Payload, Options>
   /**
-   * Writes the commit marker in your transaction. The message is sent if that transaction commits.
-   * @throws {DeadlineExceededError} the message was dropped after `timeoutMs`. Roll back your transaction.
+   * Looks up in your store whether the work of a message took effect. Any process may call it, after the sender crashed or
+   * its work threw. A call that throws, takes too long or returns anything else counts as `unknown`.
    */
-  commit<Tx extends Transaction>(tx: Tx): Joined<Tx, void>
+  readonly checkBack: (
+    request: CheckBackRequest<Payload>,
+  ) => CheckBackAnswer | PromiseLike<CheckBackAnswer>
+  /**
+   * After this many checks without a decision, the message is parked. 1 to 10_000.
+   * @defaultValue 15
+   */
+  readonly checksMax?: number
+  /**
+   * The time between two checks of a message. 10 to 86_400_000.
+   * @defaultValue 60_000
+   */
+  readonly checkIntervalMs?: number
+  /**
+   * How long the work may take before its signal aborts, and the time from the sender's last heartbeat to the first check.
+   * A check may take as long, but at most 30 seconds. Keep it above the time for which a write to your store can be under
+   * way. 1_000 to 86_400_000.
+   * @defaultValue 60_000
+   */
+  readonly timeoutMs?: number
 }
 
 export interface TransactionalMessage<Payload, Options extends EntryOptions = SendOptions> {
@@ -89,25 +102,60 @@ export interface TransactionalMessage<Payload, Options extends EntryOptions = Se
     work: (message: HalfMessage) => unknown,
     options: SentLater<Options> & { readonly id: string },
   ): Promise<void>
-  /** Lists committed messages that the queue or topic rejected permanently, for example because of a newer schema. */
+  /** Lists parked messages: those that the destination rejected permanently, and those that no check could decide. */
   deadLetters(page?: Page): AsyncIterable<ParkedMessage>
   /**
-   * Sends dead letters again.
+   * Sends rejected messages again, and checks undecided ones again.
    * @returns how many were moved.
    */
   redrive(ids: readonly string[] | 'all'): Promise<number>
+  /**
+   * Decides an undecided message by hand. After `commit`, a started process sends it. A message with a commit marker must
+   * be parked.
+   * @returns `false` if there is no such message, or it is already decided.
+   */
+  resolve(id: string, decision: 'commit' | 'rollback'): Promise<boolean>
 }
 
-export interface ParkedMessage {
-  readonly id: string
-  readonly reason: string
+/** A sender of transactional messages with a `checkBack` function. */
+export interface CheckedMessage<Payload, Options extends EntryOptions = SendOptions>
+  extends Omit<TransactionalMessage<Payload, Options>, 'send'> {
+  /**
+   * Stores a half message and calls `work`. If that returns, the message is sent. A refusal drops it, and is thrown. Any
+   * other error is thrown with the outcome `unknown`, and `checkBack` decides.
+   */
+  send(
+    payload: Payload,
+    work: (message: CheckedWork) => unknown,
+    options: SentLater<Options> & { readonly id: string },
+  ): Promise<void>
 }
 
-const definitionNames = optionNames<TransactionalMessageOptions<unknown>>(
-  { to: true, timeoutMs: true },
-  { queue: 'to', topic: 'to' },
+const definitionNames = optionNames<CheckedMessageOptions<unknown>>(
+  { to: true, timeoutMs: true, checkBack: true, checksMax: true, checkIntervalMs: true },
+  { queue: 'to', topic: 'to', checkLocalTransaction: 'checkBack', checker: 'checkBack' },
 )
 
+/**
+ * Defines a sender of transactional messages whose check-back is a function of yours, for stores without SQL.
+ *
+ * The message is stored before your work begins, and is delivered at least once if that returns. After a crash or an error,
+ * `checkBack` decides. A message that stays undecided is parked. There is no order.
+ *
+ * @example
+ * const paid = transactionalMessage(node, 'order-paid', {
+ *   to: queue<{ sku: string }>(node, 'orders'),
+ *   checkBack: async ({ id }) => ((await fetch(`https://pay.example/${id}`)).ok ? 'commit' : 'unknown'),
+ * })
+ * await paid.send(order, ({ signal }) => fetch(`https://pay.example/${order.id}`, { method: 'PUT', signal }), {
+ *   id: order.id,
+ * })
+ */
+export function transactionalMessage<Payload, Options extends EntryOptions = SendOptions>(
+  node: HoldfastNode,
+  name: string,
+  options: CheckedMessageOptions<Payload, Options>,
+): CheckedMessage<Payload, Options>
 /**
  * Defines a sender of transactional messages (half messages with a check-back).
  *
@@ -126,7 +174,12 @@ export function transactionalMessage<Payload, Options extends EntryOptions = Sen
   node: HoldfastNode,
   name: string,
   options: TransactionalMessageOptions<Payload, Options>,
-): TransactionalMessage<Payload, Options> {
+): TransactionalMessage<Payload, Options>
+export function transactionalMessage(
+  node: HoldfastNode,
+  name: string,
+  options: TransactionalMessageOptions<unknown> & Partial<CheckedMessageOptions<unknown>>,
+): CheckedMessage<unknown> | TransactionalMessage<unknown> {
   requireNode(node)
   requireKeyName('name of the transactional message', name)
   requireGiven(`options of the transactional message "${name}"`, options)
@@ -134,168 +187,69 @@ export function transactionalMessage<Payload, Options extends EntryOptions = Sen
   const { to, timeoutMs = 60_000 } = options
   addressOf(node, to)
   requireInteger(`timeoutMs of "${name}"`, timeoutMs, 1_000, 86_400_000)
+  const settings = checkBackSettings(name, options)
   return node.part('transactional-message', name, options, () =>
-    sender(node, name, { to: to as unknown as Destination<unknown>, timeoutMs }),
-  ) as unknown as TransactionalMessage<Payload, Options>
+    sender(node, name, { to, timeoutMs }, settings),
+  )
+}
+
+function checkBackSettings(
+  name: string,
+  options: Partial<CheckedMessageOptions<unknown>>,
+): CheckBackSettings | undefined {
+  const { checkBack, checksMax = 15, checkIntervalMs = 60_000 } = options
+  if (checkBack === undefined) {
+    if (options.checksMax === undefined && options.checkIntervalMs === undefined) return undefined
+    throw new InvalidArgumentError(`checksMax and checkIntervalMs of "${name}" need a checkBack`)
+  }
+  requireWork(`checkBack of "${name}"`, checkBack)
+  requireInteger(`checksMax of "${name}"`, checksMax, 1, 10_000)
+  requireInteger(`checkIntervalMs of "${name}"`, checkIntervalMs, 10, 86_400_000)
+  return { checkBack, checksMax, checkIntervalMs }
 }
 
 /** What sees it to its end needs no longer memory: each half message has a key of its own. */
 const retainMs = 60_000
-const outcomeWithinMs = 1_000
-
-interface Opened {
-  readonly site: Site
-  readonly identity: DatabaseIdentity
-  readonly kind: HalfKind
-  readonly runner: DecisionRunner
-  readonly stored: Decisions
-}
+const noMarker =
+  'its commit marker is in the table holdfast_half_message of a database that no running process checks'
+const noFunction = 'it was sent with a checkBack function, which no running process defines'
 
 function sender(
   node: HoldfastNode,
   name: string,
-  { to, timeoutMs }: { readonly to: Destination<unknown>; readonly timeoutMs: number },
+  { to, timeoutMs }: Pick<SenderContext, 'to' | 'timeoutMs'>,
+  settings: CheckBackSettings | undefined,
 ): TransactionalMessage<unknown> & Part {
-  const { runtime, observer } = node
-  const prefix = `half-message/${name}/`
+  const { runtime } = node
   const subject = `transactional message "${name}"`
   const life = lifecycle(subject, { close })
   const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
   const open = openOnce(openNow)
 
-  async function openNow(): Promise<Opened> {
-    const database = await node.port('database')
-    await ensureSchema(node, database, halfMessageSchema)
-    const identity = await databaseIdentity(node, database, life.signal)
-    const site = { node, name, sender: `${node.namespace}/${name}`, prefix, to, database }
-    const kind = checkBack(site)
+  async function openNow(): Promise<{ context: SenderContext; halves: HalfSender }> {
     const runner = await shared.runner()
-    runner.add(kind)
     const stored = decisions(runtime, await node.port('records'), { retainMs })
-    return { site, identity, kind, runner, stored }
+    const prefix = settings ? functionPrefix(name) : markerPrefix(name)
+    const context = { node, name, prefix, to, timeoutMs, runner, stored }
+    const halves = settings
+      ? functionSender(context, settings)
+      : await markerSender(context, life.signal, running)
+    runner.add(checkBack(context, markerPrefix(name), settings ? undefined : halves, noMarker))
+    runner.add(checkBack(context, functionPrefix(name), settings ? halves : undefined, noFunction))
+    return { context, halves }
   }
 
   async function close(_: Error, drainMs: number): Promise<void> {
     const opened = await open.settled()
-    const ending = Promise.allSettled([...running, opened?.runner.drain()])
+    const ending = Promise.allSettled([...running, opened?.context.runner.drain()])
     await settledWithin(runtime.timers, drainMs, ending)
-  }
-
-  /** What the check-back would do later. Never rejects: what is left undone is left to it. */
-  async function conclude(
-    { site, stored }: Opened,
-    half: string,
-    state: HalfState,
-    asked: Promise<LocalOutcome>,
-  ): Promise<LocalOutcome | undefined> {
-    const key = prefix + half
-    try {
-      const outcome = await asked
-      if (outcome === 'committed') await publish(site, state, false)
-      await stored.decide(key, outcome)
-      if (outcome === 'committed') await forgetEvidence(site, half)
-      return outcome
-    } catch (error) {
-      const { id } = state
-      observer.event('halfMessageDelayed', { name, id, ...errorFields(error) })
-      // If this fails too, the check-back comes after `timeoutMs`.
-      await stored.request(key, { id: 'check-back', body: null }).catch(() => {})
-      return undefined
-    }
-  }
-
-  /** A transaction that is still open holds up the answer, and its owner may be waiting for `send`. */
-  async function concludeUnlessOpen(
-    opened: Opened,
-    half: string,
-    state: HalfState,
-  ): Promise<LocalOutcome | 'open' | undefined> {
-    let isAnswered = false
-    const asked = outcomeOfLocal(opened.site, half).finally(() => {
-      isAnswered = true
-    })
-    const concluding = conclude(opened, half, state, asked)
-    await settledWithin(runtime.timers, outcomeWithinMs, asked)
-    if (isAnswered) return concluding
-    const left: Promise<void> = concluding.then(() => void running.delete(left))
-    running.add(left)
-    return 'open'
-  }
-
-  async function run(
-    opened: Opened,
-    state: HalfState,
-    work: (message: HalfMessage) => unknown,
-  ): Promise<void> {
-    const { site, identity, kind, runner } = opened
-    const half = `${state.id}/${runtime.random.id('half-message')}`
-    await runner
-      .open(kind, half, () => state, timeoutMs)
-      .catch((cause: unknown) => {
-        if (outcomeOf(cause) !== 'unknown') throw cause
-        // If it is there, the check-back finds no evidence and drops it.
-        throw new UnavailableError(`message "${state.id}" could not be stored`, { cause })
-      })
-    let mayCommit = false
-    let isOver = false
-    const message: HalfMessage = {
-      commit: (tx) =>
-        join(
-          tx,
-          function* (dialect): TransactionPart<void> {
-            if (isOver) throw tooLate(name, state.id)
-            const at = Math.round(runtime.clock.wallMs())
-            const outcome = yield* committing(
-              dialect,
-              { sender: site.sender, half },
-              { identity: identity.id, at },
-            )
-            if (outcome === 'elsewhere') {
-              throw identity.mismatch(`where the check-back of "${name}" would find nothing`)
-            }
-            if (outcome === 'rolled-back' || isOver) throw tooLate(name, state.id)
-            mayCommit = true
-          },
-          node.databaseSchema,
-        ),
-    }
-    try {
-      unlessRefusal(await work(message))
-    } catch (error) {
-      const outcome = await concludeUnlessOpen(opened, half, state)
-      isOver = true
-      throw outcome === 'rolled-back' || !mayCommit ? error : afterPossibleEffect(error)
-    }
-    const outcome = await concludeUnlessOpen(opened, half, state)
-    isOver = true
-    if (outcome === 'open' && mayCommit)
-      observer.event('halfMessageStillOpen', { name, id: state.id })
-    if (outcome === 'committed' || (outcome !== 'rolled-back' && mayCommit)) return
-    throw new InvalidArgumentError(
-      `the work of "${name}" returned without committing a transaction with message.commit(tx), so message "${state.id}" is not sent; to send nothing, throw`,
-    )
-  }
-
-  async function parkedMessages(): Promise<ParkedDecisions<HalfState>> {
-    const { stored } = await open()
-    return {
-      stored,
-      prefix,
-      isParked: ({ reason }) => reason !== undefined,
-      async find(id) {
-        const page = { prefix: `${prefix}${id}/`, limit: 1_000 }
-        const found = await stored.list<HalfState | null, LocalOutcome>(page)
-        return found.filter(({ state }) => state?.id === id)
-      },
-      // The character after the slash.
-      endOf: (id) => `${prefix}${id}0`,
-    }
   }
 
   return {
     async send(payload, work, options) {
-      requireFunction('work', work)
+      // A generator would return at once, and commit a message whose work has not run.
+      requireWork('work', work)
       requireGiven('options', options)
       const { id } = options
       requireText('id', id, 200)
@@ -304,33 +258,31 @@ function sender(
       if (checking !== undefined) await checking
       if (life.signal.aborted) throw life.signal.reason
       const atMs = Math.round(runtime.clock.wallMs())
-      const sent = open().then((opened) => run(opened, { id, message, atMs, failures: 0 }, work))
+      const sent = open().then(({ halves }) =>
+        halves.send({ id, message, atMs, failures: 0 }, work as (message: unknown) => unknown),
+      )
       running.add(sent)
       await sent.finally(() => running.delete(sent))
     },
     async *deadLetters(page) {
       checkPage(node, page)
-      for await (const { state } of parked(await parkedMessages(), page)) {
-        yield { id: state.id, reason: state.reason ?? '' }
-      }
+      yield* parkedMessages((await open()).context, page)
     },
     async redrive(ids) {
       requireIds(ids)
-      return redriveParked(await parkedMessages(), ids)
+      return redriveMessages((await open()).context, ids)
+    },
+    async resolve(id, decision) {
+      requireText('id', id, 200)
+      requireOneOf('decision', decision, ['commit', 'rollback'])
+      return resolveMessage((await open()).context, id, decision)
     },
     role: 'worker',
     ...life.running,
     async start() {
       requireDueTimes(await node.port('records'), `transactional messages ("${name}")`)
-      const { runner } = await open()
-      runner.start()
+      const { context } = await open()
+      context.runner.start()
     },
   }
-}
-
-function tooLate(name: string, id: string): DeadlineExceededError {
-  return new DeadlineExceededError(
-    'not-applied',
-    `message "${id}" of "${name}" was dropped because its transaction took longer than timeoutMs; roll back the transaction`,
-  )
 }

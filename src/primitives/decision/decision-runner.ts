@@ -71,7 +71,7 @@ export interface DecisionRunner {
    * @param dueInMs the delay before any process works on it.
    */
   open<State, Outcome>(
-    kind: DecisionKind<State, Outcome>,
+    kind: DecisionKind<State, Outcome> | Pick<DecisionKind<State, Outcome>, 'prefix'>,
     id: string,
     stateOf: (isOwned: boolean) => State,
     dueInMs?: number,
@@ -243,7 +243,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       looks.start()
     },
     async open<State, Outcome>(
-      { prefix }: DecisionKind<State, Outcome>,
+      { prefix }: { readonly prefix: string },
       id: string,
       stateOf: (isOwned: boolean) => State,
       dueInMs = 0,

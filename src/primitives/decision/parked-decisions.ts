@@ -14,7 +14,8 @@ export const redriveRequest = 'redrive'
 export interface ParkedDecisions<State> {
   readonly stored: Pick<Decisions, 'list' | 'request'>
   readonly prefix: string
-  isParked(state: State): boolean
+  /** @param outcome is there if only follow-up work is left. */
+  isParked(state: State, outcome: unknown): boolean
   /** All that belong to one id, parked or not. */
   find(id: string): Promise<readonly Decision<State | null, unknown>[]>
   /** No key of this id comes after it, and none of a later id before. */
@@ -27,7 +28,8 @@ function isOfThem<State>(
   { isParked }: ParkedDecisions<State>,
   decision: Decision<State | null, unknown>,
 ): decision is Parked<State> {
-  return decision.status === 'open' && decision.state !== null && isParked(decision.state)
+  const { status, state, outcome } = decision
+  return status !== 'settled' && state !== null && isParked(state, outcome)
 }
 
 /**

@@ -1,0 +1,253 @@
+/**
+ * The sender of half messages whose evidence is the answer of the user's `checkBack` function.
+ *
+ * Nothing can fence the user's store, so a check could answer `rollback` for work that commits later. The sender therefore
+ * postpones the first check while its work runs, and sends the message of work that returns, whatever a check has said.
+ */
+import { errorFields, errorText } from '../../errors/describe-error.ts'
+import { afterPossibleEffect, escapedError, unlessRefusal } from '../../errors/inner-outcome.ts'
+import {
+  DeadlineExceededError,
+  InvalidArgumentError,
+  isRefusal,
+  OutcomeUnknownError,
+} from '../../errors.ts'
+import { shownValue } from '../../ports/arguments.ts'
+import { decisionSpace } from '../../primitives/decision/conditional-write.ts'
+import { decodeDocument } from '../../primitives/decision/decision-document.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { storedPayload } from '../outbox/stored-message.ts'
+import {
+  type HalfSender,
+  type HalfState,
+  type OwnedHalf,
+  parkUndecided,
+  publish,
+  requestIds,
+  type SenderContext,
+  storeHalf,
+} from './check-back.ts'
+import type { LocalOutcome } from './evidence.ts'
+
+/** What became of the work: it took effect, it never will, or that is not known yet. */
+export type CheckBackAnswer = 'commit' | 'rollback' | 'unknown'
+
+export interface CheckBackRequest<Payload> {
+  /** The `id` that was passed to `send`. */
+  readonly id: string
+  /** As a consumer would receive it. */
+  readonly payload: Payload
+  /** 1 for the first check, and again after `redrive`. */
+  readonly attempt: number
+  /** Aborts when the check has taken too long, or the node stops. */
+  readonly signal: AbortSignal
+}
+
+/** The argument of `work`, for a sender with `checkBack`. */
+export interface CheckedWork {
+  readonly id: string
+  /** Aborts after `timeoutMs`. Do not begin a write after that. */
+  readonly signal: AbortSignal
+}
+
+export interface CheckBackSettings {
+  checkBack(request: CheckBackRequest<unknown>): unknown
+  readonly checksMax: number
+  readonly checkIntervalMs: number
+}
+
+const checkTimeoutMaxMs = 30_000
+/** Work that takes this many times `timeoutMs` is taken for hung, and no longer postpones the check. */
+const timeoutsMax = 10
+
+export function functionSender(
+  context: SenderContext,
+  settings: CheckBackSettings,
+): HalfSender<CheckedWork> {
+  return {
+    send: (state, work) => send(context, state, work),
+    covers: () => true,
+    check: (own, state) => check(context, settings, own, state),
+  }
+}
+
+async function send(
+  context: SenderContext,
+  state: HalfState,
+  work: (message: CheckedWork) => unknown,
+): Promise<void> {
+  const { node, name, prefix, stored, timeoutMs } = context
+  const { observer, runtime } = node
+  const { id } = state
+  const startedMs = runtime.clock.monotonicMs()
+  const key = prefix + (await storeHalf(context, state, timeoutMs))
+  const overdue = new AbortController()
+  const finished = new AbortController()
+  const timer = runtime.timers.schedule(timeoutMs, () => {
+    observer.event('halfMessageOverdue', { name, id, timeoutMs })
+    const message = `the work of message "${id}" of "${name}" took longer than timeoutMs`
+    overdue.abort(new DeadlineExceededError('unknown', message))
+  })
+  void postponeChecks(context, key, id, finished.signal)
+  try {
+    try {
+      unlessRefusal(await work({ id, signal: overdue.signal }))
+    } finally {
+      timer.cancel()
+      finished.abort()
+    }
+  } catch (error) {
+    if (!isRefusal(error)) throw escapedError(error)
+    const decided = await stored.decide(key, 'rolled-back').catch((cause: unknown) => {
+      observer.event('halfMessageDelayed', { name, id, ...errorFields(cause) })
+    })
+    if (decided?.outcome !== 'committed') throw error
+    observer.event('halfMessageContradicted', { name, id, decided: 'commit', work: 'refused' })
+    throw afterPossibleEffect(error)
+  }
+  await commit(context, key, state, runtime.clock.monotonicMs() - startedMs >= timeoutMs)
+}
+
+/** Keeps the first check `timeoutMs` away until `finished` aborts. Never rejects. */
+async function postponeChecks(
+  { node, name, timeoutMs }: SenderContext,
+  key: string,
+  id: string,
+  finished: AbortSignal,
+): Promise<void> {
+  for (let beat = 0; beat < 3 * (timeoutsMax - 1) && !finished.aborted; beat += 1) {
+    try {
+      await sleep(node.runtime.timers, Math.floor(timeoutMs / 3), { signal: finished })
+      const records = await node.port('records')
+      const found = await records.get(decisionSpace, key)
+      if (found === undefined) return
+      const { status, epoch } = decodeDocument(key, found.value)
+      if (status !== 'open' || epoch > 0) return
+      await records.put({ space: decisionSpace, key, expected: found.version, dueInMs: timeoutMs })
+    } catch (error) {
+      if (finished.aborted) return
+      node.observer.event('halfMessageDelayed', { name, id, ...errorFields(error) })
+    }
+  }
+}
+
+/**
+ * Sends the message of work that has returned, or leaves it to the runner.
+ * @param mayBeChecked a check may have run before the work took effect.
+ */
+async function commit(
+  context: SenderContext,
+  key: string,
+  state: HalfState,
+  mayBeChecked: boolean,
+): Promise<void> {
+  const { node, name, stored } = context
+  const { id } = state
+  const report = (error: unknown): void =>
+    node.observer.event('halfMessageDelayed', { name, id, ...errorFields(error) })
+  let isSent = true
+  let isDropped = false
+  await publish(context, state, mayBeChecked).catch((error: unknown) => {
+    isSent = false
+    report(error)
+  })
+  try {
+    const decided = await stored.decide<HalfState, LocalOutcome>(key, 'committed', {
+      followUp: !isSent,
+    })
+    isDropped = decided?.outcome === 'rolled-back'
+    if (!isDropped) return
+    const fields = { name, id, decided: 'rollback', work: 'succeeded' }
+    node.observer.event('halfMessageContradicted', fields)
+    if (!isSent) await storeHalf(context, { ...state, isCommitted: true }, 0)
+  } catch (cause) {
+    report(cause)
+    // Otherwise every check comes after the work, and finds its effect.
+    if (isSent || !(mayBeChecked || isDropped)) return
+    throw new OutcomeUnknownError(
+      `the work of "${name}" succeeded, but message "${id}" could not be sent, and a check-back may have dropped it; send it again with the same id`,
+      { cause },
+    )
+  }
+}
+
+async function check(
+  context: SenderContext,
+  settings: CheckBackSettings,
+  own: OwnedHalf,
+  before: HalfState,
+): Promise<LocalOutcome | undefined> {
+  const { node, name } = context
+  const { checksMax, checkIntervalMs } = settings
+  const { id, checks = 0 } = before
+  const attempt = checks + 1
+  const state = { ...before, checks: attempt }
+  // One more than the limit: a crash may have interrupted the last check, or a deploy may have lowered the limit.
+  if (checks > checksMax) {
+    return parkUndecided(context, own, before, `no decision after ${checks} checks`)
+  }
+  // Counted first, so that a check that crashes its process is not repeated for ever.
+  await own.save(state, requestIds(own))
+  let failure: { readonly error: unknown } | undefined
+  const answer = await ask(context, settings, own, state).catch((error: unknown) => {
+    failure = { error }
+    return 'unknown'
+  })
+  if (answer === 'rollback') return 'rolled-back'
+  if (answer === 'commit') {
+    // Stored before the message is sent, so that only one of two conflicting decisions takes effect.
+    const { won } = await own.resolve('committed', { ...state, isCommitted: true })
+    return won ? 'committed' : undefined
+  }
+  if (own.stopped !== undefined) {
+    await own.giveUp({ state: before, dueInMs: 0 })
+    return undefined
+  }
+  const isLast = attempt >= checksMax
+  const fields = { name, id, attempt, ...(isLast ? {} : { retryMs: checkIntervalMs }) }
+  if (failure === undefined) node.observer.event('halfMessageUndecided', fields)
+  else node.observer.event('halfMessageCheckFailed', { ...fields, ...errorFields(failure.error) })
+  if (isLast) {
+    const last = failure ? `failed: ${errorText(failure.error)}` : 'answered "unknown"'
+    const reason = `no decision after ${attempt} check${attempt === 1 ? '' : 's'}; the last ${last}`
+    return parkUndecided(context, own, state, reason)
+  }
+  await own.giveUp({ state, answered: requestIds(own), dueInMs: checkIntervalMs })
+  return undefined
+}
+
+/** @throws the function threw, took too long or returned no answer, or the ownership has ended. */
+async function ask(
+  { node, name, to, timeoutMs }: SenderContext,
+  { checkBack }: CheckBackSettings,
+  own: OwnedHalf,
+  { id, message, checks: attempt }: HalfState & { readonly checks: number },
+): Promise<CheckBackAnswer> {
+  if (own.stopped !== undefined) throw own.stopped
+  const controller = new AbortController()
+  const { signal } = controller
+  const aborted = new Promise<never>((_, reject) => {
+    signal.addEventListener('abort', () => reject(signal.reason))
+  })
+  const limitMs = Math.min(timeoutMs, checkTimeoutMaxMs)
+  const timer = node.runtime.timers.schedule(limitMs, () => {
+    const text = `checkBack of "${name}" did not answer within ${limitMs} ms`
+    controller.abort(new DeadlineExceededError('unknown', text))
+  })
+  own.heed(() => {
+    if (own.stopped !== undefined) controller.abort(own.stopped)
+  })
+  try {
+    const call = storedPayload(to, id, message).then((payload) =>
+      checkBack({ id, payload, attempt, signal }),
+    )
+    const answer = await Promise.race([call, aborted])
+    if (answer === 'commit' || answer === 'rollback' || answer === 'unknown') return answer
+    throw new InvalidArgumentError(
+      `checkBack of "${name}" returned ${shownValue(answer)}; expected "commit", "rollback" or "unknown"`,
+    )
+  } finally {
+    timer.cancel()
+    own.heed(undefined)
+  }
+}
