@@ -22,7 +22,8 @@ import { type Codec, jsonCodec } from './codec.ts'
 import { compressing } from './compression.ts'
 import { type Keepalive, nameOf } from './connection.ts'
 import { noBytes } from './framing/wire-format.ts'
-import { encodeHeaders, type Headers, requestFlag } from './request.ts'
+import type { QueuePlace } from './ordering/call-queues.ts'
+import { encodeHeaders, type Headers, requestFlag, withKey } from './request.ts'
 import type { InputOf, OutputOf, Procedures, Service } from './service.ts'
 import { remainingMsOf } from './signal-deadline.ts'
 
@@ -42,6 +43,8 @@ export interface CallOptions {
   readonly key?: string
   /** Goes before all that are not, in the server's queue. */
   readonly urgent?: boolean
+  /** Of an ordered call, in the queue of its key. */
+  readonly queuePlace?: QueuePlace
 }
 
 export type RpcClient<P extends Procedures> = {
@@ -122,7 +125,7 @@ export function rpcClient<P extends Procedures>(
     const id = given.id ?? `${clientId}${callCount.toString(36)}`
     const answered: CallPlan['answered'] = { release: undefined }
     const streams = streamPlanOf(target, codec, input, given.signal, answered, options.openStreams)
-    const signals = given.signal === undefined ? noSignals : [given.signal]
+    const signals = signalsOf(given)
     let outcome = 'ok'
     const ask = (span: Span): Promise<Answer> =>
       send(given, {
@@ -146,8 +149,7 @@ export function rpcClient<P extends Procedures>(
               ? given.headers
               : { ...given.headers, ...traceHeaders(span) },
           ),
-          payload:
-            streams?.input === undefined ? codec.encode(input, target.inputDamaged) : noBytes,
+          payload: streams?.input === undefined ? payloadOf(target, input, given) : noBytes,
         },
       })
     try {
@@ -167,16 +169,30 @@ export function rpcClient<P extends Procedures>(
     }
   }
 
+  function payloadOf(target: Target, input: unknown, { key = '' }: CallOptions): Uint8Array {
+    const payload = codec.encode(input, target.inputDamaged)
+    return target.flags & requestFlag.ordered ? withKey(key, payload) : payload
+  }
+
+  function run({ queuePlace: place }: CallOptions, plan: CallPlan): Promise<Answer> {
+    if (place === undefined) return calls.run(plan)
+    return place.untilFirst(plan.deadlineMs, plan.signals).then(() => {
+      if (closed) throw new ClosedError('the client was closed')
+      const readyUntilMs = Math.min(plan.deadlineMs, clock.monotonicMs() + waitForReadyMs)
+      return calls.run({ ...plan, readyUntilMs })
+    })
+  }
+
   /** The plan holds the encoded input, so the caller may change its value while the source opens. */
   function send(given: CallOptions, plan: CallPlan): Promise<Answer> {
     const opening = given.signal?.aborted ? undefined : options.openSource?.()
-    if (opening === undefined) return calls.run(plan)
+    if (opening === undefined) return run(given, plan)
     return untilAborted(opening, given.signal).then(() => {
       if (closed) throw new ClosedError('the client was closed')
       const nowMs = clock.monotonicMs()
       const deadlineMs = nowMs + timeLeftMs(given)
       const readyUntilMs = Math.min(deadlineMs, nowMs + waitForReadyMs)
-      return calls.run({ ...plan, deadlineMs, readyUntilMs })
+      return run(given, { ...plan, deadlineMs, readyUntilMs })
     })
   }
 
@@ -217,6 +233,11 @@ export function rpcClient<P extends Procedures>(
 }
 
 const noSignals: readonly AbortSignal[] = []
+
+function signalsOf({ signal, queuePlace: place }: CallOptions): readonly AbortSignal[] {
+  const own = signal === undefined ? noSignals : [signal]
+  return place === undefined ? own : [...own, place.signal]
+}
 
 function checked(options: RpcClientOptions) {
   const limits = {

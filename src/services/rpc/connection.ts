@@ -43,7 +43,7 @@ export interface ConnectionEvents {
   /** Both hellos are through: messages may be sent. Called once. */
   opened(peer: Hello): void
   message(kind: number, id: number, body: Uint8Array): void
-  /** A frame of a call's streams. */
+  /** A frame of a call's streams, or of its confirmation. */
   streamed(kind: number, id: number, body: Uint8Array): void
   cancelled(id: number): void
   goneAway(lastId: number): void
@@ -155,6 +155,7 @@ export function rpcConnection(
       case frameKind.itemPart:
       case frameKind.end:
       case frameKind.credit:
+      case frameKind.confirm:
         events.streamed(kind, id, body)
         break
       case frameKind.cancel:

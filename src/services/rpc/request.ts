@@ -4,6 +4,8 @@
  *
  *   remainingMs u32 │ flags u8 │ attempt u8 │ service version u16
  *   route length u8, route │ call id length u8, call id │ headers length u16, headers JSON │ payload
+ *
+ * The payload of an ordered call begins with its key: length u16, key.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireLength, requireOptions } from '../../ports/arguments.ts'
@@ -24,6 +26,7 @@ export const requestFlag = {
   msgpack: 32,
   /** They may be compressed. */
   gzip: 64,
+  ordered: 128,
 } as const
 
 export const streamFlags: number = requestFlag.streamsInput | requestFlag.streamsOutput
@@ -35,11 +38,28 @@ export function flagsOf(
 ): number {
   return (
     (procedure.oneWay ? requestFlag.oneWay : 0) |
+    (procedure.ordered ? requestFlag.ordered : 0) |
     (isStream(procedure.input) ? requestFlag.streamsInput : 0) |
     (isStream(procedure.output) ? requestFlag.streamsOutput : 0) |
     (service.codec ? requestFlag.msgpack : 0) |
     (service.compression ? requestFlag.gzip : 0)
   )
+}
+
+/** Older servers ignore flags that they do not know. They reject this route, so they never run an ordered call unlocked. */
+export const orderedSuffix = '#ordered'
+
+export function wireRoute(route: string, flags: number): string {
+  return flags & requestFlag.ordered ? route + orderedSuffix : route
+}
+
+export function withKey(key: string, payload: Uint8Array): Uint8Array {
+  const text = encoder.encode(key)
+  const bytes = new Uint8Array(2 + text.length + payload.length)
+  bytes.set([text.length >>> 8, text.length])
+  bytes.set(text, 2)
+  bytes.set(payload, 2 + text.length)
+  return bytes
 }
 
 export interface RequestHead {
@@ -59,6 +79,8 @@ export interface RequestHead {
 }
 
 export interface Request extends RequestHead {
+  /** Of an ordered call. */
+  readonly key: string | undefined
   readonly payload: Uint8Array
 }
 
@@ -138,7 +160,9 @@ export function decodeRequest(bytes: Uint8Array): Request {
   const idEnd = routeEnd + 1 + (bytes[routeEnd] ?? 0)
   const headersBytes = ((bytes[idEnd] ?? 0) << 8) | (bytes[idEnd + 1] ?? 0)
   const at = idEnd + 2 + headersBytes
-  if (at > bytes.length) throw new RpcProtocolError('a request is truncated')
+  const isOrdered = ((bytes[4] ?? 0) & requestFlag.ordered) !== 0
+  const keyEnd = isOrdered ? at + 2 + (((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0)) : at
+  if (keyEnd > bytes.length) throw new RpcProtocolError('a request is truncated')
   return {
     route: shortText(bytes, fixedBytes + 1, routeEnd),
     callId: shortText(bytes, routeEnd + 1, idEnd),
@@ -148,7 +172,8 @@ export function decodeRequest(bytes: Uint8Array): Request {
     flags: (bytes[4] ?? 0) & ~keyedFlag,
     attempt: bytes[5] ?? 1,
     version: ((bytes[6] ?? 0) << 8) | (bytes[7] ?? 0),
-    payload: bytes.subarray(at),
+    key: isOrdered ? decodeText(bytes.subarray(at + 2, keyEnd)) : undefined,
+    payload: bytes.subarray(keyEnd),
   }
 }
 

@@ -22,7 +22,8 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, nameOf } from './connection.ts'
-import { type Request, requestFlag } from './request.ts'
+import { type KeyLeases, keyLock } from './ordering/key-lock.ts'
+import { orderedSuffix, type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
 import { callAuthorizer, endWithCertificate } from './server/authorization.ts'
 import { withBurstPause } from './server/burst-pause.ts'
@@ -32,7 +33,13 @@ import type { CallHistory } from './server/response-cache.ts'
 import { servedGroup } from './server/served-group.ts'
 import { mismatchOf, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
 import type { ServedGroup, ServerSession } from './server/server-call.ts'
-import { abortCall, type RpcCall, type Served, type ServerCall } from './server/server-call.ts'
+import {
+  abortCall,
+  abortSignal,
+  type RpcCall,
+  type Served,
+  type ServerCall,
+} from './server/server-call.ts'
 import { serverSession } from './server/server-session.ts'
 import type { InputOf, Procedures, ReturnedOf, Service } from './service.ts'
 
@@ -135,17 +142,9 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     call.atMs = Number.POSITIVE_INFINITY
   }
 
-  /** @returns whether it was still waiting for its turn. */
-  function withdraw(call: ServerCall): boolean {
-    const group = call.served?.group
-    if (!group?.queue.withdraw(call)) return false
-    group.ended(call)
-    return true
-  }
-
   function arrived(call: ServerCall, isAuthorized = false): void {
     const { request, session } = call
-    const target = served.get(`${request.route}@${request.version}`)
+    const target = served.get(servedKey(request))
     if (target === undefined || target.group.closing) {
       session.fail(call, notServed(request, target !== undefined), true)
       return
@@ -164,7 +163,12 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     call.served = target
     expiring.add(call)
     group.accepted(call)
-    const taken = group.queue.offer(call, (request.flags & requestFlag.urgent) !== 0)
+    if (target.leases === undefined) admit(call, group)
+    else lockKey(runtime, call, target.leases, group, admit, refuse)
+  }
+
+  function admit(call: ServerCall, group: ServedGroup): void {
+    const taken = group.queue.offer(call, (call.request.flags & requestFlag.urgent) !== 0)
     if (taken === 'refused') refuseOverloaded(call, group)
     if (taken !== 'queued') return
     // Waiting, it must not keep alive the large buffer that it came in.
@@ -173,13 +177,17 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     call.resume = continuation()
   }
 
-  function refuseOverloaded(call: ServerCall, group: ServedGroup): void {
+  function refuse(call: ServerCall, group: ServedGroup, error: HoldfastError): void {
     expiring.remove(call)
     group.ended(call)
-    const retryAfterMs = group.queue.retryAfterMs()
-    const error = new OverloadedError('the server is overloaded', { details: { retryAfterMs } })
     call.session.fail(call, error, true)
     observer.count('rpcCallsRefused')
+  }
+
+  function refuseOverloaded(call: ServerCall, group: ServedGroup): void {
+    const retryAfterMs = group.queue.retryAfterMs()
+    const error = new OverloadedError('the server is overloaded', { details: { retryAfterMs } })
+    refuse(call, group, error)
   }
 
   function abandoned(call: ServerCall, reason: HoldfastError): void {
@@ -303,6 +311,33 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     close,
     [Symbol.asyncDispose]: close,
   }
+}
+
+/** @returns whether it was still waiting for its turn. */
+function withdraw(call: ServerCall): boolean {
+  return call.served?.group.withdraw(call) ?? false
+}
+
+function servedKey({ route, version, key }: Request): string {
+  return `${key === undefined ? route : route.slice(0, -orderedSuffix.length)}@${version}`
+}
+
+/** It comes before admission, so that the calls of a busy key take no concurrency from other keys. */
+function lockKey(
+  { timers }: Runtime,
+  call: ServerCall,
+  leases: KeyLeases,
+  group: ServedGroup,
+  ready: (call: ServerCall, group: ServedGroup) => void,
+  failed: (call: ServerCall, group: ServedGroup, error: HoldfastError) => void,
+): void {
+  call.payload = call.payload.slice()
+  call.lock = keyLock(timers, leases, call.request.key ?? '', {
+    acquired: () => call.session.askToConfirm(call),
+    ready: () => ready(call, group),
+    failed: (error) => failed(call, group, error),
+    lost: (reason) => abortSignal(call, reason),
+  })
 }
 
 function sumOf(

@@ -22,7 +22,7 @@ import { msgpackName } from './msgpack.ts'
 import { isStream } from './streaming/stream-schema.ts'
 
 const procedureNames = optionNames<ProcedureOptions<unknown, unknown>>(
-  { input: true, output: true, idempotent: true, oneWay: true },
+  { input: true, output: true, idempotent: true, oneWay: true, ordered: true },
   { schema: 'input', request: 'input', response: 'output' },
 )
 
@@ -40,6 +40,7 @@ export interface Procedure<Input, Output, Sent = unknown, Returned = unknown> {
   /** Whether a call may be retried after an unknown outcome. */
   readonly idempotent: boolean
   readonly oneWay?: boolean
+  readonly ordered?: boolean
   /** Only for type inference; absent at run time. */
   readonly '~types'?: {
     readonly input: Input
@@ -72,13 +73,22 @@ export interface ProcedureOptions<Input, Output, Sent = unknown, Returned = unkn
    * @defaultValue false
    */
   readonly oneWay?: boolean
+  /**
+   * Runs calls with the same `key` option one at a time across all servers, and those of one client in the order in
+   * which they were made. All ordered procedures of a service share the keys. It excludes streams.
+   * @defaultValue false
+   */
+  readonly ordered?: boolean
 }
 
 /** Defines a procedure without schemas whose types JSON changes. In a service without a `codec`, a `Date` arrives as a string. */
 export function procedure<Input = void, Output = void>(
   ...options: IfChanged<
     [Input, Output],
-    [options?: Pick<ProcedureOptions<Input, Output>, 'idempotent' | 'oneWay'> & Unchecked]
+    [
+      options?: Pick<ProcedureOptions<Input, Output>, 'idempotent' | 'oneWay' | 'ordered'> &
+        Unchecked,
+    ]
   >
 ): Procedure<Input, Output> & Unchecked
 /**
@@ -92,7 +102,7 @@ export function procedure(
   options: ProcedureOptions<unknown, unknown> = {},
 ): Procedure<unknown, unknown> {
   requireOptions('options of a procedure', options)
-  const { input, output, idempotent = false, oneWay = false } = options
+  const { input, output, idempotent = false, oneWay = false, ordered = false } = options
   requireSchema('input of a procedure', input)
   requireSchema('output of a procedure', output)
   requireBoolean('idempotent of a procedure', idempotent)
@@ -102,7 +112,13 @@ export function procedure(
       'a oneWay procedure has an output or a stream; expected one input at most',
     )
   }
-  const made = { input, output, idempotent, oneWay }
+  requireBoolean('ordered of a procedure', ordered)
+  if (ordered && (isStream(input) || isStream(output))) {
+    throw new InvalidArgumentError(
+      'an ordered procedure has a stream; expected one input and one output at most',
+    )
+  }
+  const made = { input, output, idempotent, oneWay, ...(ordered && { ordered }) }
   return keepUnknownOptions('procedure()', options, procedureNames, made)
 }
 

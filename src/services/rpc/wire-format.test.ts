@@ -161,7 +161,7 @@ describe('requests', () => {
       callId: fc.string({ unit: 'grapheme-ascii', maxLength: 80 }),
       keyed: fc.boolean(),
       headers: fc.dictionary(fc.string({ maxLength: 5 }), fc.string({ maxLength: 5 })),
-      flags: fc.nat(127).map((bits) => bits * 2),
+      flags: fc.nat(63).map((bits) => bits * 2),
       payload: bytes(50),
     })
     fc.assert(

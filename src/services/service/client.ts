@@ -32,6 +32,7 @@ import { subset } from '../discovery/subset.ts'
 import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
 import { rpcClient } from '../rpc/client.ts'
 import { type Interceptor, interceptCall, requireInterceptors } from '../rpc/interceptors.ts'
+import { type CallOrder, callOrder, callQueues } from '../rpc/ordering/call-queues.ts'
 import { type Headers, requireHeaders } from '../rpc/request.ts'
 import {
   type OutputOf,
@@ -43,6 +44,7 @@ import {
   type Service,
 } from '../rpc/service.ts'
 import { clientPicker, type HealthOptions, requireHealth } from './client-picker.ts'
+import { hashedIfKeyed, hasOrdered } from './ordered-calls.ts'
 
 const names = optionNames<ClientOptions>(
   {
@@ -87,7 +89,7 @@ export interface CallOptions extends Waiting {
   readonly id?: string
   /**
    * The routing key, 1 to 200 characters. `consistentHash()` sends equal keys to one endpoint, and a rollout sends them
-   * to one release.
+   * to one release. An `ordered` procedure requires it.
    */
   readonly key?: string
   /** String metadata, at most 8 KiB as JSON. The handler gets it as `call.headers`. */
@@ -119,7 +121,7 @@ export interface ClientOptions extends HealthOptions {
   readonly attemptsMax?: number
   /**
    * The load balancer.
-   * @defaultValue `powerOfTwo()`
+   * @defaultValue `powerOfTwo()`; `consistentHash()` for calls with a `key` if the service has an ordered procedure
    */
   readonly balancer?: Balancer
   /**
@@ -220,8 +222,9 @@ function clientPart<P extends Procedures>(
 ): Part & { readonly methods: Client<P> } {
   const { runtime, observer } = node
   const name = registeredName(service)
-  const { balancer = powerOfTwo(), timeoutMs } = options
-  const endpointsMax = subsetSize(node, name, options)
+  const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
+  const endpointsMax = subsetSize(node, name, { ...options, balancer })
+  const queues = callQueues(runtime, name)
   const calls = inFlight(runtime.timers)
   const life = lifecycle(`the client of "${name}"`, {
     async drain(drainMs) {
@@ -256,23 +259,32 @@ function clientPart<P extends Procedures>(
 
   const methods = Object.keys(service.procedures).map((procedure) => {
     const subject = `a call of ${service.name}/${procedure}`
-    function send(input: unknown, given?: CallOptions): Promise<unknown> {
+    const isOrdered = service.procedures[procedure]?.ordered === true
+    function send(input: unknown, given?: CallOptions, order?: CallOrder): Promise<unknown> {
       requireCall(given)
-      return rpc[procedure as keyof P](input as never, given)
+      const placed =
+        order === undefined ? given : { ...given, queuePlace: order.placeOf(given?.key) }
+      return rpc[procedure as keyof P](input as never, placed)
     }
     async function method(input: unknown, given?: CallOptions): Promise<unknown> {
       if (life.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
       checkCallOptions(node, subject, given, callNames)
       calls.begin()
+      const order = isOrdered ? callOrder(queues, subject) : undefined
       try {
-        if (options.interceptors === undefined) return await send(input, given)
+        if (options.interceptors === undefined) return await send(input, given, order)
         requireCall(given)
+        // Before the interceptors, which may take longer for one call than for the next.
+        if (given?.key !== undefined) order?.placeOf(given.key)
         const call = { ...given, service: service.name, procedure, input }
-        return await interceptCall(options.interceptors, call, (last) => send(last.input, last))
+        return await interceptCall(options.interceptors, call, (last) =>
+          send(last.input, last, order),
+        )
       } catch (error) {
         noteMismatch(error, input)
         throw error
       } finally {
+        order?.end()
         calls.end()
       }
     }

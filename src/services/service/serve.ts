@@ -39,6 +39,7 @@ import {
   type Service,
 } from '../rpc/service.ts'
 import { reportLoads } from './load-report.ts'
+import { hasOrdered, keyLeases } from './ordered-calls.ts'
 import { type PausableRegistration, pausableRegistration } from './pausable-registration.ts'
 import { serviceHost } from './service-host.ts'
 
@@ -80,7 +81,7 @@ export interface ServeOptions<P extends Procedures = Procedures> {
   readonly concurrency?: number
   /**
    * How long this process stays listed after its last heartbeat. A higher value survives longer pauses, and keeps
-   * crashed processes listed longer. 500 to 3_600_000.
+   * crashed processes listed longer. It is also the TTL of the key of an ordered call. 500 to 3_600_000.
    * @defaultValue 5_000
    */
   readonly ttlMs?: number
@@ -208,7 +209,12 @@ function servicePart<P extends Procedures>(
   async function begin(): Promise<Begun> {
     const server = await host.server()
     const measured = measuredOneWay(node, service, handlers, life.signal)
-    const served = server.serve(service, measured, { concurrencyMax: concurrency, ...serving })
+    const leases = hasOrdered(service) ? await keyLeases(node, service.name, ttlMs) : undefined
+    const served = server.serve(service, measured, {
+      concurrencyMax: concurrency,
+      leases,
+      ...serving,
+    })
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight, metadata: {} }

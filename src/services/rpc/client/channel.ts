@@ -18,7 +18,7 @@ import { deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { StreamOptions } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Endpoint } from '../../endpoint.ts'
-import type { RequestParts } from '../request.ts'
+import { type RequestParts, requestFlag } from '../request.ts'
 import { EndpointUnreachableError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
 import { type ClientSessionOptions, clientSession } from './client-session.ts'
@@ -78,7 +78,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
     )
   }
 
-  /** @returns whether the server never saw it. */
+  /** @returns whether the server can never start it. */
   function abandon(call: PendingCall): boolean {
     if (waiting.delete(call)) return true
     return call.owner?.abandon(call) ?? false
@@ -127,11 +127,6 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
       },
     })
     session = current
-  }
-
-  function hand(call: PendingCall, target: ClientSession): void {
-    call.owner = target
-    target.send(call)
   }
 
   /** Connections made together must not all end together, so half of the age is random. */
@@ -208,6 +203,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
           id: 0,
           outgoing: undefined,
           owner: undefined,
+          isUnconfirmed: ((parts.flags ?? 0) & requestFlag.ordered) !== 0,
           streamPlan,
           streams: undefined,
           opened(items) {
@@ -251,6 +247,11 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
       expiring.close()
     },
   }
+}
+
+function hand(call: PendingCall, target: ClientSession): void {
+  call.owner = target
+  target.send(call)
 }
 
 export function aborted(neverLeft: boolean, cause: unknown): HoldfastError {

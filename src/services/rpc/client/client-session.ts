@@ -77,6 +77,13 @@ export function clientSession(
   function streamed(kind: number, id: number, body: Uint8Array): void {
     const call = calls.get(id)
     if (call === undefined) return
+    if (kind === frameKind.confirm && call.isUnconfirmed) {
+      // After a pause, the timer of the deadline may be yet to fire.
+      if (clock.monotonicMs() >= call.atMs) return
+      call.isUnconfirmed = false
+      connection.send(frameKind.confirm, id, noBytes)
+      return
+    }
     if (call.streams === undefined) throw new RpcProtocolError('a call has no stream')
     if (kind !== frameKind.end || !call.streams.opened) {
       call.streams.accept(kind, body)
@@ -151,7 +158,7 @@ export function clientSession(
       const neverLeft = connection.withdraw(call.outgoing)
       if (!neverLeft) connection.send(frameKind.cancel, call.id, noBytes)
       settled()
-      return neverLeft
+      return neverLeft || call.isUnconfirmed
     },
     leave,
     close: (error) => connection.close(error),

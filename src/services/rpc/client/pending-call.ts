@@ -18,6 +18,8 @@ export interface PendingCall extends Deadline {
   outgoing: Outgoing | undefined
   /** The session that took it. */
   owner: ClientSession | undefined
+  /** An ordered call that the server cannot start yet. */
+  isUnconfirmed: boolean
   readonly streamPlan: StreamPlan | undefined
   /** Made by the session, if there is a plan. */
   streams: ClientStreams | undefined
@@ -32,9 +34,12 @@ export interface PendingCall extends Deadline {
  * last byte never left was not processed; about any other nobody knows.
  */
 export function connectionLost(call: PendingCall, cause: HoldfastError): HoldfastError {
-  return call.outgoing?.state === 'left'
-    ? new OutcomeUnknownError('the connection ended before the answer came', { cause })
-    : new UnavailableError('the connection ended before the request was sent', { cause })
+  if (call.outgoing?.state !== 'left') {
+    return new UnavailableError('the connection ended before the request was sent', { cause })
+  }
+  return call.isUnconfirmed
+    ? new UnavailableError('the connection ended while the call waited for its key', { cause })
+    : new OutcomeUnknownError('the connection ended before the answer came', { cause })
 }
 
 export interface ClientSession {
@@ -43,7 +48,7 @@ export interface ClientSession {
   readonly active: number
   /** Only while `open`. Settles the call at once if a limit is reached. */
   send(call: PendingCall): void
-  /** The caller gave up. @returns `true`: the server never got, and will never get, the request. */
+  /** The caller gave up. @returns `true`: the server has not started the call, and never will. */
   abandon(call: PendingCall): boolean
   leave(): void
   close(error: HoldfastError): void

@@ -9,7 +9,7 @@ import type { Schema } from '../../../ports/schema.ts'
 import { continuation } from '../../../runtime/lifecycle/continuation.ts'
 import { type Codec, type Damage, damageReporter } from '../codec.ts'
 import { readPayload } from '../payload.ts'
-import { flagsOf, requestFlag, routeBytes, streamFlags } from '../request.ts'
+import { flagsOf, requestFlag, routeBytes, streamFlags, wireRoute } from '../request.ts'
 import type { Procedure, Procedures, Service } from '../service.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
 import { isAsyncIterable, messageSchema } from '../streaming/stream-schema.ts'
@@ -41,13 +41,14 @@ export function targetOf(
       { service, procedure: name, outcome },
     ]),
   )
+  const flags = flagsOf(definition, procedure)
   return {
     procedure,
     name,
     route: `${service}/${name}`,
-    routeBytes: routeBytes(`${service}/${name}`),
+    routeBytes: routeBytes(wireRoute(`${service}/${name}`, flags)),
     subject: `output of ${service}/${name}`,
-    flags: flagsOf(definition, procedure),
+    flags,
     outputSchema: messageSchema(procedure.output),
     inputDamaged: damageReporter(context, `input of ${service}/${name}`),
     labels: (outcome) => labels.get(outcome) ?? {},

@@ -53,6 +53,8 @@ export const frameKind = {
   end: 14,
   /** The reader of this call's stream allows so many more bytes: u32. */
   credit: 15,
+  /** Only in an ordered call. From the server: it holds the key. From the client, in reply: the call may start. */
+  confirm: 16,
 } as const
 
 export type FrameKind = (typeof frameKind)[keyof typeof frameKind]

@@ -146,6 +146,7 @@ function handle(
   const { request, session } = call
   // An interceptor may have answered `not-applied` already, which must stay true.
   if (call.over && !call.begun) throw new CancelledError('the call ended before its handler began')
+  call.lock?.assertHeld()
   const hadBegun = call.begun
   call.begun = true
   const codec = target.codecOf(request.flags)
@@ -154,7 +155,7 @@ function handle(
     session.succeed(call, codec.encode(undefined))
   }
   if (!request.keyed || idempotency === undefined || target.flags & streamFlags) {
-    return target.handle(input, view)
+    return runHandler(call, target, input, view)
   }
   // A reused id is thrown here, before the handler runs.
   call.begun = hadBegun
@@ -162,18 +163,26 @@ function handle(
     cacheKeyOf(call),
     fingerprintOf(request.route, call.payload),
     async () =>
-      codec.encode(unlessRefusal(await target.handle(input, view)), target.outputDamaged).slice(),
+      codec
+        .encode(unlessRefusal(await runHandler(call, target, input, view)), target.outputDamaged)
+        .slice(),
   )
   call.begun = true
   return kept.then((answer) => codec.decode(answer))
 }
 
+function runHandler({ lock }: ServerCall, target: Served, input: unknown, view: RpcCall): unknown {
+  return lock === undefined
+    ? target.handle(input, view)
+    : lock.during(() => target.handle(input, view))
+}
+
 /** One caller must not get the answer that was kept for another, and headers may say who calls. */
 function cacheKeyOf({ request, session }: ServerCall): string {
-  const { route, version, flags, callId } = request
+  const { route, version, flags, callId, key } = request
   const headers = { ...request.headers, traceparent: undefined, tracestate: undefined }
   const format = flags & ~requestFlag.urgent
-  return JSON.stringify([route, version, format, session.caller, callId, headers])
+  return JSON.stringify([route, version, format, session.caller, callId, headers, key])
 }
 
 function reportFailure(

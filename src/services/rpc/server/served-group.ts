@@ -21,14 +21,20 @@ export function servedGroup(
 
   function ended(call: ServerCall): void {
     if (!calls.delete(call)) return
+    call.lock?.end()
     if (isStreaming(call)) streams -= 1
     if (calls.size === 0) idle.notify()
   }
 
+  function withdraw(call: ServerCall): boolean {
+    if (!call.lock?.withdraw() && !queue.withdraw(call)) return false
+    ended(call)
+    return true
+  }
+
   function giveUp(call: ServerCall): void {
-    if (queue.withdraw(call)) {
+    if (withdraw(call)) {
       call.session.fail(call, new UnavailableError('the service was stopped'), true)
-      ended(call)
       return
     }
     const error = new OutcomeUnknownError('the service was stopped before the answer')
@@ -49,6 +55,7 @@ export function servedGroup(
       calls.set(call, call)
       if (isStreaming(call)) streams += 1
     },
+    withdraw,
     ended,
     async stop(timeoutMs) {
       closing = true

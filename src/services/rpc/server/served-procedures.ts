@@ -6,6 +6,7 @@ import type { Authorize } from '../../access/access-control.ts'
 import { type Codec, damageReporter } from '../codec.ts'
 import { compressing } from '../compression.ts'
 import type { Interceptor } from '../interceptors.ts'
+import type { KeyLeases } from '../ordering/key-lock.ts'
 import { flagsOf, requestFlag, streamFlags } from '../request.ts'
 import { UnimplementedError } from '../rpc-error.ts'
 import type { Procedures, Service } from '../service.ts'
@@ -20,13 +21,15 @@ export interface ServingOptions {
   readonly streamsMax?: number | undefined
   /** How long a stream waits for a caller that reads nothing. Default 60_000. */
   readonly stallMaxMs?: number | undefined
+  /** Needed for ordered procedures. */
+  readonly leases?: KeyLeases | undefined
 }
 
 /** @throws {InvalidArgumentError} a handler is absent. */
 export function servedProcedures(
   service: Service<Procedures>,
   handlers: Readonly<Record<string, unknown>>,
-  { authorize, interceptors = [], stallMaxMs = 60_000 }: ServingOptions,
+  { authorize, interceptors = [], stallMaxMs = 60_000, leases }: ServingOptions,
   server: MisuseContext & {
     readonly group: ServedGroup
     readonly codec: Codec
@@ -44,6 +47,9 @@ export function servedProcedures(
     if (typeof handle !== 'function') {
       throw new InvalidArgumentError(`procedure ${route} has no handler`)
     }
+    if (procedure.ordered && leases === undefined) {
+      throw new InvalidArgumentError(`procedure ${route} is ordered; serve it with serve(node, …)`)
+    }
     return {
       route,
       flags: flagsOf(service, procedure),
@@ -51,6 +57,7 @@ export function servedProcedures(
       inputSubject: `input of ${route}`,
       labels: { service: service.name, procedure: name },
       group: server.group,
+      leases: procedure.ordered ? leases : undefined,
       interceptors,
       stallMaxMs,
       codecOf,
@@ -63,9 +70,9 @@ export function servedProcedures(
 
 /** Why a caller with another definition of the procedure cannot be served, if so. */
 export function mismatchOf(target: Served, flags: number): HoldfastError | undefined {
-  if ((flags ^ target.flags) & (streamFlags | requestFlag.oneWay)) {
+  if ((flags ^ target.flags) & (streamFlags | requestFlag.oneWay | requestFlag.ordered)) {
     return new UnimplementedError(
-      `caller and server differ in streamOf or oneWay of ${target.route}; expected one definition`,
+      `caller and server differ in streamOf, oneWay or ordered of ${target.route}; expected one definition`,
     )
   }
   if (flags & ~target.flags & (requestFlag.msgpack | requestFlag.gzip)) {

@@ -7,6 +7,7 @@ import type { Deadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Authorize } from '../../access/access-control.ts'
 import type { Codec, Damage } from '../codec.ts'
 import type { Interceptor } from '../interceptors.ts'
+import type { KeyLeases, KeyLock } from '../ordering/key-lock.ts'
 import type { Headers, Request } from '../request.ts'
 import { carryDeadline } from '../signal-deadline.ts'
 import type { ItemReader } from '../streaming/item-reader.ts'
@@ -18,8 +19,8 @@ export interface RpcCall {
   /** The same for every attempt of the caller, also on another process. */
   readonly id: string
   /**
-   * Aborts when the caller cancels or disconnects, or the deadline passes. Pass it to nested calls, which then inherit
-   * the deadline.
+   * Aborts when the caller cancels or disconnects, the deadline passes, or an ordered call loses its lease. Pass it to
+   * nested calls, which then inherit the deadline.
    */
   readonly signal: AbortSignal
   /** Time left to answer, 0 or more. `Infinity` in an open stream and in a one-way call. */
@@ -29,6 +30,13 @@ export interface RpcCall {
   readonly caller: string | undefined
   /** 1 for the first attempt. */
   readonly attempt: number
+  /** In an ordered procedure: the caller's `key`, which is locked until the handler ends. */
+  readonly key?: string | undefined
+  /**
+   * In an ordered procedure: the fencing token, which increases with every call of this key. Send it with each write.
+   * `undefined` on engines without tokens.
+   */
+  readonly fencingToken?: bigint | undefined
 }
 
 /** A procedure as it is served. */
@@ -42,6 +50,8 @@ export interface Served {
   readonly interceptors: readonly Interceptor<RpcCall>[]
   readonly stallMaxMs: number
   readonly group: ServedGroup
+  /** Only for an ordered procedure. */
+  readonly leases: KeyLeases | undefined
   /** A caller is answered in the format in which it asks. */
   codecOf(flags: number): Codec
   outputDamaged(damage: Damage): void
@@ -66,6 +76,7 @@ export interface ServerCall extends Deadline {
   begun: boolean
   /** Set while it waits in the queue. */
   resume: Continuation | undefined
+  lock: KeyLock | undefined
   reader: ItemReader | undefined
   writer: ItemWriter | undefined
   /** Made when the procedure first asks for its signal: most never do, and it is not free. */
@@ -84,6 +95,8 @@ export class CallView implements RpcCall {
   readonly caller: string | undefined
   readonly attempt: number
   readonly remainingMs: () => number
+  declare readonly key?: string | undefined
+  declare readonly fencingToken?: bigint | undefined
 
   constructor(call: ServerCall, nowMs: () => number) {
     this.#call = call
@@ -92,6 +105,9 @@ export class CallView implements RpcCall {
     this.caller = call.caller
     this.attempt = call.request.attempt
     this.remainingMs = () => Math.max(0, call.atMs - nowMs())
+    if (call.lock === undefined) return
+    this.key = call.request.key
+    this.fencingToken = call.lock.token
   }
 
   get signal(): AbortSignal {
@@ -107,6 +123,11 @@ export class CallView implements RpcCall {
 
 export function abortCall(call: ServerCall, reason: unknown): void {
   call.over = true
+  abortSignal(call, reason)
+}
+
+/** The handler may still answer. */
+export function abortSignal(call: ServerCall, reason: unknown): void {
   call.abortedBy ??= reason
   call.controller?.abort(reason)
 }
@@ -119,6 +140,8 @@ export interface ServedGroup {
   /** `false` for a streaming call beyond `streamsMax`. */
   hasRoomFor(call: ServerCall): boolean
   accepted(call: ServerCall): void
+  /** Ends a call that is still waiting for its key or in the queue. @returns `false` if it has started. */
+  withdraw(call: ServerCall): boolean
   /** Answered, refused or abandoned. */
   ended(call: ServerCall): void
   /** Takes nothing new, waits for what was accepted, and aborts the rest. @returns how many that were. */
@@ -133,6 +156,7 @@ export interface ServerSession {
   readonly waitingBytes: number
   /** Does nothing if the call is over. */
   succeed(call: ServerCall, payload: Uint8Array): void
+  askToConfirm(call: ServerCall): void
   /** The items that the caller sends, from the first read on. */
   inputOf(call: ServerCall, decode: (bytes: Uint8Array) => unknown): AsyncIterable<unknown>
   /** Answers with a stream, and resolves when it is over. @throws as `ItemWriter.write`: then `fail` the call. */

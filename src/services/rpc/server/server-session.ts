@@ -64,6 +64,7 @@ export function serverSession(
       over: false,
       begun: false,
       resume: undefined,
+      lock: undefined,
       reader: undefined,
       writer: undefined,
       controller: undefined,
@@ -90,6 +91,7 @@ export function serverSession(
     if (isItem && reader !== undefined) reader.push(kind, body)
     else if (kind === frameKind.end && reader !== undefined) reader.end()
     else if (kind === frameKind.credit && writer !== undefined) writer.credit(body)
+    else if (kind === frameKind.confirm && call.lock !== undefined) call.lock.confirmed()
     else throw new RpcProtocolError(`a frame of kind ${kind} fits no stream of its call`)
   }
 
@@ -143,6 +145,7 @@ export function serverSession(
       connection.send(frameKind.response, call.id, payload)
       endIfDrained()
     },
+    askToConfirm: ({ id }) => void connection.send(frameKind.confirm, id, noBytes),
     inputOf(call, decode) {
       const { id } = call
       const itemBytesMax = options.messageBytesMax

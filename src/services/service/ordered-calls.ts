@@ -1,0 +1,50 @@
+/** What a node adds for a service with ordered procedures: the leases of its keys, and the default balancer. */
+
+import type { HoldfastNode } from '../../ports/node.ts'
+import { leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import { type Balancer, consistentHash, powerOfTwo } from '../balancing/balancer.ts'
+import type { KeyLeases } from '../rpc/ordering/key-lock.ts'
+import type { Procedures, Service } from '../rpc/service.ts'
+
+export function hasOrdered({ procedures }: Service<Procedures>): boolean {
+  return Object.values(procedures).some(({ ordered }) => ordered)
+}
+
+/**
+ * All versions of a service share the keys. The holder is never closed: each call releases its own lease, and a handler
+ * that outlasts the shutdown must keep its key.
+ */
+export async function keyLeases(
+  node: HoldfastNode,
+  name: string,
+  askedTtlMs: number,
+): Promise<KeyLeases> {
+  const store = await node.port('leases')
+  const ttlMs = Math.max(askedTtlMs, store.capabilities.ttlMinMs)
+  const below = `ordered/${name}/`
+  const holder = leaseHolder(node.runtime, store, {
+    ttlMs,
+    observer: node.observer,
+    subject: `the ordered calls of "${name}"`,
+    lost: (path, { message }) =>
+      node.emit('leaseLost', { name, key: path.slice(below.length), reason: message }),
+  })
+  return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(below + key, { signal }) }
+}
+
+/** Consistent hashing for calls with a key, and power of two choices for the others. */
+export const hashedIfKeyed: Balancer = {
+  balancer: 'consistent-hash',
+  picker(runtime) {
+    const keyed = consistentHash().picker(runtime)
+    const others = powerOfTwo().picker(runtime)
+    return {
+      name: keyed.name,
+      update(endpoints) {
+        keyed.update(endpoints)
+        others.update(endpoints)
+      },
+      pick: (exclude, key) => (key === undefined ? others : keyed).pick(exclude, key),
+    }
+  },
+}
