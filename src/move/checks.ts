@@ -3,6 +3,7 @@
  */
 import { ConfigurationError, LimitExceededError, StoreBusyError } from '../errors.ts'
 import type { TransferItem } from '../ports/transfer/collection.ts'
+import type { StoredJobItem } from '../ports/transfer/job-items.ts'
 import type { MoveMark } from '../ports/transfer/move-mark.ts'
 import type { Activity, CollectionKind, Leftover } from '../ports/transfer/transfer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -55,18 +56,47 @@ export async function requireSourceData({ namespace, source, kinds }: Stores): P
   )
 }
 
-export async function requireFreeTarget(stores: Stores, replace: boolean): Promise<void> {
+const countedPagesMax = 20
+
+/** A lower bound of the unfinished jobs, runs and messages, from the first pages of each name. */
+async function countUnfinished(store: Store, kinds: readonly CollectionKind[]): Promise<number> {
+  let count = 0
+  for (const kind of kinds.filter((one) => one === 'jobs' || one === 'queues')) {
+    for (const name of await namesOf(store, kind)) {
+      let pages = 0
+      for await (const page of pagesOf((after) => collectionOf(store, kind).read(name, after))) {
+        count += page.items.filter(isUnfinished).length
+        pages += 1
+        if (pages === countedPagesMax) break
+      }
+    }
+  }
+  return count
+}
+
+const isUnfinished = (item: TransferItem): boolean =>
+  item.type === 'message' || (item.type === 'job' && (item as StoredJobItem).state !== 'ended')
+
+/** @returns the data that `replace` deletes. */
+export async function requireFreeTarget(
+  stores: Stores,
+  replace: boolean,
+): Promise<readonly string[]> {
   const { namespace, source, target, kinds } = stores
   const occupied = await contentsOf(target, kinds)
-  if (occupied.size === 0) return
-  if (replace) return
+  if (occupied.size === 0 || replace) return [...occupied.values()]
   const own = [...(await contentsOf(source, kinds)).keys()]
   const free = own.filter((kind) => !occupied.has(kind))
   const part =
     free.length > 0 ? ` To move only what it does not have, add --ports ${free.join(',')}.` : ''
+  const unfinished = await countUnfinished(target, [...occupied.keys()])
+  const advice =
+    unfinished === 0
+      ? 'To delete that data, add --replace'
+      : `Its unfinished jobs, runs and messages (at least ${unfinished}) would be lost with --replace, and a move cannot merge two stores. ` +
+        'Let a service finish the work of one side first'
   throw new ConfigurationError(
-    `${target.title} already has data of the namespace "${namespace}": ${[...occupied.values()].join(', ')}.${part} ` +
-      'To delete that data, add --replace',
+    `${target.title} already has data of the namespace "${namespace}": ${[...occupied.values()].join(', ')}.${part} ${advice}`,
   )
 }
 

@@ -64,6 +64,8 @@ export interface MoveReport {
   readonly ports: readonly MovablePort[]
   /** Absent if an earlier call had copied and compared everything. */
   readonly summaries?: readonly KindSummary[] | undefined
+  /** What the target had, and `replace` has deleted in this call. */
+  readonly replaced: readonly string[]
   readonly leftovers: readonly Leftover[]
   /** Those that only the source offers. */
   readonly missingPorts: readonly string[]
@@ -121,12 +123,14 @@ async function moveBetween(
     progress,
   }
   let summaries: MoveReport['summaries']
+  let replaced: MoveReport['replaced'] = []
   if (plan.step === 'finish') {
     await source.prepare([])
     await markSource(move, 'left')
   } else if (plan.step !== 'none') {
     const hasBegun = plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined
-    const checkSourceAgain = await check(move, marks.targetMark, hasBegun)
+    if (!hasBegun) replaced = await checkData(move, marks.targetMark)
+    const checkSourceAgain = await checkProcesses(move, hasBegun)
     const claim = claimOf(runtime, target, targetText)
     summaries = await run(move, plan, claim, sourceText, checkSourceAgain).finally(claim.release)
   }
@@ -135,6 +139,7 @@ async function moveBetween(
     ...{
       ports,
       summaries,
+      replaced,
       leftovers: [...(await source.leftovers()), ...(await foreignLeftovers(move))],
     },
     unsupported: await unsupportedFeatures(move),
@@ -146,22 +151,22 @@ async function moveBetween(
 const sameStore = (): Error =>
   new InvalidArgumentError('the source and the target are the same store; expected two')
 
-/** @returns a second check for running processes on the source. */
-async function check(
-  move: Move,
-  targetMark: MoveMark,
-  hasBegun: boolean,
-): Promise<() => Promise<unknown>> {
+/** @returns what `replace` will delete. */
+async function checkData(move: Move, targetMark: MoveMark): Promise<readonly string[]> {
+  const { replace = false, ports } = move.options
+  move.progress('checking both sides')
+  await requireSourceData(move)
+  const replaced = await requireFreeTarget(move, replace)
+  await requireOwnNames(move)
+  if (replace && ports === undefined) await requireOnlyOldCopy(move, targetMark)
+  if (move.kinds.includes('records')) await requireValuesFit(move, 'records')
+  return replaced
+}
+
+/** Also creates the tables. @returns a second check for running processes on the source. */
+async function checkProcesses(move: Move, hasBegun: boolean): Promise<() => Promise<unknown>> {
   const { namespace, source, target, kinds, options, progress } = move
-  const { runtime, watchMs = 15_000, replace = false } = options
-  progress('checking both sides')
-  if (!hasBegun) {
-    await requireSourceData(move)
-    await requireFreeTarget(move, replace)
-    await requireOwnNames(move)
-    if (replace && options.ports === undefined) await requireOnlyOldCopy(move, targetMark)
-    if (kinds.includes('records')) await requireValuesFit(move, 'records')
-  }
+  const { runtime, watchMs = 15_000 } = options
   const watch = { namespace, watchMs, waiting: progress }
   const watched = hasBegun ? [source] : [source, target]
   const verdicts = await Promise.allSettled(
@@ -337,7 +342,7 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
 /** Lets nodes work on the source of a move again. @returns the ports that were locked, and where they went. */
 export async function unlockSource(
   options: Pick<MoveOptions, 'runtime' | 'namespace' | 'from' | 'ports'>,
-): Promise<readonly { readonly port: MovablePort; readonly peer: string }[]> {
+): Promise<readonly (PortMark & { readonly port: MovablePort })[]> {
   const source = await openStore('the source', options.from, options)
   try {
     const text = await source.readMark()
@@ -361,7 +366,7 @@ export async function unlockSource(
     if (!(await source.swapMark(text, next))) {
       throw new StoreBusyError(`a "holdfast move" has just changed ${source.title}; run this again`)
     }
-    return locked.map((port) => ({ port, peer: mark.ports[port]?.peer ?? '' }))
+    return locked.map((port) => ({ ...(mark.ports[port] as PortMark), port }))
   } finally {
     await source.close()
   }

@@ -63,9 +63,13 @@ export function planOf(situation: Situation): Plan {
   const ports = wanted.filter((port) => !left.includes(port))
   const elsewhere = left.find((port) => !hasArrived(port))
   if (elsewhere && (situation.ports !== undefined || kindsAreGone(ports))) {
+    const peer = peerOf(sourceMark, elsewhere)
+    const advice =
+      peer === target.place
+        ? 'the target no longer has that copy. If it is lost, run --unlock and move again: work that was done since will be done again'
+        : 'move them on from there, or use the old copy again with --unlock'
     throw new ConfigurationError(
-      `the ${elsewhere} of "${namespace}" were already moved from ${source.place} to ${peerOf(sourceMark, elsewhere)}; ` +
-        'move them on from there, or use the old copy again with --unlock',
+      `the ${elsewhere} of "${namespace}" were already moved from ${source.place} to ${peer}; ${advice}`,
     )
   }
   if (ports.length === 0) return { step: 'none', ports: left }
@@ -78,6 +82,11 @@ export function planOf(situation: Situation): Plan {
     )
   }
   if (arriving[0] !== undefined && !(replace && arriving.every((port) => ports.includes(port)))) {
+    if (targetMark.ports[arriving[0]]?.id === sourceMark.ports[arriving[0]]?.id) {
+      throw new ConfigurationError(
+        `${target.title} holds the incomplete copy of a move that was given up (${arriving.join(', ')}); to delete it and begin again, add --replace`,
+      )
+    }
     throw new ConfigurationError(
       `${target.title} holds another move of "${namespace}" (${arriving.join(', ')}), from ${peerOf(targetMark, arriving[0])}, ` +
         'which is running or unfinished; let that command finish, or delete its data with --replace',

@@ -113,7 +113,7 @@ suiteOn(['postgres', 'redis'], 'holdfast move refuses', () => {
     const [from, to] = [await withJob('redis'), await newStore('postgres')]
     await withNode(to, (node) => queue(node, 'orders').send('stays'))
     await expect(move(from, to)).rejects.toThrow(
-      /queues \(orders\).* add --ports jobs\. .*--replace/,
+      /queues \(orders\).* add --ports jobs\. .*\(at least 1\) would be lost with --replace/,
     )
     await move(from, to, { ports: ['jobs'] })
     expect(await findJob(to)).toMatchObject({ input: 'hello' })
@@ -124,11 +124,27 @@ suiteOn(['postgres', 'redis'], 'holdfast move refuses', () => {
 
     await withNode(to, (node) => job(node, 'mail').cancel('one'))
     await expect(move(to, from, { ports: ['jobs'] })).rejects.toThrow('jobs (mail)')
-    await move(to, from, { ports: ['jobs'], replace: true })
+    const { replaced } = await move(to, from, { ports: ['jobs'], replace: true })
+    expect(replaced).toEqual(['jobs (mail)'])
     expect(await findJob(from)).toMatchObject({ status: 'cancelled' })
     expect(await withNode(to, (node) => queue(node, 'orders').stats())).toMatchObject({
       waiting: 1,
     })
+  })
+
+  test('the incomplete copy of a move that was given up, until --replace', async ({ expect }) => {
+    const [from, to] = [await withJob('sqlite'), await newStore('postgres')]
+    const { driver, place } = await addressIn(to)
+    const clear = () => Promise.reject(new Error('the connection broke'))
+    const transfer = async (context) => ({ ...(await driver.transfer(context)), clear })
+    await expect(
+      move(from, to, { to: { driver: { ...driver, transfer }, place }, replace: true }),
+    ).rejects.toThrow('is unfinished')
+    const { stdout } = await command(['--unlock', '--from', from.store, '--namespace', 'shop'])
+    expect(stdout).toContain('An incomplete copy may remain')
+    await expect(move(from, to)).rejects.toThrow('was given up')
+    await move(from, to, { replace: true })
+    expect(await findJob(to)).toMatchObject({ input: 'hello' })
   })
 
   test("a record over the target's limit", async ({ expect }) => {

@@ -38,7 +38,9 @@ export async function runMove(values: MoveValues): Promise<number> {
     const [first, ...more] = await unlockSource({ runtime, namespace, from, ports })
     const text = first
       ? `Nodes can work on the ${[first, ...more].map(({ port }) => port).join(', ')} of "${namespace}" in ${from.place} again. ` +
-        `The copy in ${first.peer} stays; work that runs on both is done twice.`
+        (first.state === 'left'
+          ? `The copy in ${first.peer} stays, and work that was done there since the move will be done again here.`
+          : `An incomplete copy may remain in ${first.peer}; a later move there needs --replace.`)
       : `No port of "${namespace}" is locked in ${from.place}.`
     process.stdout.write(`${text}\n`)
     return 0
@@ -49,6 +51,12 @@ export async function runMove(values: MoveValues): Promise<number> {
   const onStep = (text: string): void => {
     step = text
   }
+  process.once('SIGINT', () => {
+    process.stderr.write(
+      'Interrupted. Run the same command to continue, or give the move up with --unlock.\n',
+    )
+    process.exit(130)
+  })
   const report = await progress(
     'moving',
     () => moveNamespace({ runtime, namespace, from, to, ports, replace, progress: onStep }),
@@ -56,7 +64,7 @@ export async function runMove(values: MoveValues): Promise<number> {
   )
   const seconds = (runtime.clock.monotonicMs() - startMs) / 1_000
   process.stdout.write(
-    `${reportText(report, { namespace, from: from.place, to: to.place, seconds })}\n`,
+    `${reportText(report, { namespace, from: from.place, to: to.place, schema: values['to-schema'], seconds })}\n`,
   )
   return 0
 }

@@ -25,15 +25,16 @@ function leftoverLine({ what, count, consequence }: Leftover): string {
 }
 
 export function reportText(
-  { ports, summaries, leftovers, missingPorts, unsupported, skewMs }: MoveReport,
+  { ports, summaries, replaced, leftovers, missingPorts, unsupported, skewMs }: MoveReport,
   about: {
     readonly namespace: string
     readonly from: string
     readonly to: string
+    readonly schema?: string | undefined
     readonly seconds: number
   },
 ): string {
-  const { namespace, from, to, seconds } = about
+  const { namespace, from, to, schema, seconds } = about
   const lines = [
     summaries === undefined
       ? `"${namespace}" was already moved from ${from} to ${to}.`
@@ -46,6 +47,7 @@ export function reportText(
     })
     lines.push(`  ${kind.padEnd(8)} ${[counted(names, nameWords[kind]), ...items].join(', ')}`)
   }
+  if (replaced.length > 0) lines.push(`Deleted from the target first: ${replaced.join(', ')}.`)
   if (leftovers.length > 0) lines.push('Left in the source:', ...leftovers.map(leftoverLine))
   if (missingPorts.length > 0) {
     lines.push(
@@ -63,6 +65,9 @@ export function reportText(
       `The target's clock is ${Math.round(Math.abs(skewMs) / 1_000)} s ${side}, so due times and expiries come that much ${effect}.`,
     )
   }
-  lines.push(`Name the target as the engine of ${ports.join(', ')}, and start your services.`)
+  const option = schema === undefined ? '' : `, with the option schema: ${JSON.stringify(schema)},`
+  lines.push(
+    `Name the target${option} as the engine of ${ports.join(', ')}, and start your services.`,
+  )
   return lines.join('\n')
 }

@@ -43,11 +43,10 @@ export function movedError(
   { state, peer }: PortMark,
 ): ConfigurationError | undefined {
   const subject = `the ${port} of the namespace "${namespace}"`
-  const unlock = `"npx holdfast move --unlock --from THIS_STORE --namespace ${namespace}"`
   const messages: Partial<Record<PortMark['state'], string>> = {
-    left: `${subject} were moved to ${peer}; name that engine. To work on the old copy here, run ${unlock}`,
-    leaving: `${subject} are being moved to ${peer}. If that was interrupted, run the same "holdfast move" again, or give it up with ${unlock}`,
-    arriving: `${subject} are being moved here from ${peer}, and are incomplete. If that was interrupted, run the same "holdfast move" again`,
+    left: `${subject} were moved to ${peer}; name that engine. To return to this one, move them back with "holdfast move --replace". The old copy here would repeat all work done since the move`,
+    leaving: `${subject} are being moved to ${peer}. If that was interrupted, run the same "holdfast move" again, or give it up with "holdfast move --unlock" and the same --from and --namespace`,
+    arriving: `${subject} are being moved here from ${peer}, and are incomplete. If that was interrupted, run the same "holdfast move" again, with --replace if it was given up`,
   }
   const message = messages[state]
   if (message === undefined) return undefined
