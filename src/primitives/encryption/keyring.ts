@@ -41,6 +41,9 @@ export const keyIdOf = (stored: string): string =>
     ? stored.slice(encryptedPrefix.length, encryptedPrefix.length + 8)
     : unencrypted
 
+/** The id of the key that encrypts new values, or `'unencrypted'`. */
+export const currentKeyId = (encryption: Encryption): string => keyIdOf(encryption.encrypt('', []))
+
 /** No message shows a value. @throws {InvalidArgumentError} */
 export function requireSecrets(secrets: readonly string[], subject = 'secrets'): void {
   if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax) {
@@ -126,7 +129,7 @@ export function keyring(
       if (!isEncrypted(stored)) {
         if (acceptsPlain) return stored
         throw new CorruptDataError(
-          `${shown(place)} is not encrypted; expected '${unencrypted}' among the secrets if it was written before encryption was enabled`,
+          `${shown(place)} is not encrypted; expected '${unencrypted}' among the secrets if it was written before encryption was enabled, or by a SQL statement`,
         )
       }
       const { start, secret, salt } = parse(stored, place)

@@ -14,7 +14,7 @@ import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.t
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { parseWith, type Schema } from '../../../ports/schema.ts'
-import { keyIdOf } from '../../../primitives/encryption/keyring.ts'
+import { currentKeyId, keyIdOf } from '../../../primitives/encryption/keyring.ts'
 import { readEach, storeOf } from '../stores.ts'
 import { atField, refused } from './fields.ts'
 
@@ -116,7 +116,7 @@ export function requireSameEncryption(
       `the console cannot tell whether the application encrypts its values, because it finds no worker and no stored job. Start a worker of "${name}" first.`,
     )
   }
-  const own = keyIdOf(encryption.encrypt('', []))
+  const own = currentKeyId(encryption)
   const other = keyIds.find((keyId) => keyId !== own)
   if (other === undefined) return
   const difference =

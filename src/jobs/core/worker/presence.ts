@@ -4,7 +4,7 @@
 import { errorFields } from '../../../errors/describe-error.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { keyIdOf } from '../../../primitives/encryption/keyring.ts'
+import { currentKeyId } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { LiveWorker } from '../contract.ts'
 import type { AnnouncedDefinition } from '../core-contract.ts'
@@ -52,7 +52,7 @@ export function presenceOf(node: HoldfastNode, admin: JobAdmin): Presence {
 
 function presence(node: HoldfastNode, admin: JobAdmin): Presence {
   const { runtime, observer, release, encryption } = node
-  const keyId = keyIdOf(encryption.encrypt('', []))
+  const keyId = currentKeyId(encryption)
   const { process, machine } = runtime.identity
   const byId = new Map<string, AnnouncedWorker>()
   let id: string | undefined
