@@ -40,8 +40,8 @@ export const drivers = [
     'token-not-durable',
     'leases',
     `${embedded}/leases/lease-tokens.ts`,
-    "reserveStatements(bootId, clockToken()), durability: 'full' }",
-    "reserveStatements(bootId, clockToken()), durability: 'relaxed' }",
+    "...also],\n        durability: 'full',",
+    "...also],\n        durability: 'relaxed',",
     'a power cut takes back a token that was told',
   ),
   mutant(

@@ -363,6 +363,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
     objects: Object.assign({}, ...all.map(({ objects }) => objects)),
     harmless: [
       ...['HoldfastError', 'isHoldfastError', 'isRefusal', 'outcomeOf', 'NodeRefusedError'],
+      'WorkerHost',
       ...['ipHash', 'leastActive', 'leastConnections', 'leastLoad', 'leastResponseTime'],
       ...['linearRegression', 'logisticRegression', 'naiveBayes'],
       ...['optimistic', 'timestampOrdering', 'twoPhaseLocking'],

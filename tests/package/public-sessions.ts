@@ -72,12 +72,19 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     InjectQueue: row(nestjs.InjectQueue, () => [wrongOnly(text())]),
     InjectJob: row(nestjs.InjectJob, () => [wrongOnly(text())]),
     InjectWorkflow: row(nestjs.InjectWorkflow, () => [wrongOnly(text())]),
+    InjectSchedules: row(nestjs.InjectSchedules, () => [wrongOnly(text())]),
+    OnJobChange: row(nestjs.OnJobChange, () => [text()]),
+    OnWorkerEvent: row(nestjs.OnWorkerEvent, () => [
+      only('completed'),
+      options({ job: optional(text()) }),
+    ]),
+    getSchedulesToken: row(nestjs.getSchedulesToken, () => [text()]),
     Processor: row(nestjs.Processor, () => [wrongOnly(text())]),
     getQueueToken: row(nestjs.getQueueToken, () => [text()]),
     getJobToken: row(nestjs.getJobToken, () => [text()]),
     getWorkflowToken: row(nestjs.getWorkflowToken, () => [text()]),
     Consume: row(nestjs.Consume, () => [
-      only(queue(node, 'consumed', {})),
+      { ...text(), good: queue(node, 'consumed', {}) },
       { good: {}, legal: ['an object'] },
     ]),
     HoldfastModule: row(nestjs.HoldfastModule.forRoot, () =>

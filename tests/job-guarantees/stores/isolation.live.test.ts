@@ -184,7 +184,8 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
       await tx.query('select pg_sleep(3)')
       hints = 0
       await tx.query('commit')
-      await expect.poll(() => hints).toBe(1)
+      // The sender and the listener both watch the transaction, and either may come first.
+      await expect.poll(() => hints).toBeGreaterThan(0)
     })
 
     test('new jobs get journals of their own after the sequence was left behind', async () => {
