@@ -1,7 +1,7 @@
 /**
  * The fields of a list's filter, and the tags and the input of a row. Each of them changes the address.
  */
-import type { JSX } from 'preact'
+import type { JSX, TargetedKeyboardEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { WorkEntry, WorkFilter } from '../../work/contract.ts'
 import { mayAct } from '../data/view.ts'
@@ -39,7 +39,7 @@ export function TextField(props: {
 
 /** Enter adds `name=value` as a tag, and any other text as the group. */
 export function ExactField(): JSX.Element {
-  function add({ key, currentTarget }: JSX.TargetedKeyboardEvent<HTMLInputElement>): void {
+  function add({ key, currentTarget }: TargetedKeyboardEvent<HTMLInputElement>): void {
     const text = currentTarget.value.trim()
     if (key !== 'Enter' || text === '') return
     const [, name, value] = /^([^=]+?)\s*=\s*(.+)$/.exec(text) ?? []
