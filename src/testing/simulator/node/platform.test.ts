@@ -1,5 +1,5 @@
 /** Both ways to let promises settle between two events give the same world. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { simulateOn } from '../simulate.ts'
@@ -28,6 +28,13 @@ it('draining in place and turn by turn give the same traces', async () => {
   expect(inPlace.failures).toEqual([])
   expect(byTurns.traceHash).toBe(inPlace.traceHash)
   expect(byTurns.events).toBe(inPlace.events)
+})
+
+it('a timer of the host is not blamed on the world', async () => {
+  const timer = setInterval(() => Date.now(), 1)
+  onTestFinished(() => clearInterval(timer))
+  const report = await simulateOn(nodePlatform({ byTurns: true }), { seeds: 3 }, scenario)
+  expect(report.failures).toEqual([])
 })
 
 it('both report an error that nobody caught', async () => {

@@ -4,7 +4,6 @@
  */
 import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Platform } from '../core.ts'
 import { enterWorld } from './nondeterminism-guard.ts'
 
@@ -38,18 +37,30 @@ export function nodePlatform(options: NodePlatformOptions = {}): Platform {
     },
     drive: (step, unhandled, current = () => undefined) =>
       new Promise((resolve, reject) => {
+        let leave: (() => void) | undefined
+        const leaveWorld = (): void => {
+          leave?.()
+          leave = undefined
+        }
         const turn = (): void => {
           try {
-            const slice = !byTurns && drainsInPlace() ? sliceInPlace : sliceByTurns
-            const more = slice(step, unhandled, current)
+            leave = enterWorld(unhandled, current)
+            const more = !byTurns && drainsInPlace() ? sliceInPlace(step, unhandled) : step()
+            if (!more || missing !== undefined) leaveWorld()
             if (missing !== undefined) reject(missing)
-            else if (more) realImmediate(turn)
+            else if (more) scheduleTurn()
             else resolve()
           } catch (error) {
+            leaveWorld()
             reject(error)
           }
         }
-        realImmediate(turn)
+        // Node settles all promises between two immediates, and runs no timer or I/O of the host there.
+        const scheduleTurn = (): void => {
+          realImmediate(turn)
+          realImmediate(leaveWorld)
+        }
+        scheduleTurn()
       }),
   }
 }
@@ -60,42 +71,18 @@ function library(): ReturnType<typeof loadSqlite> {
   return loaded
 }
 
-type Unhandled = (error: unknown) => void
-type Current = () => Runtime | undefined
-
 /** Many events per turn. Must be called from a macrotask: inside a microtask nothing would drain. */
-function sliceInPlace(step: () => boolean, unhandled: Unhandled, current: Current): boolean {
+function sliceInPlace(step: () => boolean, unhandled: (error: unknown) => void): boolean {
   const untilMs = realNow() + sliceMs
-  const leave = enterWorld(unhandled, current)
-  try {
-    for (let events = 0; ; events++) {
-      if (!step()) return false
-      try {
-        tickCallback?.()
-      } catch (error) {
-        unhandled(error)
-      }
-      if (events % sliceEvents === 0 && realNow() > untilMs) return true
+  for (let events = 0; ; events++) {
+    if (!step()) return false
+    try {
+      tickCallback?.()
+    } catch (error) {
+      unhandled(error)
     }
-  } finally {
-    leave()
+    if (events % sliceEvents === 0 && realNow() > untilMs) return true
   }
-}
-
-/** One event per turn, by documented means only: `setImmediate` runs after all promises have settled. */
-let leaveTurn: (() => void) | undefined
-function sliceByTurns(step: () => boolean, unhandled: Unhandled, current: Current): boolean {
-  leaveTurn?.()
-  leaveTurn = undefined
-  const leave = enterWorld(unhandled, current)
-  let more = false
-  try {
-    more = step()
-  } finally {
-    if (more) leaveTurn = leave
-    else leave()
-  }
-  return more
 }
 
 const tickCallback: (() => void) | undefined = (
