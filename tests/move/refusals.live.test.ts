@@ -84,13 +84,17 @@ suiteOn(['postgres', 'redis'], 'holdfast move refuses', () => {
     test(`an idle process that only sends, on ${kind}`, async ({ expect }) => {
       const [from, to] = [await newStore(kind), await newStore('sqlite')]
       await withNode(from, async (node) => {
-        await queue(node, 'orders').send('one')
+        const send = () => queue(node, 'orders').send('one')
+        await send()
+        // On Postgres it shows by its connection, which a pool closes after ten idle seconds.
+        const sending = kind === 'postgres' ? setInterval(send, 3_000) : undefined
         const { code, stderr } = await command(wordsOf(from, to))
+        clearInterval(sending)
         expect({ code, stderr }).toEqual({
           code: 1,
           stderr: expect.stringContaining('is in use on the source'),
         })
-        await queue(node, 'orders').send('two')
+        await send()
       })
       expect(existsSync(to.store)).toBe(false)
     })

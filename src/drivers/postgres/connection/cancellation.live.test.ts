@@ -52,12 +52,12 @@ for (const [name, clientFor] of Object.entries(postgresClients)) {
       const calls = Array.from({ length: 12 }, (_, n) => outcomeOf(connection.query(insert, [n])))
       expect(await Promise.all(calls)).not.toContain('applied')
     }
+    // A pooler sends statements in order, so after this answer none of the inserts waits in its queue.
+    await expect.poll(() => outcomeOf(connection.query('select 1'))).toBe('applied')
     await expect.poll(admin.blocked, { timeout: 10_000 }).toBe(0)
     await admin.query('commit')
-    await expect
-      .poll(() => outcomeOf(connection.query(insert, [1])), { timeout: 10_000 })
-      .toBe('applied')
-    expect(await admin.count('t')).toBe(1)
+    await expect.poll(() => outcomeOf(connection.query(insert, [-1]))).toBe('applied')
+    expect(await admin.count('t where n >= 0')).toBe(0)
   }
 
   engineSuite('postgres', `statements that time out, with ${name}`, () => {
