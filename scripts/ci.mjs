@@ -26,7 +26,7 @@ const allEngines = `${mainEngines},mariadb${hasMysql ? ',mysql' : ''}`
 
 // `--engines` skips the suites of all other engines, so these files get a step that names MariaDB and MySQL too.
 const onAllEngines =
-  /job|workflow|schedule|disturbance|batch-isolation|orms\/|move\/messages|mariadb|mysql|golden\/dumps|migrations\/sql\./
+  /job|workflow|schedule|disturbance|batch-isolation|orms\/|move\/messages|shards\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\./
 const liveFiles = sourceFiles('src', 'tests', 'examples').filter((path) =>
   path.endsWith('.live.test.ts'),
 )

@@ -67,6 +67,7 @@ export {
   type SealedCookieOptions,
   sealedCookie,
 } from './sessions/token-stores.ts'
+export type { ShardedTableOptions } from './sharding/definition.ts'
 export {
   byHash,
   byList,
@@ -78,9 +79,11 @@ export {
 } from './sharding/placement.ts'
 export type { ShardKey } from './sharding/shard-key.ts'
 export {
+  type ShardDatabase,
   type ShardedSelect,
   type ShardedTables,
   type Shards,
   type ShardsOptions,
   shards,
 } from './sharding/shards.ts'
+export type { TableShardsOptions } from './sharding/table-shards.ts'

@@ -14,11 +14,10 @@ import { type Made, name, row } from './public-api.ts'
 await loadBuilder('sqlite')
 
 export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
-  const databases = {
-    a: sqlite(userDatabase('CREATE TABLE orders (user_id TEXT)') as never as SyncSqlite),
-  }
+  const schema = 'CREATE TABLE orders (user_id TEXT); CREATE TABLE kinds (id INT PRIMARY KEY)'
+  const databases = { a: sqlite(userDatabase(schema) as never as SyncSqlite) }
   const [placement, tables] = [data.byHash({ buckets: 2 }), { orders: 'user_id' }]
-  const orders = data.shards(node, 'orders', { databases, placement, tables })
+  const orders = data.shards(node, 'orders', { databases, placement, tables, broadcast: ['kinds'] })
   const { resharding } = orders
   const limit = optional(only(1_000))
   const input = options({
@@ -37,6 +36,7 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         moverDatabases: optional(only(databases)),
         placement: only(placement),
         tables: only(tables),
+        broadcast: { good: ['kinds'], legal: ['undefined', 'a list'] },
         rowsMax: limit,
         timeoutMs: limit,
       }),
@@ -48,6 +48,7 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     byPrefix: row(data.byPrefix, lists),
     composite: row(data.composite, () => [only([placement, placement])]),
     'shards().shard': row(orders.shard, () => [{ good: 'ann', legal: ['"__proto__"', '-1'] }]),
+    'shards().broadcast': row(orders.broadcast, () => [only(() => {}), waiting]),
     'shards().query': row(orders.query, () => [
       only((all: data.ShardedTables) => all.selectFrom('orders').select('user_id').limit(1)),
       waiting,

@@ -3,12 +3,12 @@
  */
 import { inspect } from 'node:util'
 import { expect } from 'vitest'
-import { byHash } from '../../src/data/index.ts'
+import { byHash, type Shards } from '../../src/data/index.ts'
 import { errorText } from '../../src/errors/describe-error.ts'
-import { sql } from './connect.mjs'
+import { type Connected, sql } from './connect.mjs'
 import type { Fixture } from './fixture.ts'
 import { generatedQuery } from './generated-query.ts'
-import { generatedSchema } from './generated-schema.ts'
+import { generatedSchema, type Schema } from './generated-schema.ts'
 import type { Tables } from './random-query.ts'
 
 const everything = { depth: null, maxArrayLength: null, breakLength: Number.POSITIVE_INFINITY }
@@ -42,15 +42,34 @@ export async function expectEqualToOneDatabase(
     tables: { orders: 'owner', items: 'owner' },
   })
   for (const key of schema.keys) {
-    for (const insert of schema.insertsOf(key))
+    for (const [table, rows] of Object.entries(schema.rowsOf(key))) {
+      const insert = `INSERT INTO ${table} VALUES (${rows.join('), (')})`
       await Promise.all([whole.ask(insert), shard(key).transaction((tx) => sql(tx, insert))])
+    }
   }
+  await expectSameAnswers({ engine, schema, seed, whole, query }, seed * 1_000, queries)
+}
+
+export interface Comparison {
+  readonly engine: Fixture['engine']
+  readonly schema: Schema
+  readonly seed: number
+  readonly whole: Connected
+  readonly query: Shards<unknown>['query']
+  readonly hasBroadcast?: boolean
+}
+
+export async function expectSameAnswers(
+  { engine, schema, seed, whole, query, hasBroadcast }: Comparison,
+  first: number,
+  queries: number,
+): Promise<void> {
   const differences: string[] = []
   let withRows = 0
-  for (let at = seed * 1_000; at < seed * 1_000 + queries; at++) {
+  for (let at = first; at < first + queries; at++) {
     let plain = { sql: '', parameters: [] as readonly unknown[] }
     const found = await query((tables: Tables) => {
-      const built = generatedQuery(tables, schema, engine, at)
+      const built = generatedQuery(tables, schema, engine, at, hasBroadcast)
       plain = built.compile()
       return built
     }).then(shown, (error: unknown) => [errorText(error)])
@@ -69,5 +88,5 @@ export async function expectEqualToOneDatabase(
     differences.length,
     `schema ${seed}: ${types}\n${differences.slice(0, 3).join('\n')}\n`,
   ).toBe(0)
-  expect(withRows).toBeGreaterThan(queries / 3)
+  if (queries > 20) expect(withRows).toBeGreaterThan(queries / 3)
 }

@@ -68,11 +68,27 @@ function termMakers(schema: Schema, engine: Engine, seed: number, isJoined: bool
   return { column, comparable, condition, derived, aggregate, owner, id }
 }
 
+/** Joins the broadcast table `kinds`, on either side. Rows of both tables have no match, one or several. */
+function withBroadcast(tables: Tables, seed: number): { query: Select; isJoined: boolean } {
+  const { pick } = seeded(seed + 2_000_000)
+  const join = pick([undefined, undefined, 'innerJoin', 'leftJoin', 'leftJoin'] as const)
+  if (join === undefined) return { query: tables.selectFrom('orders as o'), isJoined: false }
+  const [left, right] = pick([
+    ['orders as o', 'kinds as k'],
+    ['kinds as k', 'orders as o'],
+  ] as const)
+  const query = (tables.selectFrom(left) as Select)[join as 'leftJoin'](right, (on) =>
+    on.onRef('o.id', '>=', 'k.low').onRef('o.id', '<', 'k.high'),
+  )
+  return { query, isJoined: true }
+}
+
 export function generatedQuery(
   tables: Tables,
   schema: Schema,
   engine: Engine,
   seed: number,
+  hasBroadcast = false,
 ): Select {
   const { below, pick } = seeded(seed)
   const several = <Item>(most: number, make: () => Item): Item[] =>
@@ -80,7 +96,8 @@ export function generatedQuery(
   const join = pick([undefined, undefined, 'innerJoin', 'leftJoin'] as const)
   const make = termMakers(schema, engine, seed, join !== undefined)
   const { column, comparable, condition, derived, aggregate, owner, id } = make
-  let query: Select = tables.selectFrom('orders as o')
+  const start = hasBroadcast ? withBroadcast(tables, seed) : undefined
+  let query: Select = start?.query ?? tables.selectFrom('orders as o')
   if (join) {
     query = query[join as 'leftJoin']('items as i', (on) =>
       on.onRef('i.owner', '=', 'o.owner').onRef('i.order_id', '=', 'o.id'),
@@ -93,6 +110,12 @@ export function generatedQuery(
       'o.owner',
       'in',
       several(4, () => pick(schema.keys)),
+    )
+  if (start && below(5) === 0)
+    query = query.where(
+      'o.id',
+      'in',
+      several(3, () => below(3) * 100 + below(12)),
     )
   const select = (terms: Term[]): Select =>
     query.select(terms.map(({ node }, at) => node.as(`x${at}`)))
@@ -110,6 +133,7 @@ export function generatedQuery(
     )
     if (below(2) === 0) query = query.selectAll(pick(['o', join ? 'i' : 'o']))
     order = [...several(2, () => derived(comparable()).node), id.node, ...(join ? ['line'] : [])]
+    if (start?.isJoined) [query, order] = [query.select('k.label'), [...order, 'k.kind']]
   } else if (shape === 'distinct') {
     const terms = several(2, comparable).map((term) => (isBit(term) ? id : derived(term)))
     query = select(terms).distinct()
@@ -117,6 +141,7 @@ export function generatedQuery(
     order = byAlias(terms).map((item, at) => (engine === 'mariadb' ? `x${at}` : item))
   } else {
     const plain = several(2, comparable)
+    if (start?.isJoined && below(2)) plain.push({ ...counted, node: eb.ref('k.kind') })
     const groups = plain.map((term) => derived(term))
     const columns = groups.filter((term) => plain.includes(term))
     const shown = groups

@@ -12,7 +12,8 @@ export interface Schema {
   readonly statements: readonly string[]
   readonly columns: readonly Column[]
   readonly keys: readonly (string | number)[]
-  insertsOf(key: string | number): string[]
+  /** The values of each row. The third column of an item is its `line`. */
+  rowsOf(key: string | number): Readonly<Record<'orders' | 'items', readonly unknown[][]>>
 }
 
 export function generatedSchema(engine: Engine, seed: number): Schema {
@@ -45,12 +46,11 @@ export function generatedSchema(engine: Engine, seed: number): Schema {
       `CREATE TABLE orders (owner ${keyType}, id INT PRIMARY KEY, ${declared('orders')}${hidden})`,
       `CREATE TABLE items (owner ${keyType}, order_id INT, line INT, ${declared('items')})`,
     ],
-    insertsOf(key) {
+    rowsOf(key) {
       const owner = isTextKey ? `'${key}'` : key
       const ids = Array.from({ length: 1 + below(5) }, (_, at) => at * 100 + keys.indexOf(key))
-      const orders = ids.map((id) => `(${owner}, ${id}, ${values('orders')})`)
-      const items = ids.map((_, line) => `(${owner}, ${pick(ids)}, ${line}, ${values('items')})`)
-      return [`INSERT INTO orders VALUES ${orders}`, `INSERT INTO items VALUES ${items}`]
+      const orders = ids.map((id) => [owner, id, ...values('orders')])
+      return { orders, items: ids.map((_, line) => [owner, pick(ids), line, ...values('items')]) }
     },
   }
 }

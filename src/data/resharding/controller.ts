@@ -10,6 +10,8 @@ import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import { grownMs } from '../../runtime/backoff.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { setMembers } from '../sharding/broadcast/membership.ts'
+import { replicate } from '../sharding/broadcast/replication.ts'
 import {
   openMap,
   type ShardMap,
@@ -87,6 +89,7 @@ export async function controlResharding(
     )
     const { split, pauseMaxMs } = own.state
     const isRollback = own.outcome !== undefined
+    if (!isRollback) await broadcastTo(set, own, names)
     if (split && !isRollback && !map.splits?.placements.includes(split.placements.at(-1) ?? '')) {
       const { map: current, version } = await openMap(set)
       if (JSON.stringify(current) !== JSON.stringify(map))
@@ -152,6 +155,13 @@ async function replaceMap(set: ShardSet, own: Own, map: ShardMap, version: bigin
   if (!(await writeMap(set, map, version))) throw new StoreBusyError('the map has changed')
 }
 
+/** Afterwards these databases have the broadcast tables, and get their changes. */
+async function broadcastTo(set: ShardSet, own: Own, names: Iterable<string>): Promise<void> {
+  if (set.broadcast.length === 0) return
+  const from = await setMembers(set, names, () => own.save(own.state))
+  if (from !== undefined) await replicate(set, from)
+}
+
 async function claimMap(set: ShardSet, own: Own): Promise<ShardMap> {
   const { map, version } = await openMap(set)
   if (map.resharding === own.key) return map
@@ -181,6 +191,10 @@ async function conclude(
       : goalOf(own.state)
     const { stuck, ...state } = own.state
     if (stuck && !moved?.leftover && String(owners) === String(map.owners)) await own.save(state)
+    // A copy that a database rejects must not keep the resharding from ending. Each started process reports it.
+    await broadcastTo(set, own, owners).catch((error: unknown) => {
+      if (outcomeOf(error) !== 'invalid') throw error
+    })
     await replaceMap(set, own, { ...map, owners, resharding: undefined }, version)
   } else if (map.resharding === undefined) {
     // The new version refuses the claim of an earlier owner that is still on its way.

@@ -20,7 +20,7 @@ import { verify } from './rows/verification.ts'
 import { columnList, type Side } from './schema/schema.ts'
 
 /** Its shards are fenced. */
-export interface Mover extends ShardSet, Layout {
+export interface Mover extends ShardSet, Pick<Layout, 'kinds'> {
   /** The database of each bucket. Empty: each stays where it is. */
   readonly goal: readonly string[]
   readonly isRollback: boolean
@@ -84,12 +84,20 @@ export async function moveGroups(
   sides: Pick<Copy, 'source' | 'target'>,
   groups: readonly Move[],
 ): Promise<void> {
-  const { node, signal, tables, kinds } = mover
+  const { node, signal, tables, kinds, broadcast } = mover
   const all = groups.flatMap(({ buckets }) => buckets)
   const follow = companions(node.runtime, signal, all, mover.ownShard(sides.target.shard.name))
   const page = { keys: pageKeysMax }
   for (const group of groups) {
-    const copy = { ...sides, tables, kinds, page, buckets: group.buckets, rest: resting(mover) }
+    const copy = {
+      ...sides,
+      tables,
+      kinds,
+      broadcast,
+      page,
+      buckets: group.buckets,
+      rest: resting(mover),
+    }
     await moveGroup(mover, copy, group, follow)
   }
 }

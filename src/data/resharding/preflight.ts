@@ -2,6 +2,7 @@
  * Preflight of a resharding: finds what would lose or damage rows, before any row moves.
  */
 import { ConfigurationError } from '../../errors.ts'
+import { requireSameShapes } from '../sharding/broadcast/membership.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../sharding/catalog.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../sharding/ownership.ts'
 import type { Shard } from '../sharding/shard.ts'
@@ -27,6 +28,7 @@ export async function preflight(
     sides.push(await readSide(await moverShard(set, shard.name), set.tables))
   }
   requireMovable(sides)
+  await requireSameShapes(set, shards)
   for (const side of sides) await requireNoCrossing(side, { tables: set.tables, kinds: map.kinds })
   for (const [at, shard] of shards.entries()) {
     if (map.owners.includes(shard.name)) continue
@@ -46,13 +48,14 @@ export async function preflight(
 
 /** A table that has been dropped need not be named any more. */
 async function requireAllTables(set: ShardSet, map: ShardMap, shard: Shard): Promise<void> {
-  for (const table of map.tables.filter(([name]) => !set.tables.has(name))) {
+  for (const table of map.tables) {
+    if (set.tables.has(table[0]) || set.broadcast.includes(table[0])) continue
     const found = await shard.read(readCatalog(shard, new Map([table]))).catch((error: unknown) => {
       if (!(error instanceof ConfigurationError)) throw error
     })
     if (found === undefined) continue
     throw new ConfigurationError(
-      `another process shards ${table[0]}; expected it in the tables of this one`,
+      `another process ${table[1].length > 0 ? 'shards' : 'broadcasts'} ${table[0]}; expected it in the tables of this one`,
     )
   }
 }

@@ -20,8 +20,9 @@ import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
 import { type Placement, placementOf, type ShardPlacement } from '../sharding/placement.ts'
-import { openMap, type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
+import { type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
 import { assignRanges, isRetired, planSplit, type SplitPlan } from '../sharding/split-ranges.ts'
 import { controlResharding, endOf, type ReshardingState } from './controller.ts'
 
@@ -79,7 +80,10 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
       format === 1 &&
       needs.databases.every((database) => set.shards.has(database)) &&
       (needs.moverDatabases ?? []).every((database) => set.moverShards?.has(database)) &&
-      needs.tables.every((table) => table === verifyingMover || set.tables.has(table)),
+      needs.tables.every(
+        (table) =>
+          table === verifyingMover || set.tables.has(table) || set.broadcast.includes(table),
+      ),
     work: (own) => controlResharding(set, own, life.signal),
     left: ({ key }) => waiters.left(key, undefined),
   }
@@ -187,7 +191,7 @@ async function firstState(set: ShardSet, input: ReshardingInput): Promise<Reshar
     'placement of the resharding',
     input.placement === undefined ? set.placement : input.placement,
   )
-  const { map } = await openMap(set)
+  const { map } = await adoptBroadcast(set)
   const { goal, split } = goalFor(set, map, placement, databases)
   const owners = [
     ...map.owners,
@@ -203,7 +207,7 @@ async function firstState(set: ShardSet, input: ReshardingInput): Promise<Reshar
     goal: goal.map((name) => databases.indexOf(name)),
     needs: {
       databases: needed,
-      tables: [...set.tables.keys(), verifyingMover],
+      tables: [...set.tables.keys(), ...set.broadcast, verifyingMover],
       moverDatabases: needed.filter((name) => set.moverShards?.has(name)),
     },
     ...(placement.placement !== set.placement.placement && { placement: placement.placement }),

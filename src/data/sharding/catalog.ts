@@ -16,37 +16,59 @@ export interface Column {
   readonly isGenerated: boolean
   /** Can different texts be equal by its collation? Not known on SQLite. */
   readonly isLoose: boolean
+  /** Empty if the type has none, and on SQLite. */
+  readonly collation: string
 }
 
 const columnsOf = {
   postgres: `SELECT attname AS name, format_type(atttypid, atttypmod) AS type, attgenerated <> '' AS made,
-      NOT collisdeterministic AS loose
+      NOT collisdeterministic AS loose, collname::text AS collated
     FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation
     WHERE attrelid = to_regclass(quote_ident(?)) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`,
   mysql: `SELECT column_name AS name, column_type AS type, generation_expression <> '' AS made,
-      collation_name NOT LIKE '%bin' AS loose
+      collation_name NOT LIKE '%bin' AS loose, collation_name AS collated
     FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = ? ORDER BY ordinal_position`,
   sqlite: 'SELECT name, type, hidden AS made, 0 AS loose FROM pragma_table_xinfo(?)',
+}
+
+/** Empty: there is no such table. */
+export function* findColumns(shard: Shard, table: string): Steps<Column[]> {
+  const { rows } = yield shard.sql(columnsOf[shard.dialect.name], table)
+  return rows.map(({ name, type, made, loose, collated }) => ({
+    name: String(name),
+    type: String(type).toLowerCase(),
+    isGenerated: Number(made) > 0,
+    isLoose: Number(loose) > 0,
+    collation: String(collated ?? ''),
+  }))
 }
 
 export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
   const catalog = new Map<string, Column[]>()
   for (const table of tables.keys()) {
-    const { rows } = yield shard.sql(columnsOf[shard.dialect.name], table)
-    if (rows.length === 0) {
+    const columns = yield* findColumns(shard, table)
+    if (columns.length === 0) {
       throw new ConfigurationError(
         `shard "${shard.name}" has no table ${table}; create it in every database first`,
       )
     }
-    const columns = rows.map(({ name, type, made, loose }) => ({
-      name: String(name),
-      type: String(type).toLowerCase(),
-      isGenerated: Number(made) > 0,
-      isLoose: Number(loose) > 0,
-    }))
     catalog.set(table, columns)
   }
   return catalog
+}
+
+const primaryKeyOf = {
+  postgres: `SELECT attname AS name FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
+    WHERE indrelid = to_regclass(quote_ident(?)) AND indisprimary`,
+  mysql: `SELECT column_name AS name FROM information_schema.statistics
+    WHERE table_schema = DATABASE() AND table_name = ? AND index_name = 'PRIMARY'`,
+  sqlite: 'SELECT name FROM pragma_table_info(?) WHERE pk > 0',
+}
+
+/** Its columns in alphabetical order. Empty: the table has none. */
+export function* readPrimaryKey(shard: Shard, table: string): Steps<string[]> {
+  const { rows } = yield shard.sql(primaryKeyOf[shard.dialect.name], table)
+  return rows.map(({ name }) => String(name)).sort()
 }
 
 const kindsOfTypes: readonly (readonly [RegExp, KeyKind])[] = [
@@ -61,12 +83,13 @@ export function* readKeyKinds(
   shard: Shard,
   tables: Tables,
   known: readonly KeyKind[],
+  role = 'shard key',
 ): Steps<readonly KeyKind[]> {
   const catalog = yield* readCatalog(shard, tables)
   const kinds = [...known]
   for (const [table, keys] of tables) {
     for (const [at, key] of keys.entries()) {
-      const subject = `shard key ${table}.${key} in "${shard.name}"`
+      const subject = `${role} ${table}.${key} in "${shard.name}"`
       const { type = 'missing', isLoose } =
         catalog.get(table)?.find(({ name }) => name === key) ?? {}
       const declared = kindsOfTypes.find(([pattern]) => pattern.test(type))?.[1]

@@ -29,6 +29,8 @@ export interface View extends Holdings {
 export interface Router {
   readonly set: ShardSet
   readonly kinds: readonly KeyKind[]
+  /** The types of the table key, for each table with table shards. */
+  readonly tableKinds: ReadonlyMap<string, readonly KeyKind[]>
   readonly owners: readonly string[]
   /** These two change when a range is split, so ask again for each attempt. */
   bucketOf(key: CanonicalKey): number
@@ -108,6 +110,7 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
 
   return {
     ...{ set, kinds: map.kinds, owners, known, confirm },
+    tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),
     bucketOf: (key) => bucketOf(key),
     allBuckets: () => allBuckets,
     async locate(buckets, signal) {

@@ -23,10 +23,14 @@ const forms: Record<KeyKind, readonly [RegExp, expected: string]> = {
 }
 
 /** @throws {InvalidArgumentError} */
-export function canonicalKey(key: unknown, kinds: readonly KeyKind[]): CanonicalKey {
+export function canonicalKey(
+  key: unknown,
+  kinds: readonly KeyKind[],
+  subject = 'shard key',
+): CanonicalKey {
   const parts: readonly unknown[] = Array.isArray(key) ? key : [key]
   if (parts.length !== kinds.length) {
-    throw new InvalidArgumentError(`shard key has ${parts.length} parts; expected ${kinds.length}`)
+    throw new InvalidArgumentError(`${subject} has ${parts.length} parts; expected ${kinds.length}`)
   }
   let length = -1
   return kinds.map((kind, index) => {
@@ -38,7 +42,7 @@ export function canonicalKey(key: unknown, kinds: readonly KeyKind[]): Canonical
     length += text.length + 1
     if (length > lengthMax || !form.test(text) || !text.isWellFormed()) {
       const expected = length > lengthMax ? `at most ${lengthMax} characters` : described
-      throw new InvalidArgumentError(`shard key is ${shownValue(part)}; expected ${expected}`)
+      throw new InvalidArgumentError(`${subject} is ${shownValue(part)}; expected ${expected}`)
     }
     if (kind === 'integer') return BigInt(text)
     return kind === 'uuid' ? text.toLowerCase() : text

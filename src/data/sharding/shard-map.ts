@@ -4,21 +4,23 @@
  */
 import { ConfigurationError, FormatTooNewError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { keysPerPage, readKeyKinds, readKeys, type Tables } from './catalog.ts'
+import { keysPerPage, readCatalog, readKeyKinds, readKeys } from './catalog.ts'
+import type { Definition } from './definition.ts'
 import { enrol, ensureShardTables, findHoldings, isHeld, readHoldings } from './ownership.ts'
 import type { Placement } from './placement.ts'
 import type { Shard } from './shard.ts'
 import { type CanonicalKey, type KeyKind, keyText } from './shard-key.ts'
 import { findSplits, isRetired, type Splits } from './split-ranges.ts'
+import { anyExists, checkTableShards } from './table-checks.ts'
+import { ruleOf, type StoredTableShards } from './table-shards.ts'
 
-export interface ShardSet {
+export interface ShardSet extends Definition {
   readonly node: HoldfastNode
   readonly name: string
   readonly shards: ReadonlyMap<string, Shard>
   /** The same databases with wider rights, for resharding. */
   readonly moverShards?: ReadonlyMap<string, Shard>
   readonly placement: Placement
-  readonly tables: Tables
   readonly timeoutMs: number
   readonly rowsMax: number
 }
@@ -30,8 +32,9 @@ export interface ShardMap {
   readonly placement: string
   readonly splits?: Splits
   readonly kinds: readonly KeyKind[]
-  /** All that any process has named. */
+  /** All physical tables that any process has named. A broadcast table has no key columns. */
   readonly tables: readonly (readonly [string, readonly string[]])[]
+  readonly tableShards?: readonly StoredTableShards[]
   readonly owners: readonly string[]
   /** Has every database been given its first buckets? */
   readonly isEnrolled: boolean
@@ -45,6 +48,7 @@ export interface StoredMap {
 }
 
 const space = 'shards'
+const noKey = 'none (a broadcast table)'
 
 export function shardNamed({ shards, name: set }: ShardSet, name = ''): Shard {
   const shard = shards.get(name)
@@ -116,10 +120,13 @@ function requirePlacement(set: ShardSet, first: string, splits: Splits | undefin
 async function completed(set: ShardSet, map: ShardMap): Promise<ShardMap | undefined> {
   requirePlacement(set, map.placement, map.splits)
   for (const [table, keys] of map.tables) {
-    requireSame(set, `key of ${table}`, String(set.tables.get(table) ?? keys), String(keys))
+    const given = set.broadcast.includes(table) ? [] : (set.tables.get(table) ?? keys)
+    requireSame(set, `key of ${table}`, String(given) || noKey, String(keys) || noKey)
   }
   const tables = [...new Map([...map.tables, ...set.tables])]
-  if (map.isEnrolled && tables.length === map.tables.length) return undefined
+  const changed = await changedTables(set, map)
+  if (map.isEnrolled && tables.length === map.tables.length && changed.length === 0)
+    return undefined
   if (map.resharding !== undefined) {
     throw new UnavailableError(`the shards "${set.name}" cannot add a table during a resharding`)
   }
@@ -129,7 +136,47 @@ async function completed(set: ShardSet, map: ShardMap): Promise<ShardMap | undef
     if (!map.isEnrolled) await shard.write(enrol(shard, map.placement, bucketsAt(map.owners, name)))
     await readHoldings(shard)
   }
-  return { ...map, tables, isEnrolled: true }
+  const kept = map.tableShards?.filter(({ table }) => !changed.includes(table)) ?? []
+  const tableShards = [...kept, ...(await checkedTableShards(set, ownersOf(set, map), changed))]
+  // The name of a table that has been split is free again.
+  const physical = tables.filter(([table]) => set.tables.has(table) || !changed.includes(table))
+  return { ...map, tables: physical, tableShards, isEnrolled: true }
+}
+
+export const ownersOf = (set: ShardSet, { owners }: Pick<ShardMap, 'owners'>): Shard[] =>
+  [...new Set(owners)].sort().map((name) => shardNamed(set, name))
+
+/**
+ * The logical tables whose table shards the map does not have yet. A definition may replace another only when the tables
+ * of that one are gone, so no process can still use them. @throws {ConfigurationError}
+ */
+async function changedTables(set: ShardSet, map: ShardMap): Promise<string[]> {
+  const changed: string[] = []
+  for (const table of set.logicalTables.keys()) {
+    const given = set.tableShards.get(table)
+    const stored = map.tableShards?.find((one) => one.table === table)
+    const rule = given && ruleOf(given, stored?.kinds ?? given.keys.map(() => 'text'))
+    if (rule === stored?.rule && String(given?.names) === String(stored?.names)) continue
+    const before = stored?.names ?? map.tables.flatMap(([name]) => (name === table ? [name] : []))
+    if (before.length > 0 && (await anyExists(ownersOf(set, map), before))) {
+      const subject = `layout of ${table}`
+      requireSame(set, subject, rule ?? 'one table', stored?.rule ?? 'one table')
+      requireSame(set, subject, String(given?.names), String(stored?.names))
+    }
+    changed.push(table)
+  }
+  return changed
+}
+
+async function checkedTableShards(
+  set: ShardSet,
+  shards: readonly Shard[],
+  tables: readonly string[],
+): Promise<StoredTableShards[]> {
+  const checked: StoredTableShards[] = []
+  for (const [table, definition] of set.tableShards)
+    if (tables.includes(table)) checked.push(await checkTableShards(shards, set.tables, definition))
+  return checked
 }
 
 /** `undefined`: another process was faster. */
@@ -140,6 +187,7 @@ async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
   let kinds: readonly KeyKind[] = []
   for (const shard of set.shards.values()) {
     kinds = await shard.read(readKeyKinds(shard, set.tables, kinds))
+    await shard.read(readCatalog(shard, new Map(set.broadcast.map((table) => [table, []]))))
     await ensureShardTables(set.node, shard)
     const holdings = await findHoldings(shard)
     if (holdings === undefined) continue
@@ -153,7 +201,13 @@ async function firstMap(set: ShardSet): Promise<ShardMap | undefined> {
   for (const first of placements) requirePlacement(set, first, splits)
   const [placement = set.placement.placement] = placements
   const isEnrolled = placements.length > 0
-  const map = { format: 1, placement, kinds, tables: [...set.tables], isEnrolled } as const
+  const tableShards = await checkedTableShards(
+    set,
+    [...set.shards.values()],
+    [...set.tableShards.keys()],
+  )
+  const tables = [...set.tables]
+  const map = { format: 1, placement, kinds, tables, tableShards, isEnrolled } as const
   if (!isEnrolled) {
     const owners = set.placement.assign([...set.shards.keys()], [])
     await requirePlacedRows(set, kinds, owners)

@@ -130,7 +130,7 @@ export function shardOf(
   }
 }
 
-/** Gives a promise only where the client does. */
+/** Gives a promise only where the client does. The error of a statement is thrown inside the steps. */
 export function runSteps<Result>(
   dialect: Dialect,
   tx: unknown,
@@ -139,9 +139,18 @@ export function runSteps<Result>(
 ): Result | Promise<Result> {
   let step = first
   while (!step.done) {
-    const answer = dialect.run(tx, step.value)
+    let answer: Answer | Promise<Answer>
+    try {
+      answer = dialect.run(tx, step.value)
+    } catch (error) {
+      step = steps.throw(error)
+      continue
+    }
     if (answer instanceof Promise) {
-      return answer.then((found) => runSteps(dialect, tx, steps, steps.next(found)))
+      return answer.then(
+        (found) => runSteps(dialect, tx, steps, steps.next(found)),
+        (error: unknown) => runSteps(dialect, tx, steps, steps.throw(error)),
+      )
     }
     step = steps.next(answer)
   }

@@ -15,7 +15,6 @@ import {
   requireNode,
   requireOneOf,
   requireOptions,
-  requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
@@ -25,16 +24,19 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { type Resharding, reshardingPart } from '../resharding/resharding.ts'
-import type { Tables } from './catalog.ts'
+import { broadcastPart } from './broadcast/broadcast.ts'
+import { adoptBroadcast } from './broadcast/membership.ts'
+import { definitionOf, requireName, type TablesOption } from './definition.ts'
 import { dialects } from './dialects.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
-import { type Placement, placementOf, type ShardPlacement } from './placement.ts'
+import { placementOf, type ShardPlacement } from './placement.ts'
 import { loadBuilder } from './query/builder.ts'
 import { type Query, scatterGather } from './query/scatter-gather.ts'
 import { type Router, router } from './router.ts'
 import { type Shard, shardOf } from './shard.ts'
 import { canonicalKey, type ShardKey } from './shard-key.ts'
-import { bucketsAt, openMap, type ShardSet } from './shard-map.ts'
+import { bucketsAt, type ShardSet } from './shard-map.ts'
+import { tableName } from './table-shards.ts'
 
 export interface ShardsOptions<Tx> {
   /**
@@ -50,8 +52,13 @@ export interface ShardsOptions<Tx> {
   readonly moverDatabases?: Readonly<Record<string, Database<unknown>>>
   /** Maps keys to buckets, and buckets to databases. The buckets cannot be changed later, but a range can be split. */
   readonly placement: ShardPlacement
-  /** The columns of the shard key in each table. */
-  readonly tables: Readonly<Record<string, string | readonly string[]>>
+  /** For each table, the columns of its shard key, or an object with these and its table shards. */
+  readonly tables: TablesOption
+  /**
+   * Up to 100 small tables that every database holds in full. Each needs a primary key, and has at most `rowsMax` rows.
+   * Write to them only through `broadcast()`.
+   */
+  readonly broadcast?: readonly string[]
   /**
    * The maximum number of rows or groups that one shard contributes to a merge. 1 to 100_000.
    * @defaultValue 10_000
@@ -78,9 +85,26 @@ export interface ShardedSelect {
   execute(): Promise<Record<string, unknown>[]>
 }
 
+/** The database of one shard key, and its tables. */
+export interface ShardDatabase<Tx> extends Database<Tx> {
+  /**
+   * The name of the physical table for a row of this shard key.
+   * @param tableKey the row's table key. Needed unless it is part of the shard key.
+   */
+  table(name: string, tableKey?: ShardKey): string
+  /** The names of all physical tables that may have rows of this shard key. */
+  tables(name: string): readonly string[]
+}
+
 export interface Shards<Tx> {
   /** The database of this shard key, wherever the key is when a transaction begins. */
-  shard(key: ShardKey): Database<Tx>
+  shard(key: ShardKey): ShardDatabase<Tx>
+  /**
+   * Changes broadcast tables. Runs `work` at most once, in a transaction of one database, and resolves when all
+   * databases have its changes. The work must touch only broadcast tables.
+   * @throws {OutcomeUnknownError} the work may have committed. If so, a started process completes the copies.
+   */
+  broadcast<Result>(work: (tx: Tx) => Result | Promise<Result>, options?: Waiting): Promise<Result>
   /**
    * Reads from the shards whose keys the query names, else from all, and answers as one database would.
    * @throws {InvalidArgumentError} it cannot be routed or merged. @throws {UnavailableError} one of its shards failed.
@@ -101,6 +125,7 @@ const shardsNames = optionNames<ShardsOptions<unknown>>({
   moverDatabases: true,
   placement: true,
   tables: true,
+  broadcast: true,
   rowsMax: true,
   timeoutMs: true,
 })
@@ -139,7 +164,7 @@ export function shards<Tx>(
   requireDatabases(subject, databases)
   if (moverDatabases !== undefined) requireMoverDatabases(subject, databases, moverDatabases)
   const placement = placementOf(`placement ${subject}`, options.placement)
-  const tables = tablesOf(subject, options.tables, placement)
+  const definition = definitionOf(node, subject, options, placement.columns)
   requireInteger(`rowsMax ${subject}`, rowsMax, 1, 100_000)
   requireInteger(`timeoutMs ${subject}`, timeoutMs, 100, 3_600_000)
   const owners = placement.assign(Object.keys(databases), [])
@@ -155,7 +180,16 @@ export function shards<Tx>(
       )
     const shards = shardsOf(databases)
     const mover = moverDatabases && { moverShards: shardsOf(moverDatabases) }
-    return shardsPart<Tx>({ node, name, shards, ...mover, placement, tables, rowsMax, timeoutMs })
+    return shardsPart<Tx>({
+      node,
+      name,
+      shards,
+      ...mover,
+      ...definition,
+      placement,
+      rowsMax,
+      timeoutMs,
+    })
   }).methods
 }
 
@@ -164,7 +198,11 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
   const { dialect } = ([...set.shards.values()][0] as Shard).database
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
   const { verbs: resharding } = node.part('resharding', name, {}, () => reshardingPart(set))
-  const open = openOnce<Router>(async () => router(set, await openMap(set)))
+  const open = openOnce<Router>(async () => router(set, await adoptBroadcast(set)))
+  const copies =
+    set.broadcast.length > 0
+      ? node.part('broadcast tables', name, {}, () => broadcastPart(set, open))
+      : undefined
   const callSubject = `a call of the shards "${name}"`
   let query: Query | undefined
 
@@ -174,6 +212,14 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
       canonicalKey(key, anyText)
       return {
         dialect,
+        table(table, tableKey) {
+          const [first = '', ...others] = tablesOf(set, open.current, table, key, tableKey)
+          if (others.length === 0) return first
+          throw new InvalidArgumentError(
+            `table key of ${table} is missing; expected the row's ${set.tableShards.get(table)?.keys}`,
+          )
+        },
+        tables: (table) => tablesOf(set, open.current, table, key),
         async transaction(work, options) {
           requireFunction('work', work)
           requireOptions('options', options)
@@ -189,6 +235,16 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
           )
         },
       }
+    },
+    async broadcast(work, options) {
+      requireFunction('work', work)
+      requireOptions('options', options)
+      checkSignalOption(node, callSubject, options)
+      requireOpen()
+      if (copies) return copies.run((tx) => work(tx as Tx), options?.signal)
+      throw new InvalidArgumentError(
+        `the shards "${name}" have no broadcast tables; name them in the option broadcast`,
+      )
     },
     async query(build, options) {
       requireFunction('build', build)
@@ -211,10 +267,26 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
   return part
 }
 
-function requireName(subject: string, name: string, form: RegExp, lengthMax: number): void {
-  requireText(subject, name, lengthMax)
-  if (form.test(name)) return
-  throw new InvalidArgumentError(`${subject} is ${shownValue(name)}; expected it to match ${form}`)
+/** The physical tables that may have rows of the shard key, and of the table key if there is one. */
+function tablesOf(
+  set: ShardSet,
+  opened: Router | undefined,
+  table: string,
+  key: ShardKey,
+  tableKey?: ShardKey,
+): string[] {
+  requireOneOf('table', table, [...set.logicalTables.keys(), ...set.broadcast])
+  const shards = set.tableShards.get(table)
+  if (shards === undefined) return [table]
+  const parts = [key].flat()
+  const implied = shards.inShardKey?.map((at) => parts[at])
+  const [name, other = name] = [implied, tableKey]
+    .filter((one) => one !== undefined)
+    .map((one) => tableName(shards, opened?.tableKinds.get(table), one))
+  if (name === other) return name === undefined ? [...shards.names] : [name]
+  throw new InvalidArgumentError(
+    `table key of ${table} is ${shownValue(tableKey)}; expected none, because the shard key has ${shards.keys}`,
+  )
 }
 
 function requireDatabases(subject: string, databases: ShardsOptions<unknown>['databases']): void {
@@ -244,22 +316,4 @@ function requireMoverDatabases(
     const allowed = [databases[name]?.dialect ?? dialect]
     requireOneOf(`dialect of "${name}" in moverDatabases ${subject}`, dialect, allowed)
   }
-}
-
-function tablesOf(
-  subject: string,
-  given: ShardsOptions<unknown>['tables'],
-  placement: Placement,
-): Tables {
-  requireGiven(`tables ${subject}`, given)
-  requireList(`tables ${subject}`, Object.keys(given), 100)
-  const tables = new Map(Object.entries(given).map(([table, keys]) => [table, [keys].flat()]))
-  let { columns } = placement
-  for (const [table, keys] of tables) {
-    requireName(`name of a table ${subject}`, table, /^\w+$/, 63)
-    requireInteger(`number of key columns of ${table}`, keys.length, columns ?? 1, columns ?? 3)
-    for (const key of keys) requireName(`shard key of ${table}`, key, /^\w+$/, 63)
-    columns = keys.length
-  }
-  return tables
 }

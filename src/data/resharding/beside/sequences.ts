@@ -13,6 +13,7 @@ const spareIds = 1_000n
 export function* advanceSequences({ shard, schema }: Side): Steps<void> {
   const { quoted } = shard.dialect
   for (const { name, table, column, increment, max } of schema.sequences) {
+    if ((yield* ask(`SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue
     const sequence = `'${name.replaceAll("'", "''")}'`
     const [drawn] = yield* ask(`SELECT nextval(${sequence})::text AS id`)
     const position = BigInt(String(drawn?.id))

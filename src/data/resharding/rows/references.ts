@@ -1,7 +1,7 @@
 /**
  * The checks of foreign keys that the mover makes itself, because it switches those of the database off.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Steps } from '../../sharding/shard.ts'
 import { ask, type ForeignKey } from '../schema/contract.ts'
 import { bare, type Side, shardedName } from '../schema/schema.ts'
@@ -89,8 +89,11 @@ export function* requireReferred(
 ): Steps<void> {
   for (const [what, count] of yield* countOrphans(target, layout, selection)) {
     if (count <= (atSource.get(what) ?? 0)) continue
+    // The next attempt begins with a copy of the broadcast tables.
+    if (layout.broadcast?.some((table) => what.startsWith(`${table} that `)))
+      throw new UnavailableError(`"${target.shard.name}" does not have all rows of ${what} yet`)
     throw new ConfigurationError(
-      `"${target.shard.name}" lacks rows of ${what}; copy that table to every shard first`,
+      `"${target.shard.name}" lacks rows of ${what}; copy that table to every shard first, or name it in broadcast`,
     )
   }
 }

@@ -10,6 +10,7 @@ import { canonicalKey, type KeyKind, keySeparator } from '../../sharding/shard-k
 export interface Layout {
   readonly tables: Tables
   readonly kinds: readonly KeyKind[]
+  readonly broadcast?: readonly string[]
 }
 
 export type Field = Pick<Column, 'name' | 'type'>

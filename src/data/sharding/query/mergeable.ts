@@ -12,7 +12,7 @@ const oneKey = 'that only in a query of one shard key'
 
 /** Needs no database. @returns how many rows there are up to the end of the page. @throws {InvalidArgumentError} */
 export function requireMergeable(
-  { query, keys, sources }: Route,
+  { query, keys, anchor }: Route,
   rowsMax: number,
 ): number | undefined {
   const { selections, groupBy, having, orderBy, limit, offset } = query
@@ -31,7 +31,7 @@ export function requireMergeable(
     if (keys !== undefined || (!groupBy && findBelow([selections], isAggregate))) return undefined
     throw unsupported(
       'no shard key and no limit, so it would read all shards in full',
-      `limit(), or a condition on ${sources[0].keys.join(' and ')}`,
+      `limit(), or a condition on ${anchor?.keys.join(' and ')}`,
     )
   }
   function countOf(subject: string, node: Node): number {

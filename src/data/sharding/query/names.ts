@@ -23,6 +23,8 @@ export interface QueryCatalog {
   readonly tables: Catalog
   /** `table.column` of MySQL's INVISIBLE columns, which `*` leaves out. */
   readonly invisible: ReadonlySet<string>
+  /** Of the broadcast tables. */
+  readonly primaryKeys: ReadonlyMap<string, readonly string[]>
 }
 
 export function resolveNames({ query, sources }: Route, catalog: QueryCatalog): ResolvedQuery {

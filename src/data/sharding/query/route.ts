@@ -10,12 +10,15 @@ import { columnOf, findBelow, is, type Node, unsupported } from './tree.ts'
 export interface Source {
   readonly alias: string
   readonly table: string
+  /** Empty for a broadcast table. */
   readonly keys: readonly string[]
 }
 
 export interface Route {
   readonly query: SelectQueryNode
   readonly sources: readonly [Source, ...Source[]]
+  /** The first sharded table. `undefined`: the query reads only broadcast tables. */
+  readonly anchor: Source | undefined
   /** `undefined`: any key. */
   readonly keys: readonly (readonly unknown[])[] | undefined
 }
@@ -50,24 +53,34 @@ export function routeOf(query: Node, tables: Tables): Route {
   const sources: [Source, ...Source[]] = [sourceOf(froms[0] as Node, tables)]
   for (const { joinType, table, on } of query.joins ?? []) {
     const joined = sourceOf(table, tables)
-    const isColocated = joined.keys.every((_, at) => equates(on?.on, [joined], sources, at))
+    const sharded = sources.filter(isSharded)
+    const isColocated =
+      sharded.length === 0 || joined.keys.every((_, at) => equates(on?.on, [joined], sharded, at))
     if (!isColocated || (joinType !== 'InnerJoin' && joinType !== 'LeftJoin')) {
       throw unsupported(
         `a join of ${joined.table} that can cross shards`,
-        `an inner or left join on the shard key ${joined.keys}`,
+        `an inner or left join${isSharded(joined) ? ` on the shard key ${joined.keys}` : ''}`,
       )
     }
     sources.push(joined)
   }
+  const sharded = sources.filter(isSharded)
+  return { query, sources, anchor: sharded[0], keys: keysOf(query, sharded) }
+}
+
+const isSharded = ({ keys }: Source): boolean => keys.length > 0
+
+/** At least the values that the key of these sources has in the rows of the query. `undefined`: any. */
+export function keysOf(query: SelectQueryNode, sources: Source[]): Route['keys'] {
   let keys: (readonly unknown[])[] = [[]]
-  for (let at = 0; at < sources[0].keys.length; at++) {
+  for (const at of sources[0]?.keys.keys() ?? []) {
     const values = valuesOf(query.where?.where, sources, at)
-    if (!values || values.length * keys.length > keysMax) return { query, sources, keys: undefined }
+    if (!values || values.length * keys.length > keysMax) return undefined
     const shorter = keys
     keys = []
     for (const key of shorter) for (const value of values) keys.push([...key, value])
   }
-  return { query, sources, keys }
+  return keys
 }
 
 function sourceOf(node: Node, tables: Tables): Source {
@@ -88,7 +101,12 @@ export function isKey(node: Node, sources: readonly Source[], at: number): boole
   return sources.some(({ alias, keys }) => keys[at] === name && (table ?? alias) === alias)
 }
 
-function equates(node: Node | undefined, one: Source[], other: Source[], at: number): boolean {
+export function equates(
+  node: Node | undefined,
+  one: Source[],
+  other: Source[],
+  at: number,
+): boolean {
   if (is(node, 'ParensNode')) return equates(node.node, one, other, at)
   if (is(node, 'AndNode'))
     return [node.left, node.right].some((side) => equates(side, one, other, at))

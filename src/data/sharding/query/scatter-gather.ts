@@ -4,7 +4,9 @@
  */
 import type { SelectQueryNode, ValueNode } from 'kysely'
 import { DeadlineExceededError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
-import { readCatalog, type Tables } from '../catalog.ts'
+import { textOf } from '../../../primitives/join/contract.ts'
+import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
+import type { Definition } from '../definition.ts'
 import type { Answer, Row, Statement } from '../dialects.ts'
 import { headOf } from '../ownership.ts'
 import type { Router, View } from '../router.ts'
@@ -13,9 +15,11 @@ import { canonicalKey } from '../shard-key.ts'
 import type { Builder } from './builder.ts'
 import { requireMergeable } from './mergeable.ts'
 import { type QueryCatalog, resolveNames } from './names.ts'
+import { andWhere, type PhysicalPlan, physicalPlan, type Rewrite } from './physical.ts'
 import { type Route, routeOf } from './route.ts'
 import { type Split, splitQuery } from './split.ts'
 import { type Node, raw } from './tree.ts'
+import { unmatchedRows } from './unmatched.ts'
 
 export type Query = (
   build: (tables: never) => unknown,
@@ -24,7 +28,7 @@ export type Query = (
 
 interface Attempt {
   readonly route: Route
-  readonly end: number | undefined
+  readonly plan: PhysicalPlan
   readonly signal: AbortSignal | undefined
   readonly isRepeat: boolean
 }
@@ -33,71 +37,122 @@ interface Attempt {
 const catalogFreshMs = 1_000
 
 export function scatterGather(router: Router, builder: Builder): Query {
-  const { name, tables, rowsMax, timeoutMs, node } = router.set
+  const { name, logicalTables, broadcast, shards, rowsMax, timeoutMs, node } = router.set
+  const tables = new Map([...logicalTables, ...broadcast.map((table) => [table, []] as const)])
+  const isPostgres = [...shards.values()][0]?.dialect.name === 'postgres'
   const { clock } = node.runtime
   const bucketOf = (key: unknown): number => router.bucketOf(canonicalKey(key, router.kinds))
   let cached: { readonly catalog: QueryCatalog; readonly untilMs: number } | undefined
 
   async function catalogOf(shard: Shard, signal?: AbortSignal): Promise<QueryCatalog> {
     if (cached !== undefined && clock.monotonicMs() < cached.untilMs) return cached.catalog
-    const catalog = await shard.read(readQueryCatalog(shard, tables), signal)
+    const catalog = await shard.read(readQueryCatalog(shard, router.set), signal)
     cached = { catalog, untilMs: clock.monotonicMs() + catalogFreshMs }
     return catalog
   }
 
-  /** `undefined`: the view was out of date. */
+  /** Runs the queries in one snapshot. `undefined`: the view was out of date. */
   async function ask(
     view: View,
-    query: SelectQueryNode,
-    attempt: Attempt,
+    queries: readonly SelectQueryNode[],
+    { signal, isRepeat }: Attempt,
     columns?: Split['columns'],
-  ) {
-    const { route, signal, isRepeat } = attempt
-    const meetsCopies = view.isMoving && route.keys?.length !== 1
-    const compiled = builder.compile(meetsCopies ? withoutCopies(query, route, view.shard) : query)
-    const statement = columns ? { ...compiled, ...columns } : compiled
+  ): Promise<readonly Answer[] | undefined> {
+    const statements = queries.map((query) => ({ ...builder.compile(query), ...columns }))
     // A snapshot costs more, but lets a query end that takes longer than the time between two moves.
-    if (isRepeat) return view.shard.read(atVersion(view, statement), signal)
-    const answer = await view.shard.run(statement, signal)
+    if (isRepeat || statements.length > 1)
+      return view.shard.read(atVersion(view, statements, rowsMax), signal)
+    const answer = [await view.shard.run(statements[0] as Statement, signal)]
     const confirmed = router.confirm(view)
     return confirmed === true || (await confirmed) ? answer : undefined
   }
 
-  async function gather(views: readonly View[], attempt: Attempt): Promise<Answer | undefined> {
-    const { route, end, signal } = attempt
+  /** The answers of each view. `undefined`: one was out of date. */
+  async function askAll(
+    views: readonly View[],
+    queriesFor: (view: View, at: number) => readonly SelectQueryNode[],
+    attempt: Attempt,
+    columns?: Split['columns'],
+  ): Promise<(readonly Answer[])[] | undefined> {
+    const all = await Promise.all(
+      views.map((view, at) => ask(view, queriesFor(view, at), attempt, columns)),
+    )
+    if (!all.every((answers) => answers !== undefined)) return undefined
+    if (all.every((answers) => rowCount(answers) <= rowsMax)) return all
+    throw new LimitExceededError(
+      `a shard of "${name}" has more than ${rowsMax} rows or groups to merge; narrow the query, or raise rowsMax`,
+    )
+  }
+
+  async function gather(
+    views: readonly View[],
+    branches: readonly Rewrite[],
+    attempt: Attempt,
+  ): Promise<readonly Row[] | undefined> {
+    const { route, plan, signal } = attempt
     const { shard } = views[
       Math.floor(node.runtime.random.fraction('shards') * views.length)
     ] as View
-    const resolved = resolveNames(route, await catalogOf(shard, signal))
-    const split = splitQuery(route, resolved, { dialect: shard.dialect.name, end, rowsMax })
-    const answers = await Promise.all(
-      views.map((view) => ask(view, split.partial, attempt, split.columns)),
+    const { dialect } = shard
+    const catalog = await catalogOf(shard, signal)
+    const outer = route.keys?.length || views.length === 1 ? undefined : outerAnchor(route)
+    const split = splitQuery(
+      { ...route, query: (branches[0] as Rewrite)(route.query) },
+      resolveNames(route, catalog),
+      {
+        ...{ dialect: dialect.name, end: requireMergeable(route, rowsMax), rowsMax },
+        keepsKeysTogether: !outer && (branches.length === 1 || plan.keepsKeysTogether),
+      },
     )
-    if (!answers.every((answer) => answer !== undefined)) return undefined
-    if (answers.some(({ rows }) => rows.length > rowsMax)) {
-      throw new LimitExceededError(
-        `a shard of "${name}" has more than ${rowsMax} rows or groups to merge; narrow the query, or raise rowsMax`,
-      )
+    let assigned: readonly Rewrite[] = []
+    if (outer) {
+      const { probe, assign } = unmatchedRows(route, outer, catalog, { dialect, rowsMax })
+      const probes = (view: View) => branches.map((branch) => probe(branch(heldBy(view, route))))
+      const found = await askAll(views, probes, attempt)
+      if (found === undefined) return undefined
+      assigned = assign(found.map((all) => all.flatMap(({ rows }) => rows.map(idOf))))
     }
-    const final = split.final(answers)
-    const { rows } = await shard.run(builder.compile(final.query), signal)
-    return { rows: final.finish(rows), changed: 0 }
+    function partials(view: View, at: number): SelectQueryNode[] {
+      const held = heldBy(view, route)
+      const { from, joins, where } = assigned[at]?.(held) ?? held
+      const partial = { ...split.partial, from, joins, where } as SelectQueryNode
+      return branches.map((branch) => branch(partial))
+    }
+    const answers = await askAll(views, partials, attempt, split.columns)
+    if (answers === undefined) return undefined
+    const final = split.final(answers.flat())
+    return final.finish((await shard.run(builder.compile(final.query), signal)).rows)
+  }
+
+  /** `undefined`: a view was out of date. */
+  async function execute(views: readonly View[], attempt: Attempt) {
+    const { route, plan } = attempt
+    try {
+      if (plan.branches) return await gather(views, plan.branches, attempt)
+    } catch (error) {
+      if (!isBeyondMerge(error)) throw error
+    }
+    if (views.length > 1) return gather(views, [plan.union], attempt)
+    const view = views[0] as View
+    return (await ask(view, [plan.union(heldBy(view, route))], attempt))?.[0]?.rows
+  }
+
+  function bucketsOf({ anchor, keys }: Route): readonly number[] {
+    if (anchor === undefined) return router.allBuckets().slice(0, 1)
+    return keys?.length ? keys.map(bucketOf) : router.allBuckets()
   }
 
   async function rowsOf(tree: Node, signal: AbortSignal | undefined): Promise<readonly Row[]> {
     const route = routeOf(tree, tables)
-    const { keys, query } = route
-    const end = keys?.length === 1 ? undefined : requireMergeable(route, rowsMax)
+    if (route.keys?.length !== 1) requireMergeable(route, rowsMax)
+    const plan = physicalPlan(route, router, isPostgres)
     const untilMs = clock.monotonicMs() + timeoutMs
     for (let isRepeat = false; !isRepeat || clock.monotonicMs() < untilMs; isRepeat = true) {
-      const buckets = keys?.length ? keys.map(bucketOf) : router.allBuckets()
+      const buckets = bucketsOf(route)
       try {
         const views = (!isRepeat && router.known(buckets)) || (await router.locate(buckets, signal))
-        const attempt = { route, end, signal, isRepeat }
-        const answer = await (views.length > 1
-          ? gather(views, attempt)
-          : ask(views[0] as View, query, attempt))
-        if (answer !== undefined) return answer.rows
+        const rows = await execute(views, { route, plan, signal, isRepeat })
+        if (rows !== undefined) return rows
       } catch (error) {
         const mayBeRetired =
           isHoldfastError(error) && !['cancelled', 'limit-exceeded'].includes(error.code)
@@ -113,29 +168,72 @@ export function scatterGather(router: Router, builder: Builder): Query {
   return (build, signal) => builder.run(build, (tree) => rowsOf(tree, signal))
 }
 
-function* readQueryCatalog(shard: Shard, tables: Tables): Steps<QueryCatalog> {
-  const catalog = { tables: yield* readCatalog(shard, tables), invisible: new Set<string>() }
+const idOf = ({ id }: Row): string => textOf(id)
+const rowCount = (answers: readonly Answer[]): number =>
+  answers.reduce((count, { rows }) => count + rows.length, 0)
+
+/** The branches cannot be merged, or have too many rows. A union leaves that work to the database. */
+const isBeyondMerge = (error: unknown): boolean =>
+  isHoldfastError(error) &&
+  error.cause === undefined &&
+  ['invalid-argument', 'limit-exceeded'].includes(error.code)
+
+function* readQueryCatalog(shard: Shard, definition: Definition): Steps<QueryCatalog> {
+  const { logicalTables, tableShards, broadcast } = definition
+  const tables = new Map<string, readonly Column[]>()
+  const logicalNames = new Map<string, string>()
+  for (const table of [...logicalTables.keys(), ...broadcast]) {
+    const first = tableShards.get(table)?.names[0] ?? table
+    logicalNames.set(first, table)
+    tables.set(table, (yield* readCatalog(shard, new Map([[first, []]]))).get(first) ?? [])
+  }
+  const primaryKeys = new Map<string, readonly string[]>()
+  for (const table of broadcast) primaryKeys.set(table, yield* readPrimaryKey(shard, table))
+  const catalog = { tables, primaryKeys, invisible: new Set<string>() }
   if (shard.dialect.name !== 'mysql') return catalog
-  const text = `SELECT CONCAT(table_name, '.', column_name) AS name FROM information_schema.columns
+  const text = `SELECT table_name AS owner, column_name AS name FROM information_schema.columns
     WHERE table_schema = DATABASE() AND table_name IN (?) AND extra LIKE '%INVISIBLE%'`
-  const { rows } = yield shard.sql(text, [...tables.keys()])
-  for (const { name } of rows) catalog.invisible.add(String(name))
+  const { rows } = yield shard.sql(text, [...logicalNames.keys()])
+  for (const { owner, name } of rows)
+    catalog.invisible.add(`${logicalNames.get(String(owner))}.${name}`)
   return catalog
 }
 
-function* atVersion({ shard, version }: View, statement: Statement): Steps<Answer | undefined> {
+/** It stops after the statement that exceeds `rowsMax`. */
+function* atVersion(
+  { shard, version }: View,
+  statements: readonly Statement[],
+  rowsMax: number,
+): Steps<Answer[] | undefined> {
   const { rows } = yield headOf(shard)
-  return Number(rows[0]?.version) === version ? yield statement : undefined
+  if (Number(rows[0]?.version) !== version) return undefined
+  const answers: Answer[] = []
+  for (const statement of statements)
+    if (rowCount(answers) <= rowsMax) answers.push(yield statement)
+  return answers
 }
 
-/** Hides the rows of buckets that have not arrived yet, or have left. */
-function withoutCopies(query: SelectQueryNode, { sources }: Route, shard: Shard): SelectQueryNode {
-  const { quoted, keyText } = shard.dialect
-  const [{ alias, keys }] = sources
-  const key = keyText(keys.map((column) => `${quoted(alias)}.${quoted(column)}`))
-  const scope: ValueNode = { kind: 'ValueNode', value: shard.scope }
-  const where = raw`(${query.where?.where ?? '1 = 1'}) and not exists (
+/** The first sharded table, if it is on the right of a left join. */
+function outerAnchor({ query, sources, anchor }: Route): Route['anchor'] {
+  const join = anchor && query.joins?.[sources.indexOf(anchor) - 1]
+  return join?.joinType === 'LeftJoin' ? anchor : undefined
+}
+
+/** The query, without the rows of buckets that have not arrived yet, or have left. */
+function heldBy(view: View, route: Route): SelectQueryNode {
+  const { query, sources, anchor } = route
+  const meetsCopies = view.isMoving && route.keys?.length !== 1
+  if (!meetsCopies || anchor === undefined) return query
+  const { quoted, keyText } = view.shard.dialect
+  const key = keyText(anchor.keys.map((column) => `${quoted(anchor.alias)}.${quoted(column)}`))
+  const scope: ValueNode = { kind: 'ValueNode', value: view.shard.scope }
+  const isHeld = raw`not exists (
     select 1 from holdfast_shard_copied join holdfast_shard_bucket using (scope, bucket)
     where scope = ${scope} and shard_key = ${key} and state in ('arriving', 'left'))`
-  return { ...query, where: { kind: 'WhereNode', where } }
+  if (!outerAnchor(route)) return andWhere(query, isHeld)
+  const joins = (query.joins ?? []).map((join, at) => {
+    const on = { kind: 'OnNode', on: raw`(${join.on?.on ?? '1 = 1'}) and ${isHeld}` } as const
+    return sources[at + 1] === anchor ? { ...join, on } : join
+  })
+  return { ...query, joins }
 }

@@ -31,6 +31,14 @@ export interface Split {
   final(answers: readonly Answer[]): Final
 }
 
+export interface SplitOptions {
+  readonly dialect: SqlDialect
+  readonly end: number | undefined
+  readonly rowsMax: number
+  /** Are the rows of one value of the shard key all in one answer? */
+  readonly keepsKeysTogether: boolean
+}
+
 /** The columns of the partial query. Each expression is there once. */
 interface PartialColumns {
   readonly nodes: readonly Node[]
@@ -130,18 +138,18 @@ function overGroups(
 }
 
 export function splitQuery(
-  { query, sources }: Route,
+  { query, sources, anchor }: Route,
   resolved: ResolvedQuery,
-  { dialect, end, rowsMax }: { dialect: SqlDialect; end: number | undefined; rowsMax: number },
+  { dialect, end, rowsMax, keepsKeysTogether }: SplitOptions,
 ): Split {
   const { outputs, groups, having, order } = resolved
   const { frontModifiers, limit, offset, from, joins, where } = query
   const isDistinct = !!frontModifiers?.length
   const columns = partialColumns()
   // Groups that have the whole shard key lie on one shard each, which can finish them.
-  const areGroupsLocal = sources[0].keys.every((_, at) =>
-    groups.some((node) => isKey(node, [sources[0]], at)),
-  )
+  const areGroupsLocal =
+    keepsKeysTogether &&
+    anchor?.keys.every((_, at) => groups.some((node) => isKey(node, [anchor], at)))
   const regroups =
     !areGroupsLocal && (groups.length > 0 || !!findBelow([outputs, having, order], isAggregate))
   const groupNames = [...new Set(groups.map(columns.group))]

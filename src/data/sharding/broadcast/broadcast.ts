@@ -1,0 +1,198 @@
+/**
+ * `broadcast(work)`: the work runs at the source. Before it commits, every other database tries the changes and rolls them
+ * back, so a change that one of them rejects is applied nowhere. After the commit they get the changes for good.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { isRefusal, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import type { Part } from '../../../ports/node.ts'
+import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
+import { ask } from '../../resharding/schema/contract.ts'
+import { notAShard } from '../ownership.ts'
+import { runSteps, type Shard, type Steps, shardError } from '../shard.ts'
+import { type ShardSet, shardNamed } from '../shard-map.ts'
+import {
+  catchUp,
+  findSource,
+  hopsMax,
+  readCopies,
+  receive,
+  replicate,
+  type Snapshot,
+  sourceKeepsChanging,
+} from './replication.ts'
+import { requireStableKeys, withSettings } from './rows.ts'
+import { readState, writeState } from './state.ts'
+
+type Work<Result> = (tx: unknown) => Result | Promise<Result>
+
+export interface BroadcastPart extends Part {
+  run<Result>(work: Work<Result>, signal: AbortSignal | undefined): Promise<Result>
+}
+
+/** A started process looks for an incomplete copy so often. */
+const pollMs = 2_000
+
+/** Rolls back a transaction in a database that has handed its role over. */
+class NotTheSource extends Error {}
+
+/** Rolls back a synchronous transaction, whose dry run tells its error only later. */
+class DryRunFailed extends Error {
+  readonly failure: Promise<unknown>
+  constructor(failure: Promise<unknown>) {
+    super('a dry run has failed')
+    this.failure = failure
+  }
+}
+
+export function broadcastPart(set: ShardSet, open: () => Promise<unknown>): BroadcastPart {
+  const { node, name } = set
+  const task = `broadcast tables of the shards "${name}"`
+  let loop: Promise<void> | undefined
+  const { running, signal } = lifecycle(`the ${task}`, { close: () => loop })
+  const retries = {
+    outage: outage(node, { task: `copy of the ${task}`, signal }),
+    backoff: { baseMs: 100, capMs: pollMs },
+    ...{ signal, stream: 'broadcast', background: true },
+  }
+  return {
+    ...running,
+    async start() {
+      await open()
+      loop ??= repeatUntilStopped(node.runtime, retries, () =>
+        catchUp(set, signal).then(() => pollMs),
+      )
+    },
+    async run(work, signal) {
+      await open()
+      const { source, result } = await commitAtSource(set, work, signal)
+      if (isRefusal(result)) return result
+      await replicate(set, source, signal).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(
+          `the broadcast has committed in "${source.name}", but not every database has it yet (${errorMessage(cause)}); do not repeat it: a started process completes the copy`,
+          { cause, details: { committedIn: source.name } },
+        )
+      })
+      return result
+    },
+  }
+}
+
+async function commitAtSource<Result>(
+  set: ShardSet,
+  work: Work<Result>,
+  signal: AbortSignal | undefined,
+): Promise<{ source: Shard; result: Result }> {
+  for (let hop = 0; hop < hopsMax; hop++) {
+    const source = (await findSource(set, signal))?.shard
+    if (source === undefined) throw notAShard([...set.shards.values()][0] as Shard)
+    let hasBegun = false
+    const begin: Work<Result> = (tx) => {
+      hasBegun = true
+      return work(tx)
+    }
+    try {
+      const options = { isolation: 'read committed', ...(signal && { signal }) } as const
+      const result = await source.database.transaction(
+        (tx) => atSource(set, source, tx, begin, signal),
+        options,
+      )
+      return { source, result }
+    } catch (error) {
+      if (error instanceof DryRunFailed) throw await error.failure
+      if (hasBegun) throw error
+      if (!(error instanceof NotTheSource)) throw shardError(source.name, error)
+    }
+  }
+  throw sourceKeepsChanging(set)
+}
+
+/** Gives a promise only where the client does. */
+function chained<Value, Next>(
+  value: Value | Promise<Value>,
+  next: (value: Value) => Next | Promise<Next>,
+): Next | Promise<Next> {
+  const isPending = typeof (value as Partial<Promise<Value>> | undefined)?.then === 'function'
+  return isPending ? Promise.resolve(value).then(next) : next(value as Value)
+}
+
+function atSource<Result>(
+  set: ShardSet,
+  source: Shard,
+  tx: unknown,
+  work: Work<Result>,
+  signal: AbortSignal | undefined,
+): Result | Promise<Result> {
+  const { dialect, database } = source
+
+  function* begin(): Steps<Snapshot> {
+    const found = yield* readState(source, true)
+    if (found?.source !== source.name) throw new NotTheSource()
+    const state = { ...found, version: found.version + 1 }
+    yield writeState(source, state)
+    return { state, copies: yield* inWork(source, readCopies(set, source, state)) }
+  }
+
+  function* end({ state, copies: before }: Snapshot): Steps<Snapshot> {
+    try {
+      const copies = yield* inWork(source, readCopies(set, source, state, set.rowsMax))
+      for (const [at, copy] of copies.entries())
+        yield* requireStableKeys(source, before[at] ?? copy, copy)
+      return { state, copies }
+    } catch (error) {
+      throw shardError(source.name, error)
+    }
+  }
+
+  function tryEverywhere(snapshot: Snapshot): unknown {
+    const others = snapshot.state.members.filter((name) => name !== source.name)
+    const targets = others.map((name) => shardNamed(set, name))
+    if (dialect.name === 'sqlite' && !database.allowsAsyncWork)
+      return targets.map((target) => tryAtOnce(target, snapshot))
+    return Promise.all(targets.map((target) => target.write(dryRun(target, snapshot), signal)))
+  }
+
+  return chained(runSteps(dialect, tx, begin()), (before) =>
+    chained(work(tx), (result) => {
+      if (isRefusal(result)) return result
+      return chained(chained(runSteps(dialect, tx, end(before)), tryEverywhere), () => result)
+    }),
+  )
+}
+
+/**
+ * Reads inside the user's transaction, whose settings must not change. On MySQL a failure would leave ours in the session,
+ * so it reads without them: a TIMESTAMP in another time zone serves a dry run as well.
+ */
+function* inWork<Result>(source: Shard, steps: Steps<Result>): Steps<Result> {
+  if (source.dialect.name !== 'postgres') return yield* steps
+  yield* ask('SAVEPOINT broadcast_read')
+  const result = yield* withSettings(source, steps)
+  yield* ask('ROLLBACK TO SAVEPOINT broadcast_read')
+  return result
+}
+
+function dryRun(target: Shard, snapshot: Snapshot): Steps<void> {
+  function* steps(): Steps<void> {
+    yield* ask('SAVEPOINT broadcast_dry_run')
+    yield* receive(target, snapshot)
+    if (target.dialect.name === 'postgres') yield* ask('SET CONSTRAINTS ALL IMMEDIATE')
+    yield* ask('ROLLBACK TO SAVEPOINT broadcast_dry_run')
+  }
+  return withSettings(target, steps())
+}
+
+/** The SQLite driver runs a whole transaction before it returns its promise. */
+function tryAtOnce(target: Shard, snapshot: Snapshot): void {
+  let hasPassed = false
+  const ended = target.database.transaction((tx) => {
+    runSteps(target.dialect, tx, dryRun(target, snapshot))
+    hasPassed = true
+  })
+  const failure = ended.then(
+    () => new UnavailableError(`shard "${target.name}" was busy`),
+    (error: unknown) => shardError(target.name, error),
+  )
+  if (!hasPassed) throw new DryRunFailed(failure)
+}

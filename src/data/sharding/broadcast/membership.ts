@@ -1,0 +1,146 @@
+/**
+ * Changes which tables are broadcast, which databases hold them, and which of these is the source.
+ */
+import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
+import { advanceSequences } from '../../resharding/beside/sequences.ts'
+import { readSide } from '../../resharding/schema/schema.ts'
+import type { Shard, Steps } from '../shard.ts'
+import {
+  openMap,
+  ownersOf,
+  type ShardSet,
+  type StoredMap,
+  shardNamed,
+  writeMap,
+} from '../shard-map.ts'
+import { findSource, type Holder, hopsMax, replicate, sourceKeepsChanging } from './replication.ts'
+import {
+  hasSameRows,
+  readCopy,
+  readShape,
+  shapeText,
+  type TableCopy,
+  withSettings,
+  writeCopies,
+} from './rows.ts'
+import { type BroadcastState, lockState, readState, writeState } from './state.ts'
+
+/** @returns `false`: the state has changed since it was read. */
+function changeState(
+  { shard, state }: Holder,
+  change: Partial<BroadcastState>,
+  copies: readonly TableCopy[] = [],
+): Promise<boolean> {
+  function* steps(): Steps<boolean> {
+    if ((yield* readState(shard, true))?.version !== state.version) return false
+    yield* writeCopies(shard, copies)
+    yield writeState(shard, { ...state, ...change, version: state.version + 1 })
+    return true
+  }
+  return shard.write(withSettings(shard, steps()))
+}
+
+/** A source draws the ids, and on Postgres a copied row does not advance the sequence. */
+async function prepareSource(set: ShardSet, name: string): Promise<void> {
+  const shard = shardNamed(set, name)
+  if (shard.dialect.name !== 'postgres') return
+  const side = await readSide(shard, new Map(set.broadcast.map((table) => [table, []])))
+  await shard.write(advanceSequences(side))
+}
+
+/** @throws {ConfigurationError} */
+export async function requireSameShapes(set: ShardSet, shards: readonly Shard[]): Promise<void> {
+  for (const table of set.broadcast) {
+    const shapes = await Promise.all(shards.map((shard) => shard.read(readShape(shard, table))))
+    const texts = shapes.map(shapeText)
+    const odd = texts.findIndex((text) => text !== texts[0])
+    if (odd < 0) continue
+    throw new ConfigurationError(
+      `the broadcast table ${table} is ${texts[odd]} in "${shards[odd]?.name}", and ${texts[0]} in "${shards[0]?.name}"; expected the same in all shards`,
+    )
+  }
+}
+
+/** The rows on which all copies agree that are not empty. `undefined`: they differ. */
+async function agreedCopy(
+  set: ShardSet,
+  members: readonly Shard[],
+  table: string,
+): Promise<TableCopy | undefined> {
+  const copies = await Promise.all(
+    members.map((shard) => shard.read(withSettings(shard, readCopy(shard, table, set.rowsMax)))),
+  )
+  const [first = copies[0] as TableCopy, ...others] = copies.filter(({ rows }) => rows.size > 0)
+  return others.every((other) => hasSameRows(first, other)) ? first : undefined
+}
+
+/** @returns `false`: another process has changed the state. */
+async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
+  const { shard, state } = source
+  const added = set.broadcast.filter((table) => !state.tables.includes(table))
+  if (added.length === 0) return true
+  const members = state.members.map((name) => shardNamed(set, name))
+  await requireSameShapes(set, members)
+  const copies: TableCopy[] = []
+  for (const table of added) {
+    const copy = await agreedCopy(set, members, table)
+    if (copy !== undefined) copies.push(copy)
+    else if ((await shard.read(readState(shard)))?.version !== state.version) return false
+    else {
+      throw new ConfigurationError(
+        `the broadcast table ${table} has different rows in the databases ${state.members}; make them equal, or empty all but one`,
+      )
+    }
+  }
+  return changeState(source, { tables: [...state.tables, ...added] }, copies)
+}
+
+/** Opens the map, and fills the copies of broadcast tables that it does not list yet. */
+export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
+  for (let attempt = 0; attempt < hopsMax; attempt++) {
+    const stored = await openMap(set)
+    const { map, version } = stored
+    const added = set.broadcast.filter((table) => !map.tables.some(([name]) => name === table))
+    if (added.length === 0) return stored
+    if (map.resharding !== undefined)
+      throw new StoreBusyError(`the shards "${set.name}" cannot add a table during a resharding`)
+    const source = await findSource(set)
+    if (source === undefined) {
+      const members = ownersOf(set, map).map(({ name }) => name)
+      const shard = shardNamed(set, members[0])
+      await shard.write(lockState(shard, { version: 0, source: shard.name, members, tables: [] }))
+    } else if (await adoptTables(set, source)) {
+      await prepareSource(set, source.shard.name)
+      await replicate(set, source.shard)
+      const tables = [...map.tables, ...added.map((table) => [table, []] as const)]
+      await writeMap(set, { ...map, tables }, version)
+    }
+  }
+  throw sourceKeepsChanging(set)
+}
+
+/**
+ * Makes these databases the holders of the copies. A source that is not among them hands its role to the first.
+ * @param proveOwnership fails unless the caller is still the mover, which is after the state was read.
+ * @returns the database from which to replicate the change.
+ */
+export async function setMembers(
+  set: ShardSet,
+  names: Iterable<string>,
+  proveOwnership: () => Promise<void>,
+): Promise<Shard | undefined> {
+  const members = [...new Set(names)].sort()
+  for (let attempt = 0; attempt < hopsMax; attempt++) {
+    const holder = await findSource(set)
+    if (holder === undefined) return undefined
+    const { shard } = holder
+    const source = members.includes(shard.name) ? shard.name : (members[0] ?? '')
+    if (source !== shard.name && attempt === 0) {
+      await replicate(set, shard)
+      await prepareSource(set, source)
+    }
+    await proveOwnership()
+    if (await changeState(holder, { members, source })) return shard
+  }
+  throw sourceKeepsChanging(set)
+}

@@ -1,0 +1,108 @@
+/**
+ * Finds the source of the broadcast tables, and copies its newest version to the other databases. Any process may do so
+ * at any time: a database takes only a version that is newer than its own.
+ */
+import { UnavailableError } from '../../../errors.ts'
+import { findColumns } from '../catalog.ts'
+import type { Shard, Steps } from '../shard.ts'
+import { openMap, ownersOf, type ShardSet, shardNamed } from '../shard-map.ts'
+import { readCopy, type TableCopy, withSettings, writeCopies } from './rows.ts'
+import { type BroadcastState, lockState, readState, writeState } from './state.ts'
+
+export interface Snapshot {
+  readonly state: BroadcastState
+  readonly copies: readonly TableCopy[]
+}
+
+export interface Holder {
+  readonly shard: Shard
+  readonly state: BroadcastState
+}
+
+export const hopsMax = 20
+
+/** A table that has been dropped need not be named any more. */
+export function* readCopies(
+  { broadcast }: ShardSet,
+  shard: Shard,
+  { tables }: BroadcastState,
+  rowsMax?: number,
+): Steps<TableCopy[]> {
+  const copies: TableCopy[] = []
+  for (const table of tables) {
+    if (broadcast.includes(table) || (yield* findColumns(shard, table)).length > 0)
+      copies.push(yield* readCopy(shard, table, rowsMax))
+  }
+  return copies
+}
+
+/** Takes the snapshot, unless the database has it already. */
+export function* receive(target: Shard, { state, copies }: Snapshot): Steps<void> {
+  const own = yield* lockState(target, { ...state, tables: [] })
+  if (own.version >= state.version) return
+  yield* writeCopies(target, copies)
+  yield writeState(target, state)
+}
+
+/** Brings all members to the version of this database. One that fails does not hold up the others. */
+export async function replicate(set: ShardSet, from: Shard, signal?: AbortSignal): Promise<void> {
+  function* snapshot(): Steps<Snapshot | undefined> {
+    const state = yield* readState(from)
+    return state && { state, copies: yield* readCopies(set, from, state) }
+  }
+  const found = await from.read(withSettings(from, snapshot()), signal)
+  if (found === undefined) return
+  const others = found.state.members.filter((name) => name !== from.name)
+  const results = await Promise.allSettled(
+    others.map(async (name) => {
+      const target = shardNamed(set, name)
+      await target.write(withSettings(target, receive(target, found)), signal)
+    }),
+  )
+  for (const result of results) if (result.status === 'rejected') throw result.reason
+}
+
+/** The newest state among the databases that answer. */
+export async function survey(
+  shards: readonly Shard[],
+  signal?: AbortSignal,
+): Promise<{ newest: Holder | undefined; isLevel: boolean; failures: readonly unknown[] }> {
+  const results = await Promise.allSettled(
+    shards.map(async (shard) => ({ shard, state: await shard.read(readState(shard), signal) })),
+  )
+  const answers = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
+  const versionOf = ({ state }: (typeof answers)[number]): number => state?.version ?? -1
+  const [first] = answers.sort((one, other) => versionOf(other) - versionOf(one))
+  return {
+    newest: first?.state && { shard: first.shard, state: first.state },
+    isLevel: new Set(answers.map(versionOf)).size <= 1,
+    failures: results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : [])),
+  }
+}
+
+/** Completes a handover that it meets. `undefined`: no database has a state yet. */
+export async function findSource(set: ShardSet, signal?: AbortSignal): Promise<Holder | undefined> {
+  const { newest, failures } = await survey(ownersOf(set, (await openMap(set)).map), signal)
+  if (newest === undefined && failures.length > 0) throw failures[0]
+  let holder = newest
+  for (let hop = 0; hop < hopsMax; hop++) {
+    if (holder === undefined || holder.state.source === holder.shard.name) return holder
+    const shard = shardNamed(set, holder.state.source)
+    const state = await shard.read(readState(shard), signal)
+    if (state !== undefined && state.version >= holder.state.version) holder = { shard, state }
+    else await replicate(set, holder.shard, signal)
+  }
+  throw sourceKeepsChanging(set)
+}
+
+export const sourceKeepsChanging = ({ name }: ShardSet): Error =>
+  new UnavailableError(`the source of the broadcast tables of "${name}" keeps changing`)
+
+/** Completes a copy that was interrupted. */
+export async function catchUp(set: ShardSet, signal: AbortSignal): Promise<void> {
+  const source = await findSource(set, signal)
+  const members = source?.state.members.map((name) => shardNamed(set, name)) ?? []
+  const { newest, isLevel, failures } = await survey(members, signal)
+  if (newest !== undefined && !isLevel) await replicate(set, newest.shard, signal)
+  if (failures.length > 0) throw failures[0]
+}

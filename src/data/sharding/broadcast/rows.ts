@@ -1,0 +1,197 @@
+/**
+ * Reads the rows of broadcast tables, and makes a copy equal to them. It writes only the rows that differ, with foreign keys
+ * enforced, so each database restricts or cascades for its own sharded rows.
+ */
+import {
+  ConfigurationError,
+  InvalidArgumentError,
+  LimitExceededError,
+  outcomeOf,
+} from '../../../errors.ts'
+import { textOf } from '../../../primitives/join/contract.ts'
+import { inCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
+import { ask } from '../../resharding/schema/contract.ts'
+import { engines } from '../../resharding/schema/schema.ts'
+import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
+import { type Shard, type Steps, shardError } from '../shard.ts'
+
+export interface TableCopy {
+  readonly table: string
+  /** The stored columns, in alphabetical order. */
+  readonly fields: readonly Column[]
+  readonly primaryKey: readonly string[]
+  /** The SQL literals of each row, by the condition that selects it. */
+  readonly rows: ReadonlyMap<string, readonly string[]>
+}
+
+/** One statement, and the same as one statement for each row. */
+interface Change {
+  readonly text: string
+  readonly parts?: readonly string[]
+}
+
+const rowsPerInsert = 100
+const insertLengthMax = 500_000
+
+/** @throws {ConfigurationError} */
+export function* readShape(shard: Shard, table: string): Steps<Omit<TableCopy, 'rows'>> {
+  const columns = (yield* readCatalog(shard, new Map([[table, []]]))).get(table) ?? []
+  const fields = columns
+    .filter(({ isGenerated }) => !isGenerated)
+    .sort((one, other) => (one.name < other.name ? -1 : 1))
+  const primaryKey = yield* readPrimaryKey(shard, table)
+  if (fields.some(({ name }) => primaryKey.includes(name))) return { table, fields, primaryKey }
+  throw new ConfigurationError(
+    `the broadcast table ${table} in "${shard.name}" has no primary key; add one`,
+  )
+}
+
+export const shapeText = ({ fields, primaryKey }: Omit<TableCopy, 'rows'>): string =>
+  `(${fields.map(({ name, type }) => `${name} ${type}`).join(', ')}, PRIMARY KEY (${primaryKey}))`
+
+/** @throws {LimitExceededError} */
+export function* readCopy(shard: Shard, table: string, rowsMax?: number): Steps<TableCopy> {
+  const { dialect } = shard
+  const shape = yield* readShape(shard, table)
+  const { fields, primaryKey } = shape
+  const literals = fields.map((field, at) => `${tupleSql(dialect, [field])} AS part_${at}`)
+  const limit = rowsMax === undefined ? '' : ` LIMIT ${rowsMax + 1}`
+  const found = yield* ask(`SELECT ${literals} FROM ${dialect.quoted(table)}${limit}`)
+  if (rowsMax !== undefined && found.length > rowsMax) {
+    throw new LimitExceededError(
+      `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,
+    )
+  }
+  const rows = new Map<string, readonly string[]>()
+  for (const row of found) {
+    const parts = fields.map((_, at) => textOf(row[`part_${at}`]))
+    const equal = fields.flatMap(({ name }, at) =>
+      primaryKey.includes(name) ? [`${dialect.quoted(name)} = ${parts[at]}`] : [],
+    )
+    rows.set(inCondition(dialect, equal.join(' AND ')), parts)
+  }
+  return { ...shape, rows }
+}
+
+export const hasSameRows = (one: TableCopy, other: TableCopy): boolean =>
+  one.rows.size === other.rows.size &&
+  [...one.rows].every(([id, parts]) => String(parts) === String(other.rows.get(id)))
+
+/** Runs the steps with one text form for each value, and with foreign keys enforced. */
+export function withSettings<Result>({ dialect }: Shard, steps: Steps<Result>): Steps<Result> {
+  function* enforced(): Steps<Result> {
+    if (dialect.name === 'mysql') yield* ask('SET foreign_key_checks = @holdfast_checks')
+    return yield* steps
+  }
+  return engines[dialect.name].reading(enforced())
+}
+
+function changesOf({ dialect }: Shard, present: TableCopy, wanted: TableCopy) {
+  const { fields, primaryKey } = wanted
+  const table = dialect.quoted(wanted.table)
+  const insert = (tuples: readonly string[]) => insertSql(dialect, { table, fields }, tuples)
+  const added = [...wanted.rows].flatMap(([id, row]) => (present.rows.has(id) ? [] : [row.join()]))
+  const inserts: Change[] = []
+  for (let at = 0; at < added.length; at += rowsPerInsert) {
+    const tuples = added.slice(at, at + rowsPerInsert)
+    const [text, parts] = [insert(tuples), tuples.map((tuple) => insert([tuple]))]
+    if (text.length < insertLengthMax) inserts.push({ text, parts })
+    else inserts.push(...parts.map((part) => ({ text: part })))
+  }
+  const updates: Change[] = []
+  const deletes: Change[] = []
+  for (const [id, before] of present.rows) {
+    const after = wanted.rows.get(id)
+    if (after === undefined) deletes.push({ text: `DELETE FROM ${table} WHERE ${id}` })
+    if (after === undefined || String(after) === String(before)) continue
+    // MySQL fills a column with ON UPDATE that the statement does not set.
+    const assigned = fields.flatMap(({ name }, at) =>
+      after[at] !== before[at] || (dialect.name === 'mysql' && !primaryKey.includes(name))
+        ? [`${dialect.quoted(name)} = ${inCondition(dialect, after[at] ?? '')}`]
+        : [],
+    )
+    const verb = dialect.name === 'sqlite' ? 'UPDATE OR ABORT' : 'UPDATE'
+    updates.push({ text: `${verb} ${table} SET ${assigned} WHERE ${id}` })
+  }
+  return { inserts, updates, deletes }
+}
+
+/** A change that a constraint rejects may need a later one first, so it is put off while others succeed. */
+function* applyInAnyOrder(shard: Shard, changes: readonly Change[]): Steps<void> {
+  for (let pending = changes; pending.length > 0; ) {
+    const rejected: Change[] = []
+    let failure: unknown
+    let hasAdvanced = false
+    for (const { text, parts } of pending) {
+      yield* ask('SAVEPOINT broadcast_change')
+      try {
+        yield* ask(text)
+        hasAdvanced = true
+      } catch (error) {
+        if (outcomeOf(shardError(shard.name, error)) !== 'invalid') throw error
+        yield* ask('ROLLBACK TO SAVEPOINT broadcast_change')
+        failure ??= error
+        hasAdvanced ||= parts !== undefined
+        rejected.push(...(parts ?? [text]).map((part) => ({ text: part })))
+      }
+      yield* ask('RELEASE SAVEPOINT broadcast_change')
+    }
+    if (!hasAdvanced) throw failure
+    // Rows that refer to each other in a chain then need two rounds, and not one for each.
+    pending = rejected.reverse()
+  }
+}
+
+/** Foreign keys that follow a changed primary key, and that change their rows after a deletion too. */
+const cascadesTo = {
+  postgres: `SELECT conrelid::regclass::text AS child FROM pg_constraint
+    WHERE confrelid = to_regclass(quote_ident(?)) AND confupdtype = 'c' AND confdeltype IN ('c', 'n', 'd')`,
+  mysql: `SELECT table_name AS child FROM information_schema.referential_constraints
+    WHERE unique_constraint_schema = DATABASE() AND referenced_table_name = ?
+      AND update_rule = 'CASCADE' AND delete_rule NOT IN ('RESTRICT', 'NO ACTION')`,
+  sqlite: `SELECT m.name AS child FROM sqlite_master m, pragma_foreign_key_list(m.name) f
+    WHERE m.type = 'table' AND f."table" = ? COLLATE NOCASE
+      AND on_update = 'CASCADE' AND on_delete NOT IN ('RESTRICT', 'NO ACTION')`,
+}
+
+/** A copy cannot tell a changed primary key from a deletion and an insertion, and would cascade the deletion. */
+export function* requireStableKeys(
+  source: Shard,
+  before: TableCopy,
+  after: TableCopy,
+): Steps<void> {
+  const hasMore = (one: TableCopy, other: TableCopy): boolean =>
+    [...one.rows.keys()].some((id) => !other.rows.has(id))
+  if (!hasMore(before, after) || !hasMore(after, before)) return
+  const [found] = (yield source.sql(cascadesTo[source.dialect.name], after.table)).rows
+  if (found === undefined) return
+  throw new InvalidArgumentError(
+    `the broadcast both removes and adds primary keys of ${after.table}, so the copies could apply ON DELETE of ${textOf(found.child)} in place of ON UPDATE; keep the primary keys, or delete and insert in two broadcasts`,
+  )
+}
+
+/** @throws {ConfigurationError} the tables differ in their columns, or a trigger changes what is written. */
+export function* writeCopies(shard: Shard, copies: readonly TableCopy[]): Steps<void> {
+  const changed: ({ wanted: TableCopy } & ReturnType<typeof changesOf>)[] = []
+  for (const wanted of copies) {
+    const present = yield* readCopy(shard, wanted.table)
+    if (shapeText(present) !== shapeText(wanted)) {
+      throw new ConfigurationError(
+        `the broadcast table ${wanted.table} in "${shard.name}" is ${shapeText(present)}; expected ${shapeText(wanted)}`,
+      )
+    }
+    changed.push({ wanted, ...changesOf(shard, present, wanted) })
+  }
+  // Deletions come last, so that they do not cascade to rows that are about to refer to something else.
+  const changes = (['inserts', 'updates', 'deletes'] as const).flatMap((kind) =>
+    changed.flatMap((table) => table[kind]),
+  )
+  if (changes.length === 0) return
+  yield* applyInAnyOrder(shard, changes)
+  for (const wanted of copies) {
+    if (hasSameRows(wanted, yield* readCopy(shard, wanted.table))) continue
+    throw new ConfigurationError(
+      `"${shard.name}" changes rows that are copied to the broadcast table ${wanted.table}, as a trigger would; drop that trigger, and set the value in the work`,
+    )
+  }
+}

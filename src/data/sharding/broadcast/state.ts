@@ -1,0 +1,45 @@
+/**
+ * The state of the broadcast tables in one database: a row of `holdfast_shard` under a scope of its own.
+ *
+ * Only the source changes the state, and each change raises the version. Another database gets a newer state together with
+ * its rows, in one transaction. So at most one database names itself as the source, also while that role is handed over.
+ */
+import type { Statement } from '../dialects.ts'
+import type { Shard, Steps } from '../shard.ts'
+
+export interface BroadcastState {
+  readonly version: number
+  readonly source: string
+  /** The databases that hold copies, with the source. */
+  readonly members: readonly string[]
+  readonly tables: readonly string[]
+}
+
+const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
+const listsOf = ({ members, tables }: BroadcastState): string => JSON.stringify({ members, tables })
+
+export function* readState(shard: Shard, isLocking = false): Steps<BroadcastState | undefined> {
+  const lock = isLocking && shard.dialect.name !== 'sqlite' ? ' FOR UPDATE' : ''
+  const text = `SELECT version, name, scanned FROM holdfast_shard WHERE scope = ?${lock}`
+  const [row] = (yield shard.sql(text, scopeOf(shard))).rows
+  if (row === undefined) return undefined
+  const { members, tables } = JSON.parse(String(row.scanned))
+  return { version: Number(row.version), source: String(row.name), members, tables }
+}
+
+/** Locks the state of this database. @param first is stored if it has none. */
+export function* lockState(shard: Shard, first: BroadcastState): Steps<BroadcastState> {
+  const found = yield* readState(shard, true)
+  if (found !== undefined) return found
+  const into = "holdfast_shard (scope, name, placement, version, scanned) VALUES (?, ?, '', 0, ?)"
+  yield shard.sql(shard.dialect.insertMissing(into), scopeOf(shard), first.source, listsOf(first))
+  return (yield* readState(shard, true)) ?? first
+}
+
+export const writeState = (shard: Shard, state: BroadcastState): Statement =>
+  shard.sql(
+    `UPDATE holdfast_shard SET version = ${state.version}, name = ?, scanned = ? WHERE scope = ?`,
+    state.source,
+    listsOf(state),
+    scopeOf(shard),
+  )

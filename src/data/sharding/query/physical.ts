@@ -1,0 +1,165 @@
+/**
+ * From the logical tables of a query to the physical tables of one database, without those that its conditions exclude.
+ *
+ * There are two plans. One query over a `UNION ALL` of the tables can answer anything, and Postgres plans it well. MySQL
+ * materializes a union and changes its types, and SQLite uses no index for the order of most. There each table gets a query
+ * of its own, a branch, and their rows are merged like those of several databases.
+ */
+import type { JoinNode, SelectQueryNode } from 'kysely'
+import { outcomeOf } from '../../../errors.ts'
+import type { Router } from '../router.ts'
+import { canonicalKey } from '../shard-key.ts'
+import { type TableShards, tableIndex } from '../table-shards.ts'
+import { equates, keysOf, type Route, type Source } from './route.ts'
+import { identifier, type Node, raw, reference } from './tree.ts'
+
+/** A source with table shards. Its `keys` are the table key. */
+interface Pruned extends Source {
+  /** Its position among the sources. */
+  readonly at: number
+  readonly shardKey: readonly string[]
+  readonly shards: TableShards
+  /** The tables that can have rows of the result. */
+  readonly indexes: readonly number[]
+}
+
+/** Rewrites a query that has the sources of the route. */
+export type Rewrite = (query: SelectQueryNode) => SelectQueryNode
+
+export interface PhysicalPlan {
+  readonly union: Rewrite
+  /** `undefined`: the union is as good. */
+  readonly branches: readonly Rewrite[] | undefined
+  /** Do all joined rows of one shard key come from one branch? */
+  readonly keepsKeysTogether: boolean
+}
+
+const branchesMax = 256
+const unchanged: PhysicalPlan = {
+  union: (query) => query,
+  branches: undefined,
+  keepsKeysTogether: true,
+}
+
+export function physicalPlan(route: Route, router: Router, isPostgres: boolean): PhysicalPlan {
+  const pruned = route.sources.flatMap((source, at) => {
+    const shards = router.set.tableShards.get(source.table)
+    if (shards === undefined) return []
+    const own = { ...source, keys: shards.keys, shardKey: source.keys }
+    return [{ ...own, at, shards, indexes: indexesOf(route, own, shards, router) }]
+  })
+  if (pruned.length === 0) return unchanged
+  const union: Rewrite = (query) =>
+    pruned.reduce((made, source) => withTables(made, source, source.indexes), query)
+  const hasUnion = pruned.some(({ indexes }) => indexes.length > 1)
+  return {
+    union,
+    branches: isPostgres || !hasUnion ? undefined : branchesOf(route, pruned),
+    keepsKeysTogether: pruned.every(
+      (source) =>
+        source.shards.inShardKey !== undefined &&
+        (!isOuter(route.query, source) || boundTo(route, source, pruned) !== undefined),
+    ),
+  }
+}
+
+function indexesOf(route: Route, source: Source, shards: TableShards, router: Router): number[] {
+  const { inShardKey, names, table } = shards
+  const keys =
+    (inShardKey && route.keys?.map((key) => inShardKey.map((at) => key[at]))) ??
+    keysOf(route.query, [source])
+  if (keys === undefined) return [...names.keys()]
+  const kinds = router.tableKinds.get(table) ?? []
+  try {
+    const indexes = new Set(keys.map((key) => tableIndex(shards, canonicalKey(key, kinds))))
+    return indexes.size > 0 ? [...indexes] : [0]
+  } catch (error) {
+    // The database decides what a value such as 1.5 or null equals.
+    if (outcomeOf(error) === 'invalid') return [...names.keys()]
+    throw error
+  }
+}
+
+const joinOf = (query: SelectQueryNode, { at }: Pruned): JoinNode | undefined =>
+  query.joins?.[at - 1]
+const isOuter = (query: SelectQueryNode, source: Pruned): boolean =>
+  joinOf(query, source)?.joinType === 'LeftJoin'
+
+/** An earlier source whose rows join only those in the table of the same index. */
+function boundTo({ query }: Route, source: Pruned, all: readonly Pruned[]): Pruned | undefined {
+  const { by, names, keys, inShardKey } = source.shards
+  const on = joinOf(query, source)?.on?.on
+  return all.find(
+    (other) =>
+      other.at < source.at &&
+      other.shards.by === by &&
+      other.shards.names.length === names.length &&
+      other.keys.length === keys.length &&
+      ((inShardKey !== undefined && String(inShardKey) === String(other.shards.inShardKey)) ||
+        keys.every((_, at) => equates(on, [source], [other], at))),
+  )
+}
+
+function branchesOf(route: Route, pruned: readonly Pruned[]): Rewrite[] | undefined {
+  let choices: ReadonlyMap<Pruned, number>[] = [new Map()]
+  const free = new Set<Pruned>()
+  for (const source of pruned) {
+    const bound = boundTo(route, source, pruned)
+    if (bound === undefined) free.add(source)
+    choices = choices.flatMap((choice) =>
+      source.indexes
+        .filter((index) => bound === undefined || index === choice.get(bound))
+        .map((index) => new Map([...choice, [source, index]])),
+    )
+    if (choices.length === 0 || choices.length > branchesMax) return undefined
+  }
+  return choices.map((choice) => (query) => {
+    let made = query
+    for (const [source, index] of choice) {
+      made = withTables(made, source, [index])
+      if (free.has(source) && isOuter(query, source)) made = unmatchedOnce(made, source, index)
+    }
+    return made
+  })
+}
+
+/** In a left join, only the first branch keeps rows without a match, and only those that match in no other table. */
+function unmatchedOnce(query: SelectQueryNode, source: Pruned, index: number): SelectQueryNode {
+  const [first, ...others] = source.indexes
+  if (others.length === 0) return query
+  const isMatched = raw`${reference(source.alias, source.shardKey[0] ?? '')} is not null`
+  if (index !== first) return andWhere(query, isMatched)
+  const on = joinOf(query, source)?.on?.on ?? '1 = 1'
+  const absent = others.map(
+    (other) => raw`not exists (select 1 from ${aliased(source, [other])} where ${on})`,
+  )
+  return andWhere(query, raw`${isMatched} or ${separated(absent, ' and ')}`)
+}
+
+export function andWhere(query: SelectQueryNode, condition: Node): SelectQueryNode {
+  const where = raw`(${query.where?.where ?? '1 = 1'}) and (${condition})`
+  return { ...query, where: { kind: 'WhereNode', where } }
+}
+
+export const separated = (nodes: readonly Node[], separator: string): Node =>
+  raw(['', ...nodes.slice(1).map(() => separator), ''], ...nodes)
+
+function aliased({ alias, shards }: Pruned, indexes: readonly number[]): Node {
+  const tables = indexes.map((index) => identifier(shards.names[index] ?? ''))
+  const selects = tables.map((table) => raw`select * from ${table}`)
+  const rows = tables.length > 1 ? raw`(${separated(selects, ' union all ')})` : (tables[0] as Node)
+  return raw`${rows} as ${identifier(alias)}`
+}
+
+function withTables(
+  query: SelectQueryNode,
+  source: Pruned,
+  indexes: readonly number[],
+): SelectQueryNode {
+  const table = aliased(source, indexes)
+  if (source.at === 0) return { ...query, from: { kind: 'FromNode', froms: [table] } }
+  const joins = (query.joins ?? []).map((join, at) =>
+    at === source.at - 1 ? { ...join, table } : join,
+  )
+  return { ...query, joins }
+}
