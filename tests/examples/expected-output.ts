@@ -236,6 +236,12 @@ orders of user 7: 7 17 27
 user 9 spent 5700
 user 8 spent 5400
 refused: invalid-argument`,
+  'table-shards.mjs': `
+a: orders_0 [0] orders_1 [7,10] orders_2 [2,5] countries [0,1]
+b: orders_0 [3,6,9] orders_1 [1,4] orders_2 [8] countries [0,1]
+one query of "orders" reads all six tables, and joins the countries:
+China has 6 orders
+Peru has 5 orders`,
   'search.mjs': `
 soap-1 [Kelp] [soap]
 soap-2 Dish [soap] with [kelp] and sea salt

@@ -1,0 +1,39 @@
+/** Table shards: the user chooses the database, the order's id chooses the table, and both databases have all countries. */
+import { holdfast } from 'holdfast'
+import { byHash, shards } from 'holdfast/data'
+import { sqlite } from 'holdfast/drivers/sqlite'
+
+const { DatabaseSync } = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
+const [a, b] = [new DatabaseSync(':memory:'), new DatabaseSync(':memory:')]
+const names = ['orders_0', 'orders_1', 'orders_2']
+for (const file of [a, b]) {
+  file.exec('CREATE TABLE countries (id INT PRIMARY KEY, name TEXT)')
+  for (const name of names) file.exec(`CREATE TABLE ${name} (id INT, user_id INT, country INT)`)
+}
+const node = holdfast({ namespace: 'examples' })
+const { shard, broadcast, query } = shards(node, 'orders', {
+  databases: { a: sqlite(a), b: sqlite(b) },
+  placement: byHash({ buckets: 1_024 }),
+  tables: { orders: { key: 'user_id', tableShards: { count: 3, key: 'id', by: 'modulo' } } },
+  broadcast: ['countries'],
+})
+await broadcast((tx) => tx.exec("INSERT INTO countries VALUES (0, 'China'), (1, 'Peru')"))
+for (let id = 0; id < 11; id++) {
+  const insert = `INSERT INTO ${shard(id % 5).table('orders', id)} VALUES (?, ?, ?)`
+  await shard(id % 5).transaction((tx) => tx.prepare(insert).run(id, id % 5, id % 2))
+}
+for (const [database, file] of Object.entries({ a, b })) {
+  const ids = (name) => file.prepare(`SELECT id FROM ${name}`).all().flatMap(Object.values)
+  console.log(`${database}:`, ...[...names, 'countries'].map((name) => `${name} [${ids(name)}]`))
+}
+
+const perCountry = (tables) =>
+  tables
+    .selectFrom('orders')
+    .innerJoin('countries', 'countries.id', 'orders.country')
+    .select(['name', tables.fn.countAll().as('count')])
+    .groupBy('name')
+console.log('one query of "orders" reads all six tables, and joins the countries:')
+for (const { name, count } of await query((tables) => perCountry(tables).orderBy('name').limit(9)))
+  console.log(`${name} has ${count} orders`)
+await node.stop()
