@@ -9,6 +9,7 @@ import {
   commandFailure,
   commandLimits,
 } from '../../observability/publications.ts'
+import { workCommand } from '../publishing/work-command.ts'
 import type { ActionLog } from '../work/action-log.ts'
 import type { Session } from './view.ts'
 
@@ -55,6 +56,9 @@ async function checked(ask: Ask, body: unknown, access: CommandAccess): Promise<
       `the body is no command; expected { instance, name, input } in at most ${inputBytesMax} bytes of JSON`,
     )
   }
+  // Its caller names the user, and can write any entry of the action log.
+  if (name === workCommand)
+    throw new InvalidArgumentError(`the command is ${name}; expected a route under work/`)
   if (!Number.isInteger(timeoutMs) || timeoutMs < 1 || timeoutMs > timeoutMsMax) {
     throw new InvalidArgumentError(
       `timeoutMs is ${JSON.stringify(timeoutMs)}; expected 1 to ${timeoutMsMax}`,

@@ -53,6 +53,13 @@ test('keeps inputs, results, progress, logs and actions from viewers', async ({ 
   expect(await label.find('a')).toBeDefined()
 })
 
+test('lets nobody act on stored work through the route for commands', async ({ node }) => {
+  const input = { method: 'record', args: [{ action: 'discard', user: 'bo' }, {}] }
+  const body = JSON.stringify({ instance: 'a', name: 'work/call', input })
+  const { text } = await client(node, { access: 'act', user: 'ann' })('ask', '', body)
+  expect(JSON.parse(text).error.code).toBe('invalid-argument')
+})
+
 test('refuses bad requests by name', async ({ node }) => {
   await job(node, 'label').begin(1, { id: 'a' })
   const operator = client(node, { access: 'act' })
