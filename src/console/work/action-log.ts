@@ -4,7 +4,9 @@
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, type Outcome } from '../../errors.ts'
+import { isEncrypted, type TolerantPage } from '../../ports/data/encryption.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { StoredRecord } from '../../ports/record-store.ts'
 import type { WorkFilter, WorkKind } from './contract.ts'
 import { storeOf } from './stores.ts'
 
@@ -54,7 +56,7 @@ const lastMs = 9_999_999_999_999
 
 export function actionLog(node: HoldfastNode): ActionLog {
   const { observer, runtime } = node
-  // One record that a node cannot read would fail its whole page, so nodes without the secret have a log of their own.
+  // A node with secrets takes a plain record for a forgery, so nodes without them have a log of their own.
   const space = node.encryption.isOn ? 'console-actions/encrypted' : 'console-actions'
 
   async function write(entry: LoggedAction, expected: bigint | 'absent') {
@@ -83,10 +85,23 @@ export function actionLog(node: HoldfastNode): ActionLog {
       }
     },
     async list({ after, limit }) {
-      const page = { limit, ...(after === undefined ? {} : { after }) }
+      const page: TolerantPage = {
+        limit,
+        keepsUnreadable: true,
+        ...(after !== undefined && { after }),
+      }
       const found = (await (await storeOf(node, 'records'))?.list(space, page)) ?? []
-      const actions = found.map(({ value }) => JSON.parse(value) as LoggedAction)
-      return { actions, next: found.length < limit ? undefined : found.at(-1)?.key }
+      return {
+        actions: found.map(entryOf),
+        next: found.length < limit ? undefined : found.at(-1)?.key,
+      }
     },
   }
+}
+
+function entryOf({ key, value }: StoredRecord): LoggedAction {
+  if (!isEncrypted(value)) return JSON.parse(value)
+  const error = 'This entry cannot be decrypted with the secrets of the console.'
+  const atMs = lastMs - Number.parseInt(key, 10)
+  return { key, atMs, action: 'unreadable', outcome: 'unknown', error }
 }

@@ -160,20 +160,24 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
       const detail = target.input === undefined ? (signal?.name ?? reason) : 'with an edited input'
       const end = await log.begin({ user, action, kind, name, ids, filter, detail })
       const acted = await source.act(name, action, target).catch(async (error: unknown) => {
-        await end(resultOf({ applied: 0, skipped: 0, failure: commandFailure(error).error }))
+        await end(
+          resultOf({ applied: 0, skipped: 0, failure: commandFailure(error).error }, target),
+        )
         throw error
       })
-      await end(resultOf(acted))
+      await end(resultOf(acted, target))
       return acted
     },
   }
 }
 
-function resultOf({ applied, skipped, failure }: WorkActed): ActionResult {
+function resultOf({ applied, skipped, failure }: WorkActed, { input }: WorkTarget): ActionResult {
   if (failure === undefined)
     return { outcome: applied > 0 ? 'applied' : 'not-applied', applied, skipped }
   const outcome = applied > 0 ? 'partly-applied' : failure.outcome
-  return { outcome, applied, skipped, error: failure.message }
+  // Viewers read the log, and the message of a schema can quote the input.
+  const mayQuote = input !== undefined && failure.outcome === 'invalid'
+  return { outcome, applied, skipped, error: mayQuote ? 'it was refused' : failure.message }
 }
 
 function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {

@@ -4,7 +4,13 @@
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { Observer } from '../../observability/observer.ts'
-import { type Encryption, plainBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
+import {
+  type Encryption,
+  isEncrypted,
+  plainBytesMax,
+  requireEncryptable,
+  type TolerantPage,
+} from '../../ports/data/encryption.ts'
 import type { StoredValue } from '../../ports/data/stored-values.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 
@@ -62,8 +68,15 @@ export function encryptedRecords(
       })
       return { ...taken, records }
     },
-    list: async (space, page) =>
-      (await inner.list(space, page)).map((one) => decrypted(space, one)),
+    list: async (space, page: TolerantPage) =>
+      (await inner.list(space, page)).map((record) => {
+        try {
+          return decrypted(space, record)
+        } catch (error) {
+          if (page.keepsUnreadable && isEncrypted(record.value)) return record
+          throw error
+        }
+      }),
     watch: (space, wake) => inner.watch(space, wake),
     async reencrypt() {
       let count = 0

@@ -49,3 +49,10 @@ export function requireEncryptable(subject: string, text: string, bytesMax: numb
     `${subject} has ${length} bytes; expected at most ${bytesMax}, because it is encrypted`,
   )
 }
+
+/** A page of `RecordStore.list`. A record that the node cannot decrypt then stays encrypted, and does not fail the page. */
+export interface TolerantPage {
+  readonly after?: string
+  readonly limit: number
+  readonly keepsUnreadable?: true
+}

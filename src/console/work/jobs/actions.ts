@@ -19,8 +19,11 @@ import { requireInteger, requireOneOf, requireText } from '../../../ports/argume
 import type { JobKind } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { currentKeyId, keyIdOf } from '../../../primitives/encryption/keyring.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { applyEach } from '../batches.ts'
 import type { WorkAction, WorkStatus, WorkTarget } from '../contract.ts'
+import { definitionOf, type KnownDefinition, requireSameEncryption } from '../forms/definition.ts'
 import { runAgain } from './run-again.ts'
 
 export const statusesOf: Readonly<Record<JobKind, readonly WorkStatus[]>> = {
@@ -51,7 +54,12 @@ export function actionsOf(kind: JobKind, job: StoredJob): readonly WorkAction[] 
 }
 
 /** @returns whether it changed the job. */
-type Command = (core: JobCore, job: StoredJob, target: WorkTarget) => Promise<boolean>
+type Command = (
+  core: JobCore,
+  job: StoredJob,
+  target: WorkTarget,
+  definition: () => Promise<KnownDefinition>,
+) => Promise<boolean>
 
 const shared: Partial<Record<WorkAction, Command>> = {
   async discard(core, job) {
@@ -119,6 +127,17 @@ export async function applyAction(order: Order, jobs: readonly StoredJob[]): Pro
   const { node, kind, name, action, target } = order
   const command = commands[kind][action] as Command
   const cores = new Map<string, JobCore>()
+  const definition = openOnce(() => definitionOf(node, kind, name))
+  const keyId = currentKeyId(node.encryption)
+
+  /** Otherwise the action would write a value that the job's workers cannot read. */
+  async function requireSecret(core: JobCore, job: StoredJob): Promise<void> {
+    core.values.readInput(job)
+    if (keyIdOf(job.input) === keyId) return
+    const known = await definition()
+    // During a rotation the workers differ, and each can read both secrets.
+    if (!known.keyIds.includes(keyId)) requireSameEncryption(node, known, true)
+  }
 
   function coreOf(job: StoredJob): JobCore {
     const { retainMs, retainFailedMs } = metaOf(job.meta)
@@ -135,10 +154,9 @@ export async function applyAction(order: Order, jobs: readonly StoredJob[]): Pro
   try {
     return await applyEach(jobs, async (job) => {
       const core = coreOf(job)
-      // Without the job's secret, this would write an entry that its workers cannot read.
       if (action !== 'run-now' && (action !== 'discard' || job.state === 'reporting'))
-        core.values.readInput(job)
-      return command(core, job, target)
+        await requireSecret(core, job)
+      return command(core, job, target, definition)
     })
   } finally {
     for (const core of cores.values()) await core.close(new Error('the action has ended'))

@@ -7,6 +7,7 @@ import { encodeValue, metaOf, versionOf } from '../../../jobs/core/values.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkTarget } from '../contract.ts'
+import { checkInput, type KnownDefinition } from '../forms/definition.ts'
 import { plainJson, revived } from '../values.ts'
 
 const suffix = '~again'
@@ -20,6 +21,7 @@ export async function runAgain(
   core: JobCore,
   job: StoredJob,
   target: WorkTarget,
+  definition: () => Promise<KnownDefinition>,
 ): Promise<boolean> {
   const { id, status, group, priority, tags, meta } = job
   if (!hasEnded(status)) return false
@@ -40,5 +42,8 @@ export async function runAgain(
     ...(timeoutMs && kind === 'job' && { timeoutMs }),
   }
   const extras = { version: versionOf(stored), timeoutMs }
-  return (await core.add(core.prepare(input, options, extras))).isNew
+  const again = core.prepare(input, options, extras)
+  if (target.input !== undefined)
+    await checkInput(await definition(), extras.version, core.values.readInput(again))
+  return (await core.add(again)).isNew
 }
