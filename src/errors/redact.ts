@@ -8,7 +8,7 @@
 const hidden = '***'
 
 const secretWords =
-  'password|passwd|passphrase|pwd|secret|token|api[-_]?key|access[-_]?key|private[-_]?key|authorization|credentials?|signature|cookie'
+  'password|passwd|passphrase|pwd|secret|secret[-_]?key|token|api[-_]?key|access[-_]?key|private[-_]?key|authorization|credentials?|signature|cookie'
 
 const secretName = new RegExp(`(?:${secretWords})$|^(?:pass|auth|sig)$`, 'i')
 

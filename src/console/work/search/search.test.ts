@@ -70,6 +70,7 @@ it('writes an input without its credentials, and bounds one that would explode',
     password: { old: 'hunter2' },
     url: new URL('https://ann:hunter2@db.example/'),
     headers: [['Authorization', 'hunter2'], new Map([['apiKey', 'hunter2']])],
+    stripe: { secretKey: 'hunter2' },
     path: 'C:\\"a"',
   }
   expect(inputText(input, 500).text).not.toContain('hunter2')
