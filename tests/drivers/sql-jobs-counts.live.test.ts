@@ -215,6 +215,19 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
     await expectExact(subject)
   }, 60_000)
 
+  test('are counted anew in time, after a job was committed behind the watermark', async () => {
+    const subject = await open()
+    const { scope, query } = subject
+    await query(
+      `update holdfast_job set state = 'running', status = 'running' where key = '${scope}0'`,
+    )
+    await expectExact(subject)
+    await query(`update holdfast_job set state = 'ended', status = 'completed' where key = '${scope}0';
+      update holdfast_job_count set counted = counted - 7 * 3600000 where scope = '${scope}';
+      select holdfast_job_advance_counts(array['${scope}'], null)`)
+    await expectExact(subject)
+  }, 60_000)
+
   test('make nobody wait for an open transaction, and serve a reader that may not write', async () => {
     const subject = await open()
     const { scope, client, query } = subject

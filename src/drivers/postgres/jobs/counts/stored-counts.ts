@@ -18,9 +18,16 @@ const secondOf = (ms: string): string => `(${ms}) / 1000 * 1000`
 /** The share of deletions that also merge the corrections, which bounds their number if nobody else does. */
 const mergingShare = 0.01
 
+/**
+ * A job that is committed behind the watermark is missed, as after the clock was set back, or after a long commit of a role whose
+ * transactions the reader may not see. So all jobs are counted again after this time.
+ */
+const recountMs = 6 * 3_600_000
+
 const tables = `
 create table if not exists holdfast_job_count (
-  watermark bigint not null, jobs bigint not null, scope text collate "C" not null, status text collate "C" not null,
+  watermark bigint not null, jobs bigint not null, counted bigint not null default ${nowMs},
+  scope text collate "C" not null, status text collate "C" not null,
   primary key (scope, status)
 ) with (${vacuumed});
 -- removed: null if ended jobs were inserted, which voids the stored count
@@ -61,11 +68,13 @@ declare
   v_added bigint;
   v_removed bigint;
   v_is_void boolean;
+  v_is_old boolean;
 begin
   if not pg_try_advisory_xact_lock(hashtextextended('holdfast_job_count ' || p_scope, 0)) then return; end if;
   foreach v_status in array ${ended} loop
     for round in 1..2 loop
-      v_from := coalesce((select watermark from holdfast_job_count ${ofStatus}), 0);
+      select coalesce(max(watermark), 0), bool_or(counted < ${nowMs} - ${recountMs}) into v_from, v_is_old
+      from holdfast_job_count ${ofStatus};
       v_to := greatest(v_from, ${secondOf('p_until')});
       if p_most is not null then
         v_to := least(v_to, (select ${secondOf('changed')} + 1000 from holdfast_job ${ofStatus} and changed >= v_from and changed < v_to
@@ -76,7 +85,7 @@ begin
         (select count(*) from holdfast_job ${ofStatus} and changed >= v_from and changed < v_to)
       into v_is_void, v_removed, v_added from merged;
       -- A watermark in the future means that the clock was set back.
-      if v_from > 0 and (v_is_void or v_from > ${nowMs}) then
+      if v_from > 0 and (v_is_void or (v_is_old and p_until > 0) or v_from > ${nowMs}) then
         delete from holdfast_job_count ${ofStatus};
         continue;
       end if;
