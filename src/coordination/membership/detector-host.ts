@@ -1,8 +1,10 @@
 /** The host of a failure detector: it runs the pure machine over sockets, and turns its events into a list of members. */
+import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { hostMachine } from '../../primitives/peers/machine-host.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
+import { suffixedName } from '../../primitives/registration/namesake-watch.ts'
 import type { Followed } from '../../primitives/registration/observed-part.ts'
 import {
   type DetectorEvent,
@@ -13,6 +15,7 @@ import {
 import { type Heartbeat, PhiAccrual } from '../../protocols/phi-accrual/phi-accrual.ts'
 import type { SwimMessage } from '../../protocols/swim/message.ts'
 import { Swim } from '../../protocols/swim/swim.ts'
+import type { Timer } from '../../runtime/clock.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { PeerDetector } from './contract.ts'
 import type { Member } from './membership.ts'
@@ -37,34 +40,61 @@ export async function hostDetector(
   const list = memberList(node, name)
   const first = desiredState(undefined)
   const know = (): void => first.grant(first.version())
-  const { process } = runtime.identity
+  let announced: string | null = null
+  let renaming: Promise<void> | undefined
+  let isClosed = false
 
-  const host = await hostMachine<FailureDetector<Message>, Message, DetectorEvent>(node, {
-    kind: detector.detector,
-    name,
-    transport: 'datagrams',
-    addressing: 'address',
-    viaStream: (message) => 'stream' in message && message.stream,
-    create({ self: { address } }) {
-      const nowMs = runtime.clock.monotonicMs()
-      const incarnation = Math.max(0, Math.floor(runtime.clock.wallMs()))
-      const random = () => runtime.random.fraction('swim')
-      const settings = { ...detector, process, address, incarnation, random }
-      return new (detector.detector === 'swim' ? Swim : PhiAccrual)(nowMs, settings)
-    },
-    changed(machine, peers, nowMs) {
-      const seeds = peers.filter((peer) => peer.process !== process).map(({ address }) => address)
-      machine.seeds(nowMs, seeds)
-      if (seeds.length === 0) know()
-    },
-    event(event) {
-      if (event.kind === 'changed') list.apply(event.member)
-      else if (event.kind === 'synchronized') know()
-      else if (event.kind === 'paused')
-        observer.event('detectorPaused', { name, forMs: event.forMs })
-      else observer.event('memberNameTaken', { name, address: event.address })
-    },
-  })
+  /** Starts again as another member. It sends no leave message, because the name is now the other's. */
+  async function rename(): Promise<void> {
+    const instance = suffixedName(runtime)
+    observer.event('processNameShared', { service: name, name: runtime.identity.process, instance })
+    const old = host
+    try {
+      const identity = { ...runtime.identity, process: instance }
+      host = await open({ ...node, runtime: { ...runtime, identity } })
+    } catch (error) {
+      const task = `the membership "${name}"`
+      return observer.event('backgroundFailed', { task, ...errorFields(error) })
+    }
+    const closed = old.close()
+    host.run((machine, nowMs) => machine.announce(nowMs, announced))
+    // Only what the new machine knows is kept up to date. By this time it has heard from the others.
+    pruning = runtime.timers.schedule(firstListMs, () => list.keepOnly(host.machine.view().members))
+    await closed
+  }
+
+  const open = (own: HoldfastNode, { process } = own.runtime.identity) =>
+    hostMachine<FailureDetector<Message>, Message, DetectorEvent>(own, {
+      replaced() {
+        if (!isClosed) renaming ??= rename()
+      },
+      kind: detector.detector,
+      name,
+      transport: 'datagrams',
+      addressing: 'address',
+      viaStream: (message) => 'stream' in message && message.stream,
+      create({ self: { address } }) {
+        const nowMs = runtime.clock.monotonicMs()
+        const incarnation = Math.max(0, Math.floor(runtime.clock.wallMs()))
+        const random = () => runtime.random.fraction('swim')
+        const settings = { ...detector, process, address, incarnation, random }
+        return new (detector.detector === 'swim' ? Swim : PhiAccrual)(nowMs, settings)
+      },
+      changed(machine, peers, nowMs) {
+        const seeds = peers.filter((peer) => peer.process !== process).map(({ address }) => address)
+        machine.seeds(nowMs, seeds)
+        if (seeds.length === 0) know()
+      },
+      event(event) {
+        if (event.kind === 'changed') list.apply(event.member)
+        else if (event.kind === 'synchronized') know()
+        else if (event.kind === 'paused')
+          observer.event('detectorPaused', { name, forMs: event.forMs })
+        else observer.event('memberNameTaken', { name, address: event.address })
+      },
+    })
+  let pruning: Timer | undefined
+  let host = await open(node)
   const timer = runtime.timers.schedule(firstListMs, know)
   const withdraw = observer.snapshot(`membership/${name}`, () => {
     const members = list.state()
@@ -80,11 +110,17 @@ export async function hostDetector(
     state: list.state,
     subscribe: list.subscribe,
     ready: first.granted,
-    announce: (metadata) => host.run((machine, nowMs) => machine.announce(nowMs, metadata)),
-    close() {
+    announce(metadata) {
+      announced = metadata
+      host.run((machine, nowMs) => machine.announce(nowMs, metadata))
+    },
+    async close() {
+      isClosed = true
       timer.cancel()
       withdraw()
       first.close(new ClosedError(`the membership "${name}" was stopped`))
+      if (renaming !== undefined) await renaming
+      pruning?.cancel()
       host.run((machine, nowMs) => machine.leave(nowMs))
       return host.close()
     },
@@ -102,6 +138,12 @@ function memberList({ observer }: HoldfastNode, name: string) {
         [...members.values()].sort((one, other) => (one.process < other.process ? -1 : 1)),
       )
       return sorted
+    },
+    keepOnly(views: readonly MemberView[]): void {
+      members.clear()
+      for (const member of views.map(memberOf)) if (member) members.set(member.process, member)
+      sorted = undefined
+      changes.notify()
     },
     apply(view: MemberView): void {
       const before = members.get(view.process)

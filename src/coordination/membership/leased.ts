@@ -15,8 +15,10 @@ import {
   type MembershipList,
   membershipList,
 } from '../../primitives/registration/membership-list.ts'
+import { suffixedName, watchForNamesake } from '../../primitives/registration/namesake-watch.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { Followed } from '../../primitives/registration/observed-part.ts'
+import type { KeptEntry } from '../../primitives/registration/shared-session.ts'
 import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
@@ -35,6 +37,7 @@ export interface LeasedOptions {
 
 /** Bumped when an older reader could misread what a newer writer wrote; extra fields do not count. */
 const formatVersion = 1
+const ownMax = 1_000
 
 /**
  * A failure detector for `membership`: a member is alive while its session in the registry is, so all processes
@@ -61,20 +64,46 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
   const session = nodeSession(node, ttlMs)
   const prefix = `member/${name}/`
   const joined = new Set<Running>()
+  /** The latest entries of this process, which may join several times. */
+  const own = new Set<KeptEntry>()
+  let alias: string | undefined
 
   return {
     async join(metadata) {
       const value = JSON.stringify({ format: formatVersion, metadata, group: name })
-      const entry = session.keep({ prefix, name: process, value })
+      const entry = session.keep({ prefix, name: alias ?? process, value })
+      const entries = [entry]
+      let watch: { close(): Promise<void> } | undefined
+      own.add(entry)
+      const [oldest] = own
+      if (own.size > ownMax && oldest !== undefined) own.delete(oldest)
+      function replaced(): void {
+        if (!joined.has(member)) return
+        alias ??= suffixedName(runtime)
+        observer.event('processNameShared', { service: name, name: process, instance: alias })
+        entries.push(session.keep({ prefix, name: alias, value }))
+        // Left in place, it would be listed again by watchers that start after the newer process has gone.
+        entry.leave().catch(() => {})
+      }
       const { running: member } = lifecycle(`the member ${process} of "${name}"`, {
         close(_, drainMs) {
           joined.delete(member)
-          return settledWithin(runtime.timers, drainMs, entry.leave())
+          const left = Promise.all([watch?.close(), ...entries.map((each) => each.leave())])
+          return settledWithin(runtime.timers, drainMs, left)
         },
       })
       joined.add(member)
       try {
         await entry.registered(member.signal)
+        const registry = await node.port('registry')
+        if (alias !== undefined || !joined.has(member)) return member
+        const isOwn = (life: string): boolean => [...own].some((each) => each.life === life)
+        watch = watchForNamesake(runtime, registry, {
+          prefix,
+          life: () => entry.life,
+          isOwn,
+          replaced,
+        })
       } catch (error) {
         await member.stop()
         throw error

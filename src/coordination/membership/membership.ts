@@ -16,7 +16,7 @@ import { requireMetadata } from './metadata.ts'
 const names = optionNames<MembershipOptions>({ detector: true })
 
 export interface Member {
-  /** The `process` option of the member's node. */
+  /** The `process` option of the member's node. Of two live members with one name, the older gets a suffix. */
   readonly process: string
   /** `suspect` means that the member or the registry is not responding. */
   readonly state: 'alive' | 'suspect'

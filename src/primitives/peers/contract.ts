@@ -25,6 +25,8 @@ export interface PeerOptions<Message> {
   readonly receive: (from: Peer, message: Message) => void
   /** `current()` or `namesakes()` has changed. Not called for the first list. */
   readonly changed?: () => void
+  /** A newer process has registered under the name of this one, and others list it instead. Called once. */
+  readonly replaced?: (() => void) | undefined
 }
 
 export interface Peers<Message> {

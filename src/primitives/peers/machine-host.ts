@@ -8,7 +8,7 @@ import type { Peer, PeerOptions, Peers } from './contract.ts'
 import { openPeers } from './peers.ts'
 
 export interface MachineHostOptions<Hosted, Message, Event>
-  extends Pick<PeerOptions<Message>, 'kind' | 'name' | 'transport'> {
+  extends Pick<PeerOptions<Message>, 'kind' | 'name' | 'transport' | 'replaced'> {
   /** What the machine is told as the sender. */
   readonly addressing: 'process' | 'address'
   create(peers: Peers<Message>): Hosted
@@ -80,6 +80,7 @@ export async function hostMachine<Hosted extends Machine<Message, Event>, Messag
 
   const peers: Peers<Message> = await openPeers(node, {
     ...{ kind: options.kind, name: options.name, transport: options.transport },
+    replaced: options.replaced,
     receive: (from, message) =>
       run((_, nowMs) => machine.receive(nowMs, from[options.addressing], message)),
     changed: () => run((_, nowMs) => options.changed?.(machine, listed(), nowMs)),

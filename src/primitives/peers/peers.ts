@@ -14,6 +14,7 @@ import {
   isReachable,
   requireAdvertised,
 } from '../registration/advertised-address.ts'
+import { watchForNamesake } from '../registration/namesake-watch.ts'
 import { nodeSession } from '../registration/node-session.ts'
 import { watchedRegistry } from '../registration/watched-registry.ts'
 import { addressBook, formatVersion } from './address-book.ts'
@@ -84,10 +85,13 @@ export async function openPeers<Message>(
     address: port.address,
   }
   const changed = (): void => whenOpen(() => options.changed?.())
-  const directory = await register(node, group, self, changed).catch(async (error: unknown) => {
-    await port.close()
-    throw error
-  })
+  const replaced = options.replaced && (() => whenOpen(() => options.replaced?.()))
+  const directory = await register(node, group, self, changed, replaced).catch(
+    async (error: unknown) => {
+      await port.close()
+      throw error
+    },
+  )
   timers.schedule(0, () => {
     const steps = early ?? []
     early = undefined
@@ -124,7 +128,13 @@ export async function openPeers<Message>(
   }
 }
 
-async function register(node: HoldfastNode, group: string, self: Peer, changed: () => void) {
+async function register(
+  node: HoldfastNode,
+  group: string,
+  self: Peer,
+  changed: () => void,
+  replaced?: () => void,
+) {
   const { timers } = node.runtime
   const prefix = `peer/${group}/`
   const session = nodeSession(node, ttlMs)
@@ -147,7 +157,11 @@ async function register(node: HoldfastNode, group: string, self: Peer, changed: 
   })
   if (entry.isRegistered) await heard.wait({ timeoutMs: firstListMs })
   isStarted = true
-  const close = () => settledWithin(timers, leaveMs, Promise.all([entry.leave(), watch.close()]))
+  const namesakes =
+    replaced &&
+    watchForNamesake(node.runtime, registry, { prefix, life: () => entry.life, replaced })
+  const close = () =>
+    settledWithin(timers, leaveMs, Promise.all([entry.leave(), watch.close(), namesakes?.close()]))
   return { book, heardAtMs: watch.heardAtMs, close }
 }
 

@@ -126,7 +126,7 @@ export function registrationKey(prefix: string, name: string, life: Life): strin
 
 const lifeForm = /^(\d{1,20})\.(\d{1,9})$/
 
-function placeOf(
+export function placeOf(
   prefix: string,
   key: string,
 ): { readonly name: string; readonly life: Life; readonly lifeText: string } | undefined {
@@ -139,7 +139,7 @@ function placeOf(
   return { name: key.slice(prefix.length, slash), life, lifeText }
 }
 
-function isOlder(left: Life, right: Life): boolean {
+export function isOlder(left: Life, right: Life): boolean {
   return (
     left.incarnation < right.incarnation ||
     (left.incarnation === right.incarnation && left.turn < right.turn)

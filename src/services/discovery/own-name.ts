@@ -1,13 +1,9 @@
-/**
- * Registration under a name that another process may have too. Consumers take the newer of two entries with one name for a
- * restart, and drop the older. So a process that is alive and sees itself replaced registers again, with a suffix.
- */
+/** Registration of an instance under a name that another process may have too. */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { membershipList } from '../../primitives/registration/membership-list.ts'
-import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import { suffixedName, watchForNamesake } from '../../primitives/registration/namesake-watch.ts'
 import type { InstanceRegistration } from './instance-registration.ts'
-import { endpointId, servicePrefix } from './service-entry.ts'
+import { servicePrefix } from './service-entry.ts'
 
 type Change = Parameters<InstanceRegistration['update']>[0]
 
@@ -26,7 +22,7 @@ export async function underOwnName(
   let moving: Promise<void> | undefined
 
   async function move(): Promise<void> {
-    const instance = `${[...process].slice(0, 45).join('')}~${runtime.random.id('instance').slice(-8)}`
+    const instance = suffixedName(runtime)
     observer.event('processNameShared', { service, name: process, instance })
     const [replaced, registered] = [current, changes]
     try {
@@ -42,20 +38,11 @@ export async function underOwnName(
     }
   }
 
-  const known = membershipList({
+  const watch = watchForNamesake(runtime, registry, {
     prefix: servicePrefix(service),
-    read: (_, name, life) => endpointId(name, life),
-  })
-  let hasSeenItself = false
-  const watch = watchedRegistry(runtime, registry, {
-    prefix: `${servicePrefix(service)}${process}/`,
-    heard(news) {
-      const entries = news.kind === 'changes' ? news.put : news.entries
-      const ownKey = `${servicePrefix(service)}${process}/${current.id.slice(process.length + 1)}`
-      hasSeenItself ||= entries.some(({ key }) => key === ownKey)
-      known.apply(news, 0)
-      const isReplaced = hasSeenItself && known.present().some((id) => id !== current.id)
-      if (isReplaced && !left.signal.aborted) moving ??= move()
+    life: () => current.id.slice(process.length + 1),
+    replaced() {
+      if (!left.signal.aborted) moving = move()
     },
   })
 
