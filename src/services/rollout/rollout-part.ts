@@ -54,8 +54,11 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     },
   })
   const shared = decisionRunnerOf(node)
-  const endpoints =
-    (node.findPart('discovery', service) as Endpoints | undefined) ?? discovery(node, service)
+  const endpointsOf = (listedAs: string) =>
+    (node.findPart('discovery', listedAs) ?? discovery(node, listedAs)) as Endpoints & Part
+  const endpoints = endpointsOf(service)
+  /** A deploy can change the option, as by a new `version`, while a rollout has the traffic split of the old name. */
+  const serviceOf = (state: RolloutState | null): string => state?.service ?? service
   const waiters = completionWaiters({ runtime, read: endOf, isHere: () => false })
 
   const kind: DecisionKind<RolloutState, End> = {
@@ -66,16 +69,13 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     async work(own) {
       const [records, runner] = [await node.port('records'), await shared.runner()]
       const isLeaving = (): boolean => life.signal.aborted || runner.isDraining
-      await controlRollout({ node, records, service, rules, releases, isLeaving }, own)
+      const listedAs = serviceOf(own.state)
+      const found = endpointsOf(listedAs)
+      if (found !== endpoints) await found.start?.()
+      const releases = (): readonly string[] => releasesOf(found)
+      await controlRollout({ node, records, service: listedAs, rules, releases, isLeaving }, own)
     },
     left: ({ key }) => waiters.left(key, undefined),
-  }
-
-  function releases(): readonly string[] {
-    const groups = [...byRelease(endpoints.current().filter(({ weight }) => weight > 0))]
-    return groups
-      .sort(([, one], [, other]) => other.length - one.length)
-      .map(([release]) => release)
   }
 
   async function opened() {
@@ -96,7 +96,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     const found = await stored.find<RolloutState | null, End>(key)
     const isCommitted = found?.outcome?.status === 'committed'
     if (found?.status === 'resolved')
-      await persist(runtime, () => endCanary(records, service, key, isCommitted))
+      await persist(runtime, () => endCanary(records, serviceOf(found.state), key, isCommitted))
     return found && { state: found.state, end: isCommitted ? committed : found.outcome }
   }
 
@@ -119,7 +119,10 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       checkCallOptions(node, `begin() or run() of ${subject}`, options, runNames)
       const { id = runtime.random.id('rollout') } = options ?? {}
       requireText('id', id, 200)
-      const state = firstState(input.release, percents, runtime.random.id('rollout'))
+      const state = {
+        ...firstState(input.release, percents, runtime.random.id('rollout')),
+        service,
+      }
       const begun = await (await runner()).open(kind, id, () => state)
       const first = begun.status === 'found' ? begun.decision.state?.release : undefined
       if (first === undefined || first === input.release) return { id }
@@ -174,7 +177,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       id: found.key.slice(prefix.length),
       end: found.outcome,
     }
-    return { name, service, present, releases: releases(), everyMs: rules.everyMs, last }
+    return { name, service, present, releases: releasesOf(endpoints), everyMs: rules.everyMs, last }
   })
 
   return {
@@ -187,4 +190,9 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     ...life.running,
     start: async () => (await runner()).start(),
   }
+}
+
+function releasesOf(endpoints: Endpoints): readonly string[] {
+  const groups = [...byRelease(endpoints.current().filter(({ weight }) => weight > 0))]
+  return groups.sort(([, one], [, other]) => other.length - one.length).map(([release]) => release)
 }

@@ -15,6 +15,8 @@ import {
 export interface RolloutState {
   readonly format: 1
   readonly release: string
+  /** As it was defined when it began. Release 0.3 does not store it. */
+  readonly service?: string
   /** The release before it, once one was seen. */
   readonly present?: string
   /** Random: keeps its measurements apart from all others. */

@@ -63,7 +63,7 @@ async function deployed(
     return [...new Set(await Promise.all(answers))].sort().join()
   }
   const steps = async () => (await canary.find(id))?.steps.map(({ status }) => status).join()
-  return { node, controller, canary, fault, traffic, pass, steps }
+  return { node, another, controller, canary, fault, traffic, pass, steps }
 }
 
 const released = (
@@ -92,6 +92,21 @@ describe('rollout', () => {
         code: 'id-reused',
       })
     }),
+  )
+
+  it.each(['committed', 'rolled-back'])(
+    'ends as %s for the service that it began with, after the option has changed',
+    (status) =>
+      released(async ({ another, controller, traffic }) => {
+        await controller.stop()
+        const successor = another()
+        const canary = rollout(successor, 'stock', { ...rules, service: 'stock@2' })
+        if (status === 'committed') await successor.start().then(() => traffic(8))
+        else await canary.cancel(id, 'no')
+        const seen = [(await canary.find(id))?.end?.status, await traffic(1).then(() => traffic(1))]
+        await successor.stop()
+        expect(seen).toEqual([status, status === 'committed' ? 'new' : 'old'])
+      })(),
   )
 
   it(
