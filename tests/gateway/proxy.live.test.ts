@@ -28,6 +28,7 @@ describe('DS-2: forwarding', () => {
         ...{ host: 'shop.example', kept: '1', connection: 'keep-alive', 'content-length': '4' },
         'x-forwarded-for': '127.0.0.1',
         'x-forwarded-host': 'shop.example',
+        'x-forwarded-namespace': 'gateway',
         'x-forwarded-proto': 'http',
       },
     })

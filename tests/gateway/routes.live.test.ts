@@ -69,6 +69,20 @@ describe('DS-2: retries by status', () => {
   }
   const retry = { statuses: [503] }
 
+  it('takes a POST elsewhere if a server of another namespace answers 421', async () => {
+    const serving = (namespace: string) =>
+      backend(({ headers }, response) => {
+        const isOwn = headers['x-forwarded-namespace'] === namespace
+        response.writeHead(isOwn ? 200 : 421).end(namespace)
+      })
+    const staging = await serving('staging')
+    const { url, list } = await front([staging, await serving('gateway')])
+    const post = () => ask(url, 'soap', { headers: { 'x-forwarded-namespace': 'staging' } })
+    for (let turn = 0; turn < 4; turn++) expect((await post()).body).toBe('gateway')
+    list([staging])
+    await until(async () => (await post()).status === 421)
+  })
+
   it('sends an idempotent request with its body to the next endpoint, and never a POST', async () => {
     const both = [(await answering(503)).address, await backend(echo)]
     const statusesOf = async (route: Partial<Route>, method: string, body = 'soap') => {

@@ -45,7 +45,7 @@ export function discoveredPools(
       }
     })
     await pool.ready()
-    return { pool, upstream }
+    return { pool, upstream, namespace: encodeURIComponent(node.namespace) }
   }
 
   return {

@@ -25,7 +25,14 @@ export function originOf(exchange: HttpExchange, proxyHops: number): Origin {
   }
 }
 
-export function forwardingHeaders(host: string, { address, isSecure }: Origin): readonly string[] {
+/** @param namespace lets a server that has taken over the address of a crashed endpoint reject the request. */
+export function forwardingHeaders(
+  host: string,
+  { address, isSecure }: Origin,
+  namespace?: string,
+): readonly string[] {
   const scheme = isSecure ? 'https' : 'http'
-  return ['x-forwarded-for', address, 'x-forwarded-proto', scheme, 'x-forwarded-host', host]
+  const all = ['x-forwarded-for', address, 'x-forwarded-proto', scheme, 'x-forwarded-host', host]
+  if (namespace !== undefined) all.push('x-forwarded-namespace', namespace)
+  return all
 }

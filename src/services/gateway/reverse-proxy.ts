@@ -27,6 +27,7 @@ export interface ReverseProxyOptions {
   readonly route: string
   readonly pool: EndpointPool
   readonly upstream?: HttpUpstream | undefined
+  readonly namespace?: string | undefined
   /** Until the response begins. Each attempt has an equal part of it to itself. */
   readonly timeoutMs: number
   /** How many endpoints may get one request. Connections that fail do not count. */
@@ -65,6 +66,8 @@ interface Attempt {
 const safeMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 /** A response shows that the attempt is over, so PUT and DELETE may follow it (RFC 9110, section 9.2.2). */
 const idempotentMethods: ReadonlySet<string> = new Set([...safeMethods, 'PUT', 'DELETE'])
+/** The server has not processed the request, so any method may go to another one (RFC 9110, section 15.5.20). */
+const misdirected = 421
 /** Endpoints that one request tries, whether it reaches them or not. */
 const triedMax = 20
 
@@ -90,7 +93,7 @@ class ProxiedRequest implements Deadline {
   readonly #tried: string[] = []
   /** Attempts that have left and are over: each may have been applied. */
   #lost = 0
-  /** Those of them that ended with a status in `retryStatuses`. */
+  /** Those of them that ended with 421 or a status in `retryStatuses`. */
   #declined = 0
   #partsUsed = 0
   /** 0 until a response has begun. */
@@ -158,11 +161,11 @@ class ProxiedRequest implements Deadline {
     const forwarded = this.#exchange.forward({
       address: endpoint.address,
       upstream: this.#shared.upstream,
-      headers: forwardingHeaders(this.#exchange.host, this.#origin),
+      headers: forwardingHeaders(this.#exchange.host, this.#origin, this.#shared.namespace),
       trace: this.#origin.trace,
       cookie: pins ? this.#shared.pool.cookieFor(endpoint, this.#origin.isSecure) : undefined,
       responded: (status) => this.#responded(attempt, status),
-      declines: this.#shared.retryStatuses && ((...head) => this.#declines(attempt, ...head)),
+      declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
       ended: (end, cause) => this.#ended(attempt, end, cause),
     })
     const attempt: Attempt = { choice, forwarded, beganMs, isLate: false }
@@ -213,9 +216,11 @@ class ProxiedRequest implements Deadline {
   /** The client gets the response of the last attempt, whatever its status. */
   #declines(attempt: Attempt, status: number, hasRetryAfter: boolean): boolean {
     const { retryStatuses, idempotent } = this.#shared
-    if (!retryStatuses?.has(status)) return false
-    if (!idempotent && !idempotentMethods.has(this.#exchange.method)) return false
-    const choice = this.#nextChoice(!hasRetryAfter)
+    if (status !== misdirected) {
+      if (!retryStatuses?.has(status)) return false
+      if (!idempotent && !idempotentMethods.has(this.#exchange.method)) return false
+    }
+    const choice = this.#nextChoice(status !== misdirected && !hasRetryAfter)
     if (choice === undefined && this.#attempts.length === 1) return false
     this.#declined += 1
     this.#drop(attempt, resultOfStatus(status), status)

@@ -21,6 +21,8 @@ import { loosePath, routeTable } from './route-table.ts'
 export interface Backend {
   readonly pool: EndpointPool
   readonly upstream?: HttpUpstream | undefined
+  /** Of the gateway's node, as a header value. */
+  readonly namespace?: string
 }
 
 export interface Backends {
@@ -86,10 +88,10 @@ export async function openRouteSet(
   async function proxy(route: Route): Promise<Handler> {
     const { path, to, limiter, origins, retry } = route
     const { timeoutMs = defaultTimeoutMs, attemptsMax = 3, idempotent = false } = route
-    const { pool, upstream } = await backends.open(route)
+    const { pool, upstream, namespace } = await backends.open(route)
     const cors = policyOf(corsOf(route))
     const pass = reverseProxy({
-      ...{ runtime, observer, route: path, pool, upstream, fail },
+      ...{ runtime, observer, route: path, pool, upstream, namespace, fail },
       ...{ timeoutMs, attemptsMax, idempotent, isSticky: route.sticky !== undefined },
       retryStatuses: retry && new Set(retry.statuses),
       report: (exchange, failure) => report(exchange, { route: path, service: to }, failure),
