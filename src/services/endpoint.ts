@@ -12,6 +12,15 @@ export interface Endpoint {
   /** The name of the process, such as `order-1`. */
   readonly instance: string
   readonly metadata: Readonly<Record<string, string>>
+  /** Present if `serve` has registered it. Release 0.3 and older do not publish it. */
+  readonly server?: ServerDescription
+}
+
+export interface ServerDescription {
+  /** The address can pass to another process while it is listed, so clients compare this with the server's handshake. */
+  readonly namespace: string
+  /** The procedures that are not `idempotent` in this process. A client's definition can differ during a deploy. */
+  readonly atMostOnce: readonly string[]
 }
 
 /** Where endpoints come from: a fixed list, discovery, a test. */

@@ -77,10 +77,15 @@ export function nodeServices(node: HoldfastNode, registry: Registry, ttlMs: numb
       server ??= await rpcServer(runtime, {
         address: listen,
         tls,
+        namespace: node.namespace,
         observer,
         idempotency: recentCalls(runtime),
       })
-      const entry = { instance: runtime.identity.process, address: advertise ?? server.address }
+      const entry = {
+        instance: runtime.identity.process,
+        address: advertise ?? server.address,
+        server: { namespace: node.namespace, atMostOnce: [] },
+      }
       const all = served.splice(0)
       for (const { serveOn } of all) serveOn(server)
       const listed = [...new Set(all.flatMap(({ names }) => names))].map(async (service) => {

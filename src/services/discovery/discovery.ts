@@ -83,7 +83,12 @@ function discoveryPart(
         const { runtime, observer } = node
         const view =
           from?.follow(node, name) ??
-          serviceView(runtime, await node.port('registry'), { service: name, file, observer })
+          serviceView(runtime, await node.port('registry'), {
+            service: name,
+            namespace: node.namespace,
+            file,
+            observer,
+          })
         return { ...view, state: view.endpoints }
       },
     },

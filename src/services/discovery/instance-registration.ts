@@ -13,7 +13,7 @@ import {
   servicePrefix,
 } from './service-entry.ts'
 
-export interface InstanceRegistrationOptions {
+export interface InstanceRegistrationOptions extends Pick<Endpoint, 'server'> {
   /** 1 to 100 characters, no `/`. */
   readonly service: string
   /** The instance's name, stable over restarts, 1 to 100 characters, no `/`: `order-1`. */
@@ -62,12 +62,12 @@ export async function registerInstance(
   session: SharedSession,
   options: InstanceRegistrationOptions,
 ): Promise<InstanceRegistration> {
-  const { service, instance, observer, signal } = options
+  const { service, instance, server, observer, signal } = options
   requireSegment('service', service)
   requireSegment('instance', instance)
   requireEndpoint(options)
   let { address, weight, metadata } = options
-  const value = (): string => entryValue({ address, weight, metadata })
+  const value = (): string => entryValue({ address, weight, metadata, server })
   const entry = session.keep({ prefix: servicePrefix(service), name: instance, value: value() })
 
   let leaving: Promise<boolean> | undefined

@@ -25,8 +25,9 @@ export function lastKnownGoodWriter(
   path: string,
   service: string,
   observer: Observer,
+  namespace?: string,
 ): LastKnownGoodWriter {
-  const file = lastKnownGood(runtime, path, service)
+  const file = lastKnownGood(runtime, path, service, namespace)
   const hurry = new AbortController()
   const saves = outage(
     { runtime, observer },

@@ -29,6 +29,7 @@ export function lastKnownGood(
   runtime: Pick<Runtime, 'clock' | 'disk' | 'identity'>,
   path: string,
   service: string,
+  namespace?: string,
 ): LastKnownGood {
   const { clock, disk, identity } = runtime
   const folder = path.includes('/') ? path.slice(0, path.lastIndexOf('/')) || '/' : '.'
@@ -59,13 +60,14 @@ export function lastKnownGood(
       if (magic !== 'holdfast-endpoints') return { missing: 'damaged' }
       if (Number(format) > formatVersion) return { missing: 'format-too-new' }
       if (sum !== crc32(new TextEncoder().encode(body))) return { missing: 'damaged' }
-      return parse(body, service) ?? { missing: 'damaged' }
+      return parse(body, service, namespace) ?? { missing: 'damaged' }
     },
 
     async save(entries) {
       // JSON has no 64-bit numbers: they are text.
       const body = JSON.stringify({
         service,
+        namespace,
         savedAtMs: clock.wallMs(),
         entries: entries.map((entry) => ({ ...entry, incarnation: String(entry.incarnation) })),
       })
@@ -87,15 +89,21 @@ export function lastKnownGood(
   }
 }
 
-/** The checksum has passed, so the shape is ours unless the file belongs to another service. */
-function parse(body: string, service: string): KnownGood | undefined {
+/** The checksum has passed, so the shape is ours unless the file belongs to another service or namespace. */
+function parse(
+  body: string,
+  service: string,
+  namespace: string | undefined,
+): KnownGood | undefined {
   try {
     const raw = JSON.parse(body) as {
       service: string
+      namespace?: string
       savedAtMs: number
       entries: { key: string; value: string; incarnation: string }[]
     }
     if (raw.service !== service || !Number.isFinite(raw.savedAtMs)) return undefined
+    if ((raw.namespace ?? namespace) !== namespace) return undefined
     const entries = raw.entries.map(({ key, value, incarnation }) => ({
       ...{ key: String(key), value: String(value), incarnation: BigInt(incarnation) },
     }))

@@ -12,6 +12,7 @@ import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { SharedSession } from '../../primitives/registration/shared-session.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import type { Endpoint } from '../endpoint.ts'
 import { type InstanceRegistration, registerInstance } from './instance-registration.ts'
 import { underOwnName } from './own-name.ts'
 import { requireEndpoint, requireSegment } from './service-entry.ts'
@@ -73,7 +74,7 @@ export function registration(
   return node.part('registration', name, options, () => registrationPart(node, entry))
 }
 
-export interface RegisteredEntry {
+export interface RegisteredEntry extends Pick<Endpoint, 'server'> {
   readonly service: string
   readonly address: string
   readonly ttlMs: number

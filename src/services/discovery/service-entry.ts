@@ -4,13 +4,15 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'
-import type { Endpoint } from '../endpoint.ts'
+import type { Endpoint, ServerDescription } from '../endpoint.ts'
 
 /** Bumped when an older reader could misread what a newer writer wrote; extra fields do not count. */
 const formatVersion = 1
 
 const metadataPairsMax = 32
 const metadataLengthMax = 4_096
+/** An entry has at most 16_384 characters. For the procedures beyond this, the client's definition decides. */
+const procedureListLengthMax = 12_000
 
 /** Below it are the instances of all services. */
 export const servicesPrefix = 'service/'
@@ -48,15 +50,36 @@ export function entryValue({
   address,
   weight,
   metadata,
-}: Pick<Endpoint, 'address' | 'weight' | 'metadata'>): string {
-  return JSON.stringify({ format: formatVersion, address, weight, metadata })
+  server,
+}: Pick<Endpoint, 'address' | 'weight' | 'metadata'> & {
+  readonly server?: ServerDescription | undefined
+}): string {
+  return JSON.stringify({ format: formatVersion, address, weight, metadata, server })
+}
+
+export function describeServer(
+  namespace: string,
+  procedures: Readonly<Record<string, { readonly idempotent: boolean }>>,
+): ServerDescription {
+  let length = 0
+  const atMostOnce = Object.keys(procedures).filter((name) => {
+    if (procedures[name]?.idempotent) return false
+    length += name.length + 3
+    return length <= procedureListLengthMax
+  })
+  return { namespace, atMostOnce }
+}
+
+function isServer(value: unknown): value is ServerDescription {
+  const { namespace, atMostOnce } = Object(value) as Record<string, unknown>
+  return typeof namespace === 'string' && Array.isArray(atMostOnce)
 }
 
 /** @returns `undefined` if it is not readable: damaged, or written in a newer format. */
 export function readEndpoint(text: string, instance: string, life: string): Endpoint | undefined {
   try {
     const raw = JSON.parse(text) as Record<string, unknown>
-    const { format, address, weight, metadata } = raw
+    const { format, address, weight, metadata, server } = raw
     if (format !== formatVersion || typeof address !== 'string') return undefined
     if (typeof weight !== 'number' || typeof metadata !== 'object' || metadata === null) {
       return undefined
@@ -65,7 +88,7 @@ export function readEndpoint(text: string, instance: string, life: string): Endp
     const endpoint = { id, address, weight, instance, metadata: metadata as Endpoint['metadata'] }
     requireEndpoint(endpoint)
     Object.freeze(metadata)
-    return Object.freeze(endpoint)
+    return Object.freeze(isServer(server) ? { ...endpoint, server } : endpoint)
   } catch {
     return undefined
   }

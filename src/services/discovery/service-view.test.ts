@@ -108,7 +108,7 @@ describe('service view', () => {
     withRegistry(async ({ another, instance, pass, events, runtime }) => {
       const file = '/var/order.list'
       const one = await instance('a')
-      const former = (await another()).view({ file })
+      const former = (await another()).view({ file, namespace: 'shop' })
       await former.ready()
       await pass(2_000)
       await former.close()
@@ -116,11 +116,16 @@ describe('service view', () => {
 
       const weak = await another()
       weak.cut(true)
-      const orders = weak.view({ file })
+      const orders = weak.view({ file, namespace: 'shop' })
       await orders.ready()
       expect([orders.state, orders.endpoints()[0]?.id]).toEqual(['stale', one.id])
       expect(orders.ageMs()).toBeGreaterThanOrEqual(60_000)
       await orders.close()
+
+      const foreign = weak.view({ file, namespace: 'staging' })
+      await pass(5_000)
+      expect([foreign.state, names(foreign)]).toEqual(['starting', ''])
+      await foreign.close()
 
       const handle = await runtime.disk.open(file, 'update')
       await handle.writeAt((await handle.sizeBytes()) - 5, new Uint8Array([1]))

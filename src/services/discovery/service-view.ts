@@ -21,6 +21,8 @@ export interface ServiceViewOptions {
   readonly service: string
   /** Where on `runtime.disk` to keep the last known list. Absent: in memory only. */
   readonly file?: string | undefined
+  /** A file that another namespace has written is not used. */
+  readonly namespace?: string
   readonly emptyProtection?: EmptyProtection
   readonly observer?: Observer
 }
@@ -75,7 +77,9 @@ export function serviceView(
   const known = catalog({ service, holdMs, liveShareMin })
   const list = endpointList()
   const disk =
-    file === undefined ? undefined : lastKnownGoodWriter(runtime, file, service, observer)
+    file === undefined
+      ? undefined
+      : lastKnownGoodWriter(runtime, file, service, observer, options.namespace)
   let savedAtMs = Number.NEGATIVE_INFINITY
   let isSilent = false
   let isProtected = false

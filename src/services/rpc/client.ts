@@ -130,6 +130,7 @@ export function rpcClient<P extends Procedures>(
     const ask = (span: Span): Promise<Answer> =>
       send(given, {
         service: service.name,
+        procedure: target.name,
         idempotent: target.procedure.idempotent,
         key: given.key,
         deadlineMs,

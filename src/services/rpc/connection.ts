@@ -26,6 +26,10 @@ export interface ConnectionOptions {
   readonly codec: string
   /** What this side calls itself. */
   readonly name: string
+  /** What a server announces. */
+  readonly namespace?: string | undefined
+  /** A client rejects a server that announces another namespace, or none. */
+  readonly peerNamespace?: string | undefined
   readonly messageBytesMax: number
   /** How long the hello of the other side may take. */
   readonly handshakeMs: number
@@ -71,6 +75,16 @@ const progressEveryMs = 30_000
 /** What a process calls itself towards its peers: short enough for a hello, 255 bytes. */
 export function nameOf({ identity }: Runtime): string {
   return `${identity.machine.slice(0, 40)}/${identity.process.slice(0, 40)}`
+}
+
+function requirePeer({ codec, namespace }: Hello, options: ConnectionOptions): void {
+  if (codec !== options.codec) {
+    throw new RpcProtocolError(`the peers use different codecs: ${codec}, ${options.codec}`)
+  }
+  const { peerNamespace } = options
+  if (peerNamespace === undefined || namespace === peerNamespace) return
+  const owner = namespace === undefined ? 'another server' : `the namespace "${namespace}"`
+  throw new UnavailableError(`the address now belongs to ${owner}; expected "${peerNamespace}"`)
 }
 
 export function rpcConnection(
@@ -182,9 +196,7 @@ export function rpcConnection(
   function welcome(kind: number, body: Uint8Array): void {
     if (kind !== frameKind.hello) throw new RpcProtocolError('the first frame is not a handshake')
     const hello = decodeHello(body)
-    if (hello.codec !== options.codec) {
-      throw new RpcProtocolError(`the peers use different codecs: ${hello.codec}, ${options.codec}`)
-    }
+    requirePeer(hello, options)
     peer = hello
     handshake.cancel()
     writer.credit(Math.min(hello.windowBytes, windowBytes))
@@ -238,6 +250,7 @@ export function rpcConnection(
       windowBytes,
       codec: options.codec,
       name: options.name,
+      namespace: options.namespace,
     }),
   )
 

@@ -88,6 +88,8 @@ export interface RpcServerOptions {
   /** `host:port`; port 0 takes a free one. */
   readonly address: string
   readonly tls?: NetworkTls | undefined
+  /** Announced to clients, which compare it with the entry in the registry. */
+  readonly namespace?: string
   readonly observer?: Observer
   /** An output that the format would damage is an error instead of a warning. */
   readonly strict?: boolean | undefined
@@ -111,10 +113,12 @@ export interface ServerLimits {
   readonly sendBytesMax?: number
 }
 
+const handshakeMs = 5_000
+
 /** @throws {ConfigurationError} the address is taken. @throws {InvalidArgumentError} a limit. */
 export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Promise<RpcServer> {
   const { clock } = runtime
-  const { observer = silentObserver, codec = jsonCodec, idempotency } = options
+  const { observer = silentObserver, codec = jsonCodec, idempotency, namespace } = options
   const limits = checkedLimits(options.limits)
   const keepalive = { intervalMs: 15_000, timeoutMs: 10_000, ...options.keepalive }
   const nowMs = (): number => clock.monotonicMs()
@@ -218,7 +222,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     const session = serverSession(
       runtime,
       stream,
-      { ...limits, codec: codec.name, name: nameOf(runtime), handshakeMs: 5_000, keepalive },
+      { ...limits, codec: codec.name, name: nameOf(runtime), namespace, handshakeMs, keepalive },
       {
         request: withBurstPause(stream, context, arrived),
         expired,

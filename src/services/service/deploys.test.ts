@@ -60,6 +60,27 @@ describe('calls during a deploy', () => {
   )
 
   it(
+    'never repeat a call in or after a process whose handler is not yet idempotent',
+    withHosts(async ({ node, host }) => {
+      const newer = service('stock', { procedures: { who: procedure({ idempotent: true }) } })
+      const runs = []
+      const failing = (name) => ({
+        who(call) {
+          runs[call] = [...(runs[call] ?? []), name]
+          throw new Error('after the effect')
+        },
+      })
+      await host('old', stock, failing('old'))
+      await host('new-1', newer, failing('new'))
+      await host('new-2', newer, failing('new'))
+      const calls = client(node, newer, { timeoutMs: 5_000, balancer: roundRobin() })
+      const outcomes = await answers(6, (call) => calls.who(call).catch(({ outcome }) => outcome))
+      expect(new Set(outcomes)).toEqual(new Set(['unknown']))
+      expect(new Set(runs.map(String))).toEqual(new Set(['old', 'new,new']))
+    }),
+  )
+
+  it(
     'reach both of two replicas with one name, also after one has left',
     withHosts(async ({ node, host }) => {
       await host('replica', stock, { who: () => 1 })

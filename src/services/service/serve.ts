@@ -24,6 +24,7 @@ import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { accessControl } from '../access/access-control.ts'
 import type { Allow } from '../access/allow-list.ts'
 import type { BearerTokens } from '../access/bearer-tokens.ts'
+import { describeServer } from '../discovery/service-entry.ts'
 import { measuredOneWay } from '../rollout/one-way-failures.ts'
 import { type Interceptor, requireInterceptors } from '../rpc/interceptors.ts'
 import type { ServingOptions } from '../rpc/server/served-procedures.ts'
@@ -218,7 +219,8 @@ function servicePart<P extends Procedures>(
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight, metadata: {} }
-      const registration = await pausableRegistration(node, session, entry, {
+      const described = { ...entry, server: describeServer(node.namespace, service.procedures) }
+      const registration = await pausableRegistration(node, session, described, {
         signal: life.stopping,
         keep: async (kept, signal) =>
           reportLoad ? reportLoads(timers, served, kept, { concurrency, signal }) : undefined,

@@ -18,11 +18,19 @@ export function serviceHost(node: HoldfastNode): ServiceHost {
   return node.part('rpc server', 'of this node', {}, () => hostPart(node))
 }
 
-function hostPart({ runtime, observer, strict, endpoint }: HoldfastNode): ServiceHost & Part {
+function hostPart(node: HoldfastNode): ServiceHost & Part {
+  const { runtime, observer, strict, endpoint, namespace } = node
   const { listen: address, tls } = endpoint
   const server = openOnce(() =>
     withoutContext(runtime.timers, () =>
-      rpcServer(runtime, { address, tls, observer, strict, idempotency: recentCalls(runtime) }),
+      rpcServer(runtime, {
+        address,
+        tls,
+        namespace,
+        observer,
+        strict,
+        idempotency: recentCalls(runtime),
+      }),
     ),
   )
   const life = lifecycle('the RPC server of the node', {

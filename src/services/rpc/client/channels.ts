@@ -59,7 +59,11 @@ export function channels(runtime: Runtime, options: ChannelsOptions): Channels {
       if (closed) throw new ClosedError('the client was closed')
       const known = current.get(endpoint.id)
       if (known !== undefined) return known
-      const made = channel(runtime, endpoint, { ...options, unreachable: () => source.recheck?.() })
+      const made = channel(runtime, endpoint, {
+        ...options,
+        peerNamespace: endpoint.server?.namespace,
+        unreachable: () => source.recheck?.(),
+      })
       current.set(endpoint.id, made)
       return made
     },

@@ -13,12 +13,15 @@ import {
   isHoldfastError,
   isRefusal,
   OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
 } from '../../../errors.ts'
 import { mayRetry } from '../../../resilience/retry-rule.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Choice } from '../../balancing/picker.ts'
+import type { Endpoint } from '../../endpoint.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError, OverloadedError, UnimplementedError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
@@ -28,6 +31,7 @@ import { errorOfAttempts, type RetryPolicy } from './retry-policy.ts'
 
 export interface CallPlan {
   readonly service: string
+  readonly procedure: string
   readonly idempotent: boolean
   /** For balancers that keep equal keys together. */
   readonly key: string | undefined
@@ -49,6 +53,8 @@ export interface RetryLoop {
 /** Endpoints that failed this call. Most calls fail nowhere, so there is no set to begin with. */
 interface Tried {
   ids: ReadonlySet<string> | undefined
+  /** An attempt may have taken effect, in a server whose handler is idempotent or in one whose handler is not. */
+  mayHaveRun?: 'idempotent' | 'at-most-once'
   /** Those among them that do not serve the procedure as it is called, as old processes do during a deploy. */
   lacking?: {
     readonly ids: Set<string>
@@ -76,6 +82,12 @@ export function retryLoop(
     if (choice === undefined) {
       throw new EndpointUnreachableError(`no endpoint of ${plan.service} is available`)
     }
+    if (tried.mayHaveRun !== undefined && isAtMostOnce(choice.endpoint, plan)) {
+      choice.finish('cancelled', 0)
+      tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
+      const route = `${plan.service}/${plan.procedure}`
+      throw new UnavailableError(`${route} is not idempotent in ${choice.endpoint.instance}`)
+    }
     const startedMs = clock.monotonicMs()
     const parts = attempt === 1 ? plan.parts : { ...plan.parts, attempt }
     try {
@@ -90,6 +102,8 @@ export function retryLoop(
       const isError = !isLacking && !isRefusal(error)
       choice.finish(resultOf(error, plan), clock.monotonicMs() - startedMs, isError)
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
+      if (outcomeOf(error) === 'unknown')
+        tried.mayHaveRun = isAtMostOnce(choice.endpoint, plan) ? 'at-most-once' : 'idempotent'
       if (!isLacking) throw error
       // A procedure that only the canary has is no fault of the present release.
       if (choice.release?.isCanary) choice.release.blame()
@@ -159,12 +173,17 @@ export function retryLoop(
           errors.push(error)
           if (error === tried.lacking?.error)
             for (const release of tried.lacking.releases) release?.blame()
-          if (retry !== undefined && (await again(plan, error, attempt, retry))) continue
+          const mayRepeat = retry !== undefined && tried.mayHaveRun !== 'at-most-once'
+          if (mayRepeat && (await again(plan, error, attempt, retry))) continue
           throw errorOfAttempts(errors)
         }
       }
     },
   }
+}
+
+function isAtMostOnce({ server }: Endpoint, { procedure }: CallPlan): boolean {
+  return server?.atMostOnce.includes(procedure) === true
 }
 
 /** A minute at most: who calls has a deadline. */

@@ -77,16 +77,22 @@ export interface Hello {
   readonly codec: string
   /** What the peer calls itself. Not proven by anything. */
   readonly name: string
+  /** Of a node's server. Release 0.3 and older send none. */
+  readonly namespace?: string | undefined
 }
 
 const magic = [0x48, 0x46, 0x52, 0x50] // HFRP
+/** After the name: this tag, length u16, namespace. */
+const namespaceTag = 0x4e
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 export function encodeHello(hello: Omit<Hello, 'version'>): Uint8Array {
   const codec = encoder.encode(hello.codec)
   const name = encoder.encode(hello.name)
-  const bytes = new Uint8Array(20 + codec.length + name.length)
+  const namespace = hello.namespace === undefined ? noBytes : encoder.encode(hello.namespace)
+  const nameEnd = 20 + codec.length + name.length
+  const bytes = new Uint8Array(nameEnd + (namespace.length > 0 ? 3 + namespace.length : 0))
   const view = new DataView(bytes.buffer)
   bytes.set(magic, 0)
   view.setUint8(4, wireVersions.min)
@@ -98,6 +104,10 @@ export function encodeHello(hello: Omit<Hello, 'version'>): Uint8Array {
   bytes.set(codec, 19)
   view.setUint8(19 + codec.length, name.length)
   bytes.set(name, 20 + codec.length)
+  if (namespace.length === 0) return bytes
+  view.setUint8(nameEnd, namespaceTag)
+  view.setUint16(nameEnd + 1, namespace.length)
+  bytes.set(namespace, nameEnd + 3)
   return bytes
 }
 
@@ -126,7 +136,10 @@ export function decodeHello(bytes: Uint8Array): Hello {
   if (hello.frameBytesMax < chunkBytes || hello.windowBytes < chunkBytes) {
     throw new RpcProtocolError('the handshake asks for frames or windows smaller than a chunk')
   }
-  return hello
+  if (bytes[nameEnd] !== namespaceTag || bytes.length < nameEnd + 3) return hello
+  const end = nameEnd + 3 + view.getUint16(nameEnd + 1)
+  if (bytes.length < end) throw new RpcProtocolError('the handshake is truncated')
+  return { ...hello, namespace: decodeText(bytes.subarray(nameEnd + 3, end)) }
 }
 
 /** @throws {RpcProtocolError} not valid UTF-8. */
