@@ -61,7 +61,8 @@ const beginOptions = [
     { good: [' ', text(200)], bad: ['', text(201), 7, undefined, '\0', '\ud800'] },
     (a) => ({ tags: { a } }),
   ],
-  ['debounce.key', lengths(200), (key) => debounced({ key })],
+  ['unique.key', lengths(8_192), (key) => ({ unique: { key } })],
+  ['debounce.key', lengths(8_192), (key) => debounced({ key })],
   ['debounce.delayMs', integers(1, centuryMs), (delayMs) => debounced({ delayMs })],
   ['debounce.delayMaxMs', integers(10, centuryMs), (delayMaxMs) => debounced({ delayMaxMs })],
   [

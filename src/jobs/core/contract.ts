@@ -69,7 +69,7 @@ export interface SharedOptions extends JobLimits {
 }
 
 export interface Debounce {
-  /** 1 to 200 characters. */
+  /** 1 to 8_192 characters. */
   readonly key: string
   /** How long after the last repeat the job is due. 1 to 3_153_600_000_000. */
   readonly delayMs: number
@@ -81,7 +81,7 @@ export interface Debounce {
 }
 
 export interface Unique {
-  /** 1 to 200 characters. */
+  /** 1 to 8_192 characters. */
   readonly key: string
   /**
    * Until when a repeat joins. Choose `started` if the handler reads the present state of something, so that a change during its

@@ -30,7 +30,7 @@ import { prepareJob } from './prepare.ts'
 import { retentionOf } from './retention.ts'
 import { sameValue } from './same-value.ts'
 import { type PageSize, pageSize } from './store/page-size.ts'
-import { type JobValues, jobValues } from './values.ts'
+import { encodeValue, encodeWithToJson, type JobValues, jobValues } from './values.ts'
 import { waitersOf } from './waiting/waiters.ts'
 import { changes, run, type WaitingPlan, wait, watch } from './waiting/waiting.ts'
 import { liveWorkers } from './worker/presence.ts'
@@ -48,7 +48,9 @@ export function jobCore(options: CoreOptions): JobCore {
   const { node, name, kind } = options
   const { runtime, observer } = node
   const subject = `${kind} "${name}"`
-  const values = jobValues(node.encryption, name, subject)
+  // Workflow code goes on with the stored copy of a value, so a silent change of its type would be a trap.
+  const encode = kind === 'job' ? encodeWithToJson : encodeValue
+  const values = jobValues(node.encryption, name, subject, encode)
   const closed = sharedAbortController()
   const opened = openOnce(() => published(options, closed.signal))
   const open = (): Promise<JobStore> =>

@@ -148,11 +148,13 @@ export function requireJobName(subject: string, name: string): void {
   requireKey(subject, name)
 }
 
-const keyLengthMax = 200
+export const keyLengthMax = 200
+/** Of a unique or debounce key, which is hashed if it is longer than `keyLengthMax`. */
+const hashedKeyLengthMax = 8_192
 
 /** For an id, a group or a key. No store keeps a NUL character. @throws {InvalidArgumentError} */
-export function requireKey(subject: string, value: string): void {
-  requireText(subject, value, keyLengthMax)
+export function requireKey(subject: string, value: string, lengthMax: number = keyLengthMax): void {
+  requireText(subject, value, lengthMax)
   requireNoNul(subject, value)
 }
 
@@ -256,13 +258,13 @@ export function checkBeginOptions(
   if (unique !== undefined) {
     requireGiven(`unique of ${subject}`, unique)
     checkOptionNames(context, `unique of ${subject}`, unique, uniqueNames)
-    requireKey(`unique.key of ${subject}`, unique.key)
+    requireKey(`unique.key of ${subject}`, unique.key, hashedKeyLengthMax)
     requireOneOf(`unique.until of ${subject}`, unique.until ?? 'ended', ['ended', 'started'])
   }
   if (debounce === undefined) return
   requireGiven(`debounce of ${subject}`, debounce)
   checkOptionNames(context, `debounce of ${subject}`, debounce, debounceNames)
-  requireKey(`debounce.key of ${subject}`, debounce.key)
+  requireKey(`debounce.key of ${subject}`, debounce.key, hashedKeyLengthMax)
   requireInteger(`debounce.delayMs of ${subject}`, debounce.delayMs, 1, durationMaxMs)
   const { delayMaxMs = durationMaxMs } = debounce
   requireInteger(`debounce.delayMaxMs of ${subject}`, delayMaxMs, debounce.delayMs, durationMaxMs)

@@ -10,6 +10,7 @@ import {
   checkBeginOptions,
   copyOfTags,
   durationMaxMs,
+  keyLengthMax,
   longRetainMsOf,
 } from './options.ts'
 import type { JobMeta } from './values.ts'
@@ -62,9 +63,18 @@ export function prepareJob(
     delayMs,
     dueAtMs,
     hasParent: parent !== undefined,
-    debounce: debounce && { key: debounce.key, delayMaxMs: debounce.delayMaxMs ?? durationMaxMs },
-    unique: unique && { key: unique.key, until: unique.until ?? 'ended' },
+    debounce: debounce && {
+      key: storedKey(core, debounce.key),
+      delayMaxMs: debounce.delayMaxMs ?? durationMaxMs,
+    },
+    unique: unique && { key: storedKey(core, unique.key), until: unique.until ?? 'ended' },
     entry: extras.entry?.(id),
     tags: copyOfTags(options.tags),
   }
+}
+
+/** Stored format: a key that no store could index is replaced by its hash. */
+function storedKey({ options }: JobCore, key: string): string {
+  if (key.length <= keyLengthMax) return key
+  return `sha256:${options.node.runtime.cryptography.hmac(new Uint8Array(32), key)}`
 }

@@ -83,21 +83,29 @@ export interface JobValues {
 /** An entry holds a result of the greatest length, and a few names. */
 const entryLengthMax = valueLengthMax + 4_096
 
-/** @param of for errors: `job "export"`. */
-export function jobValues(encryption: Encryption, name: string, of: string): JobValues {
+/**
+ * @param of for errors: `job "export"`.
+ * @param encode of inputs and results.
+ */
+export function jobValues(
+  encryption: Encryption,
+  name: string,
+  of: string,
+  encode: (subject: string, value: unknown) => string = encodeValue,
+): JobValues {
   const write = (id: string, field: string, text: string): string =>
     encryption.encrypt(text, ['job', name, id, field])
   const read = (id: string, field: string, stored: string): unknown =>
     decodeValue(encryption.decrypt(stored, ['job', name, id, field]))
   return {
-    input: (id, input) => write(id ?? '', 'input', encodeValue(`input of ${of}`, input)),
+    input: (id, input) => write(id ?? '', 'input', encode(`input of ${of}`, input)),
     readInput: ({ id, input, meta }) => read(metaOf(meta).isDebounced ? '' : id, 'input', input),
     end(id, end) {
       if (end.status === 'cancelled') return { status: end.status, result: '' }
       const value = end.status === 'completed' ? end.result : end.error
       return {
         status: end.status,
-        result: write(id, 'result', encodeValue(`result of ${of}`, value)),
+        result: write(id, 'result', encode(`result of ${of}`, value)),
       }
     },
     readEnd({ id, status, result = '' }) {
@@ -134,6 +142,37 @@ export function encodeValue(
   throw new InvalidArgumentError(
     `${subject} has ${text.length} characters when encoded; expected at most ${lengthMax}. Store large data elsewhere and pass a reference`,
   )
+}
+
+/** As `encodeValue`, but an instance of a class that has `toJSON`, such as an ORM's model, is stored as the result of that method. */
+export function encodeWithToJson(subject: string, value: unknown): string {
+  try {
+    return encodeValue(subject, value)
+  } catch {
+    let plain: unknown
+    try {
+      plain = applyToJson(value, 0)
+    } catch (cause) {
+      const message = `${subject} cannot be stored: ${errorMessage(cause)}; pass plain data`
+      throw new InvalidArgumentError(message, { cause })
+    }
+    return encodeValue(subject, plain)
+  }
+}
+
+const depthMax = 64
+/** They have `toJSON`, but the encoding keeps them whole. By tag, because prototypes differ between realms. */
+const losslessTags = /^\[object (Date|URL|Uint8Array|Temporal\.\w+)\]$/
+
+function applyToJson(value: unknown, depth: number): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (depth > depthMax) throw new TypeError(`it is nested more than ${depthMax} levels deep`)
+  const next = (member: unknown): unknown => applyToJson(member, depth + 1)
+  if (Array.isArray(value)) return value.map(next)
+  if (losslessTags.test(Object.prototype.toString.call(value))) return value
+  if ('toJSON' in value && typeof value.toJSON === 'function') return next(value.toJSON())
+  if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null) return value
+  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, next(member)]))
 }
 
 export const decodeValue = (text: string): unknown => lossless.decode(JSON.parse(text))
