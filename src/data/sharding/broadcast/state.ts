@@ -32,7 +32,12 @@ export function* lockState(shard: Shard, first: BroadcastState): Steps<Broadcast
   const found = yield* readState(shard, true)
   if (found !== undefined) return found
   const into = "holdfast_shard (scope, name, placement, version, scanned) VALUES (?, ?, '', 0, ?)"
-  yield shard.sql(shard.dialect.insertMissing(into), scopeOf(shard), first.source, listsOf(first))
+  // INSERT IGNORE takes a shared lock on an existing row, and two holders of it would deadlock in the read below.
+  const insert =
+    shard.dialect.name === 'mysql'
+      ? `INSERT INTO ${into} ON DUPLICATE KEY UPDATE version = version`
+      : shard.dialect.insertMissing(into)
+  yield shard.sql(insert, scopeOf(shard), first.source, listsOf(first))
   return (yield* readState(shard, true)) ?? first
 }
 
