@@ -128,6 +128,34 @@ export function broadcastCases({ engine, databases, open }: Fixture): void {
     expect(await dump(b)).toHaveLength(2)
   })
 
+  it('SH-5: a copy that rejects a committed deletion catches up when the row is broadcast again', async () => {
+    const { a, b } = await databases(['a', 'b'], ...schema())
+    let afterCommit = async (): Promise<void> => {}
+    const { change } = users({ a, b: hooked(b, () => afterCommit()) })
+    await change(add('DE'))
+    afterCommit = async () => {
+      if ((await countIn(a, 'countries')) > 0) return
+      afterCommit = async () => {}
+      await b.ask("INSERT INTO users VALUES (1, 'DE')")
+    }
+    await expect(change('DELETE FROM countries')).rejects.toMatchObject({ outcome: 'unknown' })
+    await expect(change(add('FR'))).rejects.toThrow(/foreign key/i)
+    const overriding = engine === 'postgres' ? 'OVERRIDING SYSTEM VALUE' : ''
+    await change(`INSERT INTO countries ${overriding} VALUES (1, 'DE', 5, NULL)`)
+    await expectEqual(a, b)
+  })
+
+  it('applies no broadcast while the columns of the copies differ', async () => {
+    const { a, b } = await databases(['a', 'b'], ...schema())
+    const { change } = users({ a, b })
+    await change(add('DE'))
+    await a.ask('ALTER TABLE countries ADD COLUMN area INT')
+    await expect(change(add('FR'))).rejects.toMatchObject({ code: 'configuration' })
+    await b.ask('ALTER TABLE countries ADD COLUMN area INT')
+    await change('UPDATE countries SET area = 1')
+    expect(await countIn(b, 'countries WHERE area = 1')).toBe(1)
+  })
+
   it('adopts existing tables: fills empty copies, and refuses different ones', async () => {
     const { a, b, c } = await databases(['a', 'b', 'c'], ...schema())
     await open({ ...definition, databases: { a, b, c } }).node.start()
