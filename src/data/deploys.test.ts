@@ -85,16 +85,20 @@ it(
 )
 
 it(
-  'a MESI cache that stops writes back more than its send buffer holds',
+  'a MESI cache that stops writes back and hands over more than its send buffer holds',
   withPeers(async ({ named }) => {
     const define = (node) => cache(node, 'pages', { freshMs: 600_000, coherence: 'mesi' })
-    const directory = define(named('a'))
+    const first = named('a')
+    const directory = define(first)
     await directory.set('first', '')
     const node = named('b')
     const writer = define(node)
     for (let key = 0; key < 40; key++) await writer.set(`${key}`, 'x'.repeat(500_000))
     await node.stop()
-    expect(await directory.get('39')).toHaveLength(500_000)
+    const successor = define(named('c'))
+    await successor.get('first')
+    await first.stop()
+    for (const key of ['0', '39']) expect(await successor.get(key)).toHaveLength(500_000)
   }),
 )
 

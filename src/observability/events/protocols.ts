@@ -56,7 +56,10 @@ const consensus: Section = {
   cacheWriteBackCut: warn(
     '{cache}: stopped before {lines} modified keys had reached the directory; they are lost',
   ),
-  cacheDirectoryBegan: info('{cache}: this process is the directory now, and the cache is empty'),
+  cacheDirectoryBegan: info('{cache}: this process is the directory now, with {lines} keys'),
+  cacheDirectoryDropped: info(
+    '{cache}: the directory stopped without a handover to another process, so the cache is empty',
+  ),
   cacheDirectoryNotElected: warn('{cache}: the directory election failed[: {error}]; retrying'),
   cacheLinesLost: warn(
     '{cache}: the lease of {owner} expired; the {lines} keys that it owned are lost',

@@ -166,6 +166,10 @@ export class MesiCache<Value> implements Machine<MesiMessage<Value>, CacheEvent<
       this.outgoing.push({ to: from, message: { kind: 'leave', session: message.session } })
     }
     if (!isOurs) return
+    if (message.kind === 'moved') {
+      this.state.session = { id: message.session, directory: from }
+      this.renew(nowMs)
+    }
     if (message.kind === 'grant') this.onGrant(nowMs, message)
     if (message.kind === 'recall') this.onRecall(nowMs, message)
     if (message.kind === 'released') this.onReleased(nowMs, message.key, message.sequence)

@@ -13,7 +13,7 @@ export type LineState = 'M' | 'E' | 'S' | 'I'
 
 export type MesiMessage<Value> = ToDirectory<Value> | ToCache<Value>
 export type ToDirectory<Value> = Renew | Acquire | Release<Value> | Leave
-export type ToCache<Value> = Lease | Grant<Value> | Recall | Released | Revoke
+export type ToCache<Value> = Lease | Grant<Value> | Recall | Released | Revoke | Moved
 
 /** Asks for a lease. A directory that does not know the session begins a new one. */
 export interface Renew {
@@ -82,6 +82,12 @@ export interface Released extends AboutLine {
 /** The directory closes. */
 export interface Revoke {
   readonly kind: 'revoke'
+  readonly session: string
+}
+
+/** The sender has taken over the directory, with all sessions and lines. */
+export interface Moved {
+  readonly kind: 'moved'
   readonly session: string
 }
 

@@ -2,7 +2,8 @@
  * The directory of MESI: it knows who holds each line, keeps the values that nobody owns, and serves the requests of a
  * key one after the other. A request waits until every holder in its way has released the line or run out of lease.
  *
- * A directory begins empty. Its host sees to it that the leases of the one before are over: see `holdUntil` and `close`.
+ * A directory begins empty, or with the state of the one before. If empty, its host sees to it that the earlier leases are
+ * over: see `holdUntil` and `close`.
  */
 import type { Machine, Outgoing, Outputs } from '../machine.ts'
 import type { Acquire, DirectoryEvent, MesiMessage, Release, Renew, ToCache } from './contract.ts'
@@ -100,6 +101,11 @@ export class MesiDirectory<Value> implements Machine<MesiMessage<Value>, Directo
   close(): void {
     this.state.isClosed = true
     for (const session of this.state.sessions.keys()) this.send({ kind: 'revoke', session })
+  }
+
+  /** After it has taken over the state of another: tells the caches its address. */
+  announce(): void {
+    for (const session of this.state.sessions.keys()) this.send({ kind: 'moved', session })
   }
 
   /** The end of the last lease. */

@@ -1,6 +1,7 @@
 /**
  * The election of the directory: the holder of a lease keeps it. The read leases that it gives end no later than its own
- * lease, and it gives that back only when they are over. So the next directory can begin at once, and empty.
+ * lease, and it gives that back only when they are over. So the next directory can begin at once, and empty. At a
+ * graceful shutdown it first tries to hand over its state and lease.
  */
 
 import { ClosedError } from '../../../errors.ts'
@@ -8,32 +9,49 @@ import type { LeaseStore } from '../../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { type HeldLease, leaseHolder } from '../../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../../primitives/lease/leased-loop.ts'
+import type { Peers } from '../../../primitives/peers/contract.ts'
 import type { MachineHost } from '../../../primitives/peers/machine-host.ts'
-import type { MesiMessage } from '../../../protocols/mesi/contract.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { MesiProcess } from './process.ts'
+import { handover, type Inheritance } from './handover.ts'
+import type { MesiProcess, ProcessMessage } from './process.ts'
+import { transferableLease } from './transferable-lease.ts'
 
 export interface Candidacy<Value> {
   readonly name: string
   readonly ttlMs: number
   readonly linesMax: number
   readonly store: LeaseStore
-  readonly host: MachineHost<MesiProcess<Value>, MesiMessage<Value>>
+  readonly host: MachineHost<MesiProcess<Value>, ProcessMessage<Value>>
   readonly over: AbortSignal
+  /** Once `over` has aborted: when the connections close. */
+  readonly leftByMs: () => number
 }
 
 const revokeEveryMs = 20
 
+export function otherAddresses(peers: Peers<never>): readonly string[] {
+  const all = [...peers.current(), ...peers.namesakes()].map(({ address }) => address)
+  return all.filter((address) => address !== peers.self.address)
+}
+
 /** Runs until `over` aborts. Never rejects. */
 export async function standForDirectory<Value>(
   { runtime, observer }: HoldfastNode,
-  { name, ttlMs, linesMax, store, host, over }: Candidacy<Value>,
+  { name, ttlMs, linesMax, store, host, over, leftByMs }: Candidacy<Value>,
 ): Promise<void> {
   const { timers, clock, random } = runtime
-  const leases = leaseHolder(runtime, store, { ttlMs, observer })
+  const lease = transferableLease<Inheritance<Value>>(store)
+  const leases = leaseHolder(runtime, lease.store, { ttlMs, observer })
+  const { peers } = host
+  const others = (): readonly string[] => otherAddresses(peers)
+  // A lease that belongs to a session cannot pass to another process.
+  host.machine.handover =
+    store.capabilities.ttlScope === 'lease'
+      ? handover(runtime, { peers, others, ttlMs, over, inherit: lease.inherit })
+      : undefined
   const elections = outage(
     { runtime, observer },
     {
@@ -49,29 +67,42 @@ export async function standForDirectory<Value>(
     // Such an engine frees a lease as soon as its holder's connection ends, while read leases may still run.
     if (store.capabilities.ttlScope === 'session') await sleep(timers, leaseMs, { signal: over })
     const retryMs = Math.min(200, leaseMs / 4)
-    const directory = new MesiDirectory<Value>({
-      epoch: random.id('mesi-epoch').slice(0, 16),
-      leaseMs,
-      retryMs,
-      linesMax,
-    })
+    const { state, offsetMs = 0 } = lease.takeState() ?? {}
+    const epoch = random.id('mesi-epoch').slice(0, 16)
+    const directory = new MesiDirectory<Value>({ epoch, leaseMs, retryMs, linesMax }, state)
+    const role = { directory, offsetMs, remainingMs: () => right.remainingMs() }
     elections.recovered()
-    observer.event('cacheDirectoryBegan', { cache: name })
+    observer.event('cacheDirectoryBegan', { cache: name, lines: directory.state.lines.size })
     host.run((machine, nowMs) => {
-      machine.role = { directory, remainingMs: () => right.remainingMs() }
-      machine.cache.setCandidates(
-        nowMs,
-        [...host.peers.current(), ...host.peers.namesakes()].map(({ address }) => address),
-      )
+      machine.role = role
+      directory.announce()
+      if (!over.aborted) machine.cache.setCandidates(nowMs, [peers.self.address, ...others()])
     })
     const lost = notifier(timers)
     right.signal.addEventListener('abort', lost.notify)
     if (right.isHeld()) await lost.wait({ signal: over, background: true })
-    while (clock.monotonicMs() < directory.leasedUntilMs()) {
+    if (right.isHeld() && (await handOver({ state: directory.state, offsetMs }))) return
+    host.machine.role = role
+    while (clock.monotonicMs() + offsetMs < directory.leasedUntilMs()) {
       host.run(() => directory.close())
       await sleep(timers, revokeEveryMs, { background: true })
     }
     host.machine.role = undefined
+    lease.allowRelease()
+  }
+
+  /** It takes at most half of the time that is left. The rest is for revoking the read leases if it fails. */
+  async function handOver(own: Inheritance<Value>): Promise<boolean | undefined> {
+    const isDone = await host.machine.handover?.send({
+      untilMs: (clock.monotonicMs() + leftByMs()) / 2,
+      freeze() {
+        host.machine.role = undefined
+        return own
+      },
+      giveLease: lease.giveAway,
+    })
+    if (!isDone && others().length > 0) observer.event('cacheDirectoryDropped', { cache: name })
+    return isDone
   }
 
   await leasedLoop(runtime, {

@@ -13,12 +13,11 @@ import type { LeaseStore } from '../../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { hostMachine, type MachineHost } from '../../../primitives/peers/machine-host.ts'
 import { type Change, MesiCache } from '../../../protocols/mesi/cache.ts'
-import type { MesiMessage } from '../../../protocols/mesi/contract.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { type Subscribers, subscribers } from '../../../runtime/notifier.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
-import { standForDirectory } from './directory-election.ts'
-import { MesiProcess, type ProcessEvent } from './process.ts'
+import { otherAddresses, standForDirectory } from './directory-election.ts'
+import { MesiProcess, type ProcessEvent, type ProcessMessage } from './process.ts'
 
 export interface MesiSettings {
   readonly name: string
@@ -46,7 +45,7 @@ interface Pending<Value> {
 }
 
 const pendingMax = 100_000
-/** For the directory to revoke its leases and give back its own, however short `drainMs` is. Otherwise they run out. */
+/** For the directory to hand over, or to revoke its leases and release its own, however short `drainMs` is. Otherwise they run out. */
 const handOverMs = 500
 /** In characters. */
 const writeBackSize = 1_048_576
@@ -86,7 +85,7 @@ export async function mesiHost<Value>(
     }
   }
 
-  const host = await hostMachine<MesiProcess<Value>, MesiMessage<Value>, ProcessEvent<Value>>(
+  const host = await hostMachine<MesiProcess<Value>, ProcessMessage<Value>, ProcessEvent<Value>>(
     node,
     {
       ...{ kind: 'mesi', name, transport: 'streams', addressing: 'address', event },
@@ -101,6 +100,7 @@ export async function mesiHost<Value>(
       },
     },
   )
+  let leftByMs = 0
   const standing = standForDirectory(node, {
     name,
     ttlMs,
@@ -108,6 +108,7 @@ export async function mesiHost<Value>(
     host,
     linesMax: 10 * linesMax,
     over: over.signal,
+    leftByMs: () => leftByMs,
   })
   const withdraw = node.observer.snapshot(`coherence/${name}`, () => {
     const { role, messages } = host.machine
@@ -127,11 +128,12 @@ export async function mesiHost<Value>(
       const untilMs = clock.monotonicMs() + drainMs
       withdraw()
       await requests.close(drainMs)
-      // A directory that stops takes all values with it.
-      if (host.machine.role === undefined) await writeBack(node, name, host, untilMs)
+      const isLast = host.machine.role && otherAddresses(host.peers).length === 0
+      if (!isLast) await writeBack(node, name, host, untilMs)
       host.run((_, nowMs) => cache.leave(nowMs))
+      leftByMs = Math.max(untilMs, clock.monotonicMs() + handOverMs)
       over.abort()
-      await settledWithin(timers, Math.max(handOverMs, untilMs - clock.monotonicMs()), standing)
+      await settledWithin(timers, leftByMs - clock.monotonicMs(), standing)
       await host.close()
     },
   }
@@ -141,7 +143,7 @@ export async function mesiHost<Value>(
 async function writeBack<Value>(
   { runtime: { clock, timers }, observer }: HoldfastNode,
   name: string,
-  host: MachineHost<MesiProcess<Value>, MesiMessage<Value>>,
+  host: MachineHost<MesiProcess<Value>, ProcessMessage<Value>>,
   drainedAtMs: number,
 ): Promise<void> {
   const { cache } = host.machine

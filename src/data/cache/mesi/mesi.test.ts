@@ -71,7 +71,7 @@ it.each(['dies', 'cannot hear'])(
     }),
 )
 
-it('CO-4: an owner that stops writes back, and a directory that stops hands over at once, empty', () =>
+it('CO-4: an owner that stops writes back, and a directory that stops hands over at once', () =>
   inVirtualTime(async (world, runtime) => {
     const [a, b, c] = [
       await join(world, runtime, 'a'),
@@ -83,7 +83,8 @@ it('CO-4: an owner that stops writes back, and a directory that stops hands over
     expect(await c.get('x')).toBe(1)
     const beganMs = world.nowMs()
     await a.node.stop()
-    expect(await c.get('x')).toBeUndefined()
+    await c.set('y', 2)
+    expect(await c.get('x')).toBe(1)
     expect(world.nowMs() - beganMs).toBeLessThan(1_000)
   }))
 

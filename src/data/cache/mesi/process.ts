@@ -10,12 +10,23 @@ import {
   type MesiMessage,
 } from '../../../protocols/mesi/contract.ts'
 import type { MesiDirectory } from '../../../protocols/mesi/directory.ts'
+import type { Handover, HandoverMessage } from './handover.ts'
 
 export type ProcessEvent<Value> = CacheEvent<Value> | DirectoryEvent
 
-export class MesiProcess<Value> implements Machine<MesiMessage<Value>, ProcessEvent<Value>> {
+export type ProcessMessage<Value> = MesiMessage<Value> | HandoverMessage<Value>
+
+export interface DirectoryRole<Value> {
+  readonly directory: MesiDirectory<Value>
+  /** From the local clock to the directory's. */
+  readonly offsetMs: number
+  remainingMs(): number
+}
+
+export class MesiProcess<Value> implements Machine<ProcessMessage<Value>, ProcessEvent<Value>> {
   readonly cache: MesiCache<Value>
-  role: { readonly directory: MesiDirectory<Value>; remainingMs(): number } | undefined
+  role: DirectoryRole<Value> | undefined
+  handover: Handover<Value> | undefined
   /** Sent about lines, also to this process itself. Those about leases do not count. */
   messages = 0
 
@@ -23,19 +34,26 @@ export class MesiProcess<Value> implements Machine<MesiMessage<Value>, ProcessEv
     this.cache = cache
   }
 
-  receive(nowMs: number, from: string, message: MesiMessage<Value>): void {
-    if (message.kind === 'renew') this.role?.directory.holdUntil(nowMs + this.role.remainingMs())
-    const receiver = isForDirectory(message) ? this.role?.directory : this.cache
-    receiver?.receive(nowMs, from, message)
+  receive(nowMs: number, from: string, message: ProcessMessage<Value>): void {
+    if (message.kind === 'handover' || message.kind === 'handover-ack') {
+      this.handover?.receive(from, message)
+    } else if (!isForDirectory(message)) this.cache.receive(nowMs, from, message)
+    else if (this.role !== undefined) {
+      const { directory, offsetMs, remainingMs } = this.role
+      if (message.kind === 'renew') directory.holdUntil(nowMs + offsetMs + remainingMs())
+      directory.receive(nowMs + offsetMs, from, message)
+    }
   }
 
   tick(nowMs: number): void {
     this.cache.tick(nowMs)
-    this.role?.directory.tick(nowMs)
+    this.role?.directory.tick(nowMs + this.role.offsetMs)
   }
 
   wakeAtMs(): number {
-    return Math.min(this.cache.wakeAtMs(), this.role?.directory.wakeAtMs() ?? Infinity)
+    const { role } = this
+    const directoryMs = role ? role.directory.wakeAtMs() - role.offsetMs : Infinity
+    return Math.min(this.cache.wakeAtMs(), directoryMs)
   }
 
   take(): Outputs<MesiMessage<Value>, ProcessEvent<Value>> {

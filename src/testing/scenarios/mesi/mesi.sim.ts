@@ -78,3 +78,38 @@ export function mesiScenario(world: World): void {
     })
   }
 }
+
+/** The same, with nodes that are stopped and replaced all the time, so that faults hit handovers of the directory. */
+export function mesiDeploys(world: World): void {
+  const history = world.history<Access, number>()
+  let values = 0
+  world.check(linearizable(lossyRegisters))
+  const observe = [
+    {
+      event(name: string, { lines }: Readonly<Record<string, unknown>> = {}) {
+        if (name === 'cacheDirectoryBegan') world.reached(lines === 0 ? 'empty' : 'inherited')
+      },
+    },
+  ]
+  for (const name of ['a', 'b', 'c']) {
+    world.process(name, async ({ runtime }) => {
+      const { timers, random } = runtime
+      while (world.nowMs() < endMs) {
+        const node = world.node(runtime, { process: name, observe })
+        const prices = cache<number>(node, 'prices', {
+          ...{ coherence: 'mesi', freshMs: 3_600_000, ttlMs: 600, timeoutMs: 400 },
+        })
+        for (let turns = 5 + 25 * random.fraction('turns'); turns > 0; turns--) {
+          const key = random.fraction('key') < 0.7 ? 'x' : 'y'
+          const writes = ++values
+          await (random.fraction('act') < 0.25
+            ? history.record({ key, writes }, () => prices.set(key, writes).then(() => writes))
+            : history.record({ key }, async () => (await prices.get(key)) ?? miss)
+          ).catch(unlessInvalid)
+          await sleep(timers, random.fraction('rest') * 60)
+        }
+        await node.stop({ drainMs: 1_000 })
+      }
+    })
+  }
+}

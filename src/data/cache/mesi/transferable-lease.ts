@@ -1,0 +1,73 @@
+/**
+ * The lease of the directory, which a process can pass to another without releasing it. The successor renews the same
+ * lease, and a renewal that succeeds proves that there was no other directory in between.
+ */
+import { LeaseLostError } from '../../../errors.ts'
+import type { Lease, LeaseStore, PlaceInLine } from '../../../ports/lease-store.ts'
+
+export interface TransferableLease<State> {
+  /** For one `leaseHolder` and one name. */
+  readonly store: LeaseStore
+  /** The next request renews this lease instead of asking for a new one. */
+  inherit(lease: Lease, state: State): void
+  /** @returns what came with the lease that is held now, if it was inherited. */
+  takeState(): State | undefined
+  /** @returns the lease that is held now. It is not released by this process any more. */
+  giveAway(): Lease | undefined
+  /** Until this is called, an inherited lease is left to expire, because the read leases given under it may still run. */
+  allowRelease(): void
+}
+
+export function transferableLease<State>(store: LeaseStore): TransferableLease<State> {
+  let offered: { readonly lease: Lease; readonly state: State } | undefined
+  let held: { readonly lease: Lease; state?: State | undefined; mayRelease: boolean } | undefined
+  let place: PlaceInLine | undefined
+
+  const acquire: LeaseStore['acquire'] = async (request) => {
+    place = request.line
+    const inherited = offered
+    if (inherited !== undefined) {
+      await store.withdraw(request.name, request.attemptId)
+      const lease = await store.renew(inherited.lease, request.ttlMs).catch((error: unknown) => {
+        if (!(error instanceof LeaseLostError)) throw error
+      })
+      if (offered === inherited) offered = undefined
+      if (lease) {
+        held = { lease, state: inherited.state, mayRelease: false }
+        return { lease }
+      }
+    }
+    const answer = await store.acquire(request)
+    if (answer.lease) held = { lease: answer.lease, mayRelease: true }
+    return answer
+  }
+
+  return {
+    store: {
+      capabilities: store.capabilities,
+      acquire,
+      renew: (lease, ttlMs) => store.renew(lease, ttlMs),
+      release: async (lease) => (held?.mayRelease ? store.release(lease) : { held: true }),
+      withdraw: (name, attemptId) => store.withdraw(name, attemptId),
+      read: (name) => store.read(name),
+    },
+    inherit(lease, state) {
+      // A repeated handover has an outdated state.
+      if (lease.attemptId === held?.lease.attemptId) return
+      offered = { lease, state }
+      place?.wake()
+    },
+    takeState() {
+      const state = held?.state
+      if (held) held.state = undefined
+      return state
+    },
+    giveAway() {
+      if (held) held.mayRelease = false
+      return held?.lease
+    },
+    allowRelease() {
+      if (held) held.mayRelease = true
+    },
+  }
+}
