@@ -13,18 +13,18 @@ import { stopRequested } from '../stop-request.ts'
 
 const pageUrl = new URL('../../lab/index.html', import.meta.url)
 
-export async function saveLab(path: string): Promise<void> {
+export async function saveLab(path: string, fragment: string): Promise<void> {
   await writeFile(path, await readFile(pageUrl)).catch((cause: NodeJS.ErrnoException) => {
     throw new InvalidArgumentError(
       `--out is "${path}" (${cause.code}); expected a file that can be written`,
       { cause },
     )
   })
-  process.stdout.write(`The Lab is at ${pathToFileURL(path)}\n`)
+  process.stdout.write(`The Lab is at ${pathToFileURL(path)}${fragment}\n`)
 }
 
 /** Serves until SIGINT or SIGTERM. */
-export async function serveLab(listen: string): Promise<void> {
+export async function serveLab(listen: string, fragment: string): Promise<void> {
   const page = await readFile(pageUrl)
   const server = createServer((request, response) => {
     if (request.url?.split('?')[0] !== '/') response.writeHead(404).end()
@@ -39,7 +39,9 @@ export async function serveLab(listen: string): Promise<void> {
     )
   })
   const ended = stopRequested()
-  process.stdout.write(`The Lab is at http://${host}:${(server.address() as AddressInfo).port}/\n`)
+  process.stdout.write(
+    `The Lab is at http://${host}:${(server.address() as AddressInfo).port}/${fragment}\n`,
+  )
   await ended
   server.close()
   server.closeAllConnections()
