@@ -1,4 +1,4 @@
-/** Autoscaler: copies come when messages wait, and drain when there are none. This file is also the program of the copies. */
+/** Autoscaling: replicas start when messages wait, and stop when there are none. The replicas run this file too. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { agent, autoscaler, queueLoad, workload } from 'holdfast/compute'
@@ -24,11 +24,17 @@ if (HOLDFAST_SERVICE === 'image-resizer') {
     target: [queueLoad(images, { oldestMs: 1_000 })],
   })
   await node.start()
-  console.log('copies without work:', (await resizer.status()).wanted)
+  console.log('Replicas while the queue is empty:', (await resizer.status()).wanted)
 
   await images.sendAll(['a.png', 'b.png', 'c.png'].map((payload) => ({ payload })))
+  console.log('Three images are sent, and no process consumes them yet.')
   while ((await images.stats()).waiting > 0) await sleep(20)
+  console.log(
+    'A replica has started and taken them. Still waiting:',
+    (await images.stats()).waiting,
+  )
   while ((await resizer.status()).copies.length > 0) await sleep(20)
-  console.log('none again, because', (await resizer.status()).scaled)
+  console.log('Scaled back to zero, because', (await resizer.status()).scaled)
+  console.log('\nNotice: scaling is reactive. The first messages waited for a process to start.')
   await node.stop()
 }

@@ -1,37 +1,60 @@
-/** Load balancing: the same service in three processes, and who gets the next call by three words. */
-import { holdfast } from 'holdfast'
+/** Load balancing: how four balancers spread 60 calls over three servers, one of which is slow. (simulated) */
+import { sleep } from 'holdfast/runtime'
 import {
   client,
   consistentHash,
-  hashRing,
+  leastConnections,
   procedure,
   roundRobin,
   serve,
   service,
+  smoothWeighted,
 } from 'holdfast/services'
-import { otherwise } from './engine.mjs'
+import { inVirtualTime } from 'holdfast/testing'
 
 const carts = service('carts', { procedures: { where: procedure({ idempotent: true }) } })
-const hosts = ['host-1', 'host-2', 'host-3'].map((process) => {
-  const host = holdfast({ namespace: 'examples', process, otherwise })
-  serve(host, carts, { where: () => process })
-  return host
-})
-await Promise.all(hosts.map((host) => host.start()))
-
-/** Where six calls end up, once all three hosts are known. */
-async function places(name, balancer, options) {
-  const node = holdfast({ namespace: 'examples', process: name, otherwise })
-  const caller = client(node, carts, { timeoutMs: 5_000, balancer })
-  const found = []
-  for (let call = 0; call < 6; call++) found.push(await caller.where(undefined, options))
-  await node.stop()
-  return new Set(found).size
+const servers = {
+  large: { weight: 4, delayMs: 5 },
+  small: { weight: 1, delayMs: 5 },
+  slow: { weight: 1, delayMs: 2_000 },
 }
-console.log('in turn, six calls reach', await places('a', roundRobin()), 'hosts')
-console.log('with one key they reach', await places('b', consistentHash(), { key: 'ada' }))
+const balancers = {
+  'round robin': roundRobin(),
+  'weighted 4:1:1': smoothWeighted(),
+  'least connections': leastConnections(),
+  'consistent hash of one key': consistentHash(),
+}
 
-// Where a key belongs, without any call: the same answer everywhere and for ever.
-const ring = hashRing({ nodes: ['cache-1', 'cache-2', 'cache-3'] })
-console.log('ada is on', ring.pick('ada'), 'and then on', ring.pickAll('ada', 2)[1])
-await Promise.all(hosts.map((host) => host.stop()))
+await inVirtualTime(async (world, runtime) => {
+  for (const [process, { weight, delayMs }] of Object.entries(servers)) {
+    world.machine(process).process('server', async (own) => {
+      const node = world.node(own, { process, listen: `${process}:7000`, tls: false })
+      serve(
+        node,
+        carts,
+        { where: () => sleep(own.timers, delayMs).then(() => process) },
+        { weight },
+      )
+      await node.start()
+      await new Promise(() => {})
+    })
+  }
+  await sleep(runtime.timers, 2_000)
+
+  for (const [title, balancer] of Object.entries(balancers)) {
+    const node = world.node(runtime, { tls: false })
+    const caller = client(node, carts, { timeoutMs: 10_000, balancer })
+    const calls = []
+    for (let call = 0; call < 60; call++) {
+      calls.push(caller.where(undefined, { key: 'ada' }))
+      await sleep(runtime.timers, 20)
+    }
+    const answers = await Promise.all(calls)
+    const share = (name) => `${name} ${answers.filter((answer) => answer === name).length}`
+    console.log(`${title}: ${Object.keys(servers).map(share).join(', ')}`)
+    await node.stop()
+  }
+})
+console.log(
+  '\nNotice: only least connections reacts to the slow server. The others follow a fixed rule.',
+)

@@ -1,4 +1,4 @@
-/** Barrier and latch: nobody goes on before all have come. */
+/** Barrier and latch: each process waits until all have arrived. */
 import { holdfast } from 'holdfast'
 import { barrier, latch } from 'holdfast/coordination'
 import { otherwise } from './engine.mjs'

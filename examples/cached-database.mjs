@@ -1,35 +1,51 @@
-/** Cache and database together: write-through, and invalidation in your own transaction. */
+/** Cache and database: an update leaves the cache stale; write-through or invalidation in the transaction repairs it. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { cache } from 'holdfast/data'
-import { sql } from 'kysely'
-import { database, db } from './database.mjs'
+import { closeDatabase, database, sql, sqlIn, transaction } from './database.mjs'
 import { cacheDriver } from './engine.mjs'
 
-await sql`CREATE TABLE product (sku varchar(40), name varchar(40))`.execute(db)
-await sql`INSERT INTO product VALUES ('soap', 'Soap')`.execute(db)
-const rename = (tx, sku, name) =>
-  sql`UPDATE product SET name = ${name} WHERE sku = ${sku}`.execute(tx)
+await sql('CREATE TABLE product (sku varchar(40), cents INT)')
+await sql("INSERT INTO product VALUES ('soap', 499)")
+const load = async (sku) => (await sql('SELECT cents FROM product WHERE sku = ?', sku))[0].cents
+const update = (tx, sku, cents) =>
+  sqlIn(tx, 'UPDATE product SET cents = ? WHERE sku = ?', cents, sku)
 
 const node = holdfast({ namespace: 'examples', cache: cacheDriver(), database })
-const products = cache(node, 'products', {
+let loads = 0
+const prices = cache(node, 'prices', {
   freshMs: 3_600_000,
   timeoutMs: 60_000,
-  load: (sku) => db.selectFrom('product').select('name').where('sku', '=', sku).executeTakeFirst(),
-  save: (sku, { name }) => rename(db, sku, name),
+  load(sku) {
+    loads += 1
+    return load(sku)
+  },
+  save: (sku, cents) => transaction((tx) => update(tx, sku, cents)),
 })
 await node.start()
-await products.warm(['soap'], { count: 100, everyMs: 1_000 })
-
-await products.set('soap', { name: 'Sea soap' }) // the database first, then all copies
-console.log('written through:', await products.get('soap'))
-
-await db.transaction().execute(async (tx) => {
-  await rename(tx, 'soap', 'Kelp soap')
-  await products.invalidate(tx, 'soap') // gone everywhere if and only if you commit
-})
-while ((await products.get('soap')).name === 'Sea soap') {
-  await new Promise((resolve) => setTimeout(resolve, 10))
+async function compare(title) {
+  const [stored, cached] = [await load('soap'), await prices.get('soap')]
+  console.log(`${title}: database ${stored}, cache ${cached}${stored === cached ? '' : ' (STALE)'}`)
 }
-console.log('a moment after the commit:', await products.get('soap'))
+
+const reads = await Promise.all(Array.from({ length: 1_000 }, () => prices.get('soap')))
+console.log(`A hot key: ${reads.length} concurrent misses cause ${loads} database read.`)
+
+await transaction((tx) => update(tx, 'soap', 549))
+await compare('After an update that bypasses the cache')
+
+await prices.set('soap', 599)
+await compare('After a write through the cache')
+
+await transaction(async (tx) => {
+  await update(tx, 'soap', 649)
+  await prices.invalidate(tx, 'soap') // removes the entry if and only if this commits
+})
+while ((await prices.get('soap')) === 599) await sleep(10)
+await compare('A moment after an update that invalidates in its transaction')
+
+console.log(
+  '\nNotice: the stale entry would have lasted for its whole TTL. An invalidation that commits with the update survives a crash.',
+)
 await node.stop()
-await db.destroy()
+await closeDatabase()

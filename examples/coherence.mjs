@@ -1,4 +1,4 @@
-/** Cache coherence by MESI: two processes read from their own memory, and never an old price. */
+/** Cache coherence (MESI): two processes read from their own memory, and never see an old price. */
 import { holdfast } from 'holdfast'
 import { cache } from 'holdfast/data'
 import { otherwise } from './engine.mjs'
@@ -16,6 +16,12 @@ for (let cents = 400; cents < 500; cents++) {
     if ((await till.get('kelp-soap')) !== cents) wrong += 1
   }
 }
-console.log(wrong, 'of 1000 prices were old')
-console.log('most came from memory:', till.stats().nearHits > 800)
+console.log(
+  'The office changes a price 100 times, and a till reads it ten times after each change.',
+)
+console.log('Stale reads:', wrong)
+console.log("Over 80% of the reads came from the till's own memory:", till.stats().nearHits > 800)
 await Promise.all(nodes.map((node) => node.stop()))
+console.log(
+  '\nNotice: a write waits until every other cache has dropped the key. Writes pay for reads that are local and current.',
+)

@@ -1,4 +1,4 @@
-/** Consensus by Paxos: three processes propose three winners, and all learn the same one. */
+/** Paxos: three processes propose different values at once, and all learn the same one. */
 import { holdfast } from 'holdfast'
 import { consensus, paxos } from 'holdfast/coordination'
 import { otherwise, temporaryFolder } from './engine.mjs'
@@ -11,8 +11,11 @@ await Promise.all(nodes.map((node) => node.start()))
 
 const bids = ['acme', 'globex', 'initech']
 const winners = await Promise.all(tenders.map((tender, at) => tender.propose('2026-07', bids[at])))
-console.log(bids.length, 'bids,', new Set(winners).size, 'winner')
+console.log(
+  `Proposed at once: ${bids.join(', ')}. Distinct winners learned: ${new Set(winners).size}`,
+)
 
 const late = await tenders[0].propose('2026-07', 'umbrella')
-console.log('a late bid learns the same winner:', late === winners[0])
+console.log('A late proposal learns the same winner:', late === winners[0])
 await Promise.all(nodes.map((node) => node.stop()))
+console.log('\nNotice: which proposal wins is chance, but a chosen value never changes.')

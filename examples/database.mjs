@@ -1,52 +1,67 @@
 /**
- * The tables of an example's own, behind Kysely, so that it runs on every database: `--database sqlite` is a new file,
- * `postgres://…` and `mysql://…` are servers.
+ * The application's own database, for examples that have tables. `--database sqlite`, the default, is a new file;
+ * `postgres://…` and `mysql://…` are your servers.
  */
 import { join } from 'node:path'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { postgres } from 'holdfast/drivers/postgres'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { Kysely, MysqlDialect, PostgresDialect, SqliteDialect } from 'kysely'
 import { temporaryFolder, values } from './engine.mjs'
-
-/** Kysely asks as better-sqlite3 answers; this is the same for `node:sqlite`. */
-function forKysely(connection) {
-  const prepare = (text) => {
-    const statement = connection.prepare(text)
-    return {
-      reader: statement.columns().length > 0,
-      all: (parameters) => statement.all(...parameters),
-      run: (parameters) => statement.run(...parameters),
-      iterate: (parameters) => statement.iterate(...parameters),
-    }
-  }
-  return { prepare, close: () => connection.close() }
-}
 
 const databases = {
   async sqlite() {
-    // Node 20 has none of its own.
-    const library = await import('node:sqlite').catch(() => import('@photostructure/sqlite'))
+    const library = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
     const connection = new library.DatabaseSync(join(temporaryFolder(), 'own.db'))
-    return [new SqliteDialect({ database: forKysely(connection) }), sqlite(connection)]
+    let previous = Promise.resolve()
+    async function run(work) {
+      connection.exec('BEGIN IMMEDIATE')
+      try {
+        const result = await work(connection)
+        connection.exec('COMMIT')
+        return result
+      } catch (error) {
+        connection.exec('ROLLBACK')
+        throw error
+      }
+    }
+    return {
+      database: sqlite(connection),
+      // There is one connection, so transactions take turns.
+      transaction(work) {
+        const result = previous.then(() => run(work))
+        previous = result.catch(() => {})
+        return result
+      },
+      query: async (tx, text, parameters) => tx.prepare(text).all(...parameters),
+      close: () => connection.close(),
+    }
   },
   async postgres() {
     const { default: pg } = await import('pg')
     const pool = new pg.Pool({ connectionString: values.database })
-    return [new PostgresDialect({ pool }), postgres(pool)]
+    async function query(tx, text, parameters) {
+      const numbered = text.split('?').reduce((left, right, index) => `${left}$${index}${right}`)
+      return (await tx.query(numbered, parameters)).rows
+    }
+    return { database: postgres(pool), query, close: () => pool.end() }
   },
   async mysql() {
-    const { createPool } = await import('mysql2')
-    const pool = createPool(values.database)
-    return [new MysqlDialect({ pool }), mariadb(pool)]
+    const pool = (await import('mysql2/promise')).createPool(values.database)
+    const query = async (tx, text, parameters) => (await tx.query(text, parameters))[0]
+    return { database: mariadb(pool), query, close: () => pool.end() }
   },
 }
 
 /** `sqlite`, `postgres` or `mysql`. */
 export const [dialectName] = values.database.split(':')
-const [dialect, driver] = await databases[dialectName]()
+const opened = await databases[dialectName]()
 
-/** For your tables. */
-export const db = new Kysely({ dialect })
-/** For `holdfast({ namespace, database })`: the same database. */
-export const database = driver
+/** For `holdfast({ namespace, database })`. */
+export const { database } = opened
+/** Commits when `work(tx)` returns, and rolls back when it throws. */
+export const transaction = opened.transaction ?? ((work) => database.transaction(work))
+/** Runs a statement with `?` parameters in a transaction, and returns its rows. */
+export const sqlIn = (tx, text, ...parameters) => opened.query(tx, text, parameters)
+/** The same, in a transaction of its own. */
+export const sql = (text, ...parameters) => transaction((tx) => sqlIn(tx, text, ...parameters))
+export const closeDatabase = opened.close

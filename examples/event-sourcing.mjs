@@ -1,7 +1,7 @@
-/** Event sourcing and CQRS: commands append events, and a projection keeps a table up to date with them. */
+/** Event sourcing and CQRS: commands append events, and a projection builds the table that queries read. */
 import { holdfast, refuse } from 'holdfast'
 import { aggregate, projection } from 'holdfast/data'
-import { database, db, dialectName } from './database.mjs'
+import { closeDatabase, database, dialectName, sql } from './database.mjs'
 import { otherwise } from './engine.mjs'
 
 const node = holdfast({ namespace: 'examples', otherwise, database })
@@ -22,17 +22,22 @@ const balances = projection(node, 'balances', {
 })
 await node.start()
 
-const balance = async () => (await db.selectFrom('balance').selectAll().executeTakeFirst()).cents
-const pay = ({ cents }) => (cents < 499 ? refuse('no cover') : [{ cents: -499 }])
+const balance = async () => (await sql('SELECT cents FROM balance'))[0].cents
+const pay = ({ cents }) => (cents < 499 ? refuse('insufficient funds') : [{ cents: -499 }])
 await accounts.run('ann', () => [{ cents: 700 }])
+console.log('Ann deposits 700. Each order costs 499, and order-1 is sent twice.')
 for (const id of ['order-1', 'order-1', 'order-2']) {
   const end = await accounts.run('ann', pay, { id })
   if (end.status === 'committed') await balances.wait(end.position)
-  console.log(id, end.reason ?? end.status, await balance())
+  console.log(`${id}: ${end.reason ?? end.status}. The read model shows ${await balance()}.`)
 }
 
-await db.updateTable('balance').set({ cents: 0 }).execute() // somebody's mistake
+await sql('UPDATE balance SET cents = 0')
+console.log(`A bug overwrites the read model: ${await balance()}`)
 await balances.rebuild()
-console.log('rebuilt', await balance())
+console.log('Rebuilt from the events:', await balance())
 await node.stop()
-await db.destroy()
+await closeDatabase()
+console.log(
+  '\nNotice: the events are the source of truth. The table follows them with a short delay, and can be thrown away.',
+)

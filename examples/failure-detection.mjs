@@ -1,27 +1,41 @@
-/** Failure detection: members watch each other, by SWIM or by heartbeats. The registry only introduces them. */
-import { holdfast } from 'holdfast'
-import { membership, phiAccrual, swim } from 'holdfast/coordination'
-import { otherwise } from './engine.mjs'
+/** Failure detection: how long a lease, phi-accrual heartbeats and SWIM take to notice a crash. (simulated) */
+import { leased, membership, phiAccrual, swim } from 'holdfast/coordination'
+import { sleep } from 'holdfast/runtime'
+import { inVirtualTime } from 'holdfast/testing'
 
-// In real life each node is a process of its own.
-const nodes = ['harbour', 'station'].map((process) =>
-  holdfast({ namespace: 'examples', process, otherwise }),
+const detectors = {
+  'A lease of 10 s in the registry': leased({ ttlMs: 10_000 }),
+  'Phi-accrual, with a heartbeat each second': phiAccrual({ everyMs: 1_000, threshold: 8 }),
+  'SWIM, with a probe each second and gossip': swim({ everyMs: 1_000 }),
+}
+
+for (const [title, detector] of Object.entries(detectors)) {
+  await inVirtualTime(async (world, runtime) => {
+    const groups = {}
+    const [, , victim] = ['a', 'b', 'c'].map((process) =>
+      world.machine(process).process('worker', async (own) => {
+        const listen = `${process}:7000`
+        const node = world.node(own, { process, listen, tls: false, observe: [] })
+        groups[process] = membership(node, 'workers', { detector })
+        await groups[process].join()
+        await node.start()
+        await new Promise(() => {})
+      }),
+    )
+    await sleep(runtime.timers, 20_000)
+    const seenByA = () =>
+      groups.a.current().find(({ process }) => process === 'c')?.state ?? 'removed'
+
+    let state = seenByA()
+    console.log(`${title}:\n  a sees c as ${state}, and then c is killed`)
+    victim.kill()
+    for (let seconds = 1; state !== 'removed'; seconds++) {
+      await sleep(runtime.timers, 1_000)
+      if (seenByA() !== state) console.log(`  after ${seconds} s: ${seenByA()}`)
+      state = seenByA()
+    }
+  })
+}
+console.log(
+  '\nNotice: no detector can tell a crash from a slow network. Suspicion gives a slow member time to answer.',
 )
-
-async function whenAlive(shops, count) {
-  for await (const members of shops.watch()) {
-    const alive = members.filter((member) => member.state === 'alive')
-    if (alive.length === count) return alive.map((member) => member.process).join(', ')
-  }
-}
-
-for (const detector of [swim({ everyMs: 200 }), phiAccrual({ everyMs: 200, threshold: 8 })]) {
-  const name = detector.detector
-  const [harbour, station] = nodes.map((node) => membership(node, name, { detector }))
-  await harbour.join()
-  const self = await station.join()
-  console.log(`${name}: the harbour sees`, await whenAlive(harbour, 2))
-  await self.stop() // after a crash it would be suspect first
-  console.log(`${name}: the station has gone, and it sees`, await whenAlive(harbour, 1))
-}
-await Promise.all(nodes.map((node) => node.stop()))

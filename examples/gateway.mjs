@@ -1,4 +1,4 @@
-/** A gateway in front of two web servers: a browser stays with one of them, and moves when that one dies. */
+/** Reverse proxy: a cookie keeps a browser on one web server (a sticky session), until that server dies. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { holdfast } from 'holdfast'
@@ -15,7 +15,7 @@ for (const name of ['web-1', 'web-2']) {
   web[name] = { server, node }
 }
 
-const node = holdfast({ namespace: 'examples', otherwise })
+const node = holdfast({ namespace: 'examples', otherwise, observe: [] })
 const front = gateway(node, 'front', {
   listen: '127.0.0.1:0',
   routes: [{ path: '/shop/*', to: 'pages', sticky: 'cookie' }],
@@ -29,9 +29,15 @@ const first = await fetch(url)
 const home = await first.text()
 const [cookie] = first.headers.get('set-cookie').split(';')
 const visit = async () => (await fetch(url, { headers: { cookie } })).text()
-console.log('the browser stays:', (await visit()) === home)
+console.log('The second request reaches the same server:', (await visit()) === home)
 web[home].server.close().closeAllConnections() // it is still registered
 const next = await visit()
-console.log('after a crash it moves:', next in web && next !== home)
-console.log('no route:', (await fetch(new URL('/admin', url))).status)
+console.log(
+  'That server crashes. The third request reaches the other one:',
+  next in web && next !== home,
+)
+console.log('A path without a route gets the status', (await fetch(new URL('/admin', url))).status)
 await Promise.all([node.stop(), ...Object.values(web).map((one) => one.node.stop())])
+console.log(
+  '\nNotice: the browser saw no error, but whatever the first server kept in memory is gone.',
+)

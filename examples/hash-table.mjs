@@ -1,4 +1,4 @@
-/** Distributed hash table: values live in the memory of the nodes, and move when nodes leave. */
+/** Distributed hash table (DHT): any node finds a value, which moves when its holders leave. */
 import { holdfast } from 'holdfast'
 import { dht } from 'holdfast/data'
 import { otherwise } from './engine.mjs'
@@ -9,9 +9,13 @@ const tables = nodes.map((node) => dht(node, 'thumbnails', { copies: 3, retainMs
 for (const node of nodes) await node.start()
 
 await tables[4].set('kelp-soap', 'a picture of kelp soap')
-console.log('from another node:', await tables[0].get('kelp-soap'))
-console.log('never set:', await tables[0].get('rope'))
+console.log('Five nodes keep three replicas of each value. Node e stores one.')
+console.log('Node a looks it up:', await tables[0].get('kelp-soap'))
+console.log('Node a looks up a key that nobody stored:', await tables[0].get('rope'))
 
 for (const table of tables.slice(1)) await table.stop()
-console.log('after four of five have left:', await tables[0].get('kelp-soap'))
+console.log('After the other four have shut down, a finds:', await tables[0].get('kelp-soap'))
 await Promise.all(nodes.map((node) => node.stop()))
+console.log(
+  '\nNotice: no node has a directory of keys. The hash of a key says which nodes hold it.',
+)

@@ -1,29 +1,36 @@
-/** Idempotency: a request that comes twice takes effect once, and both callers get the same answer. */
+/** Idempotency keys: a retried request charges a card twice, unless it carries a key. */
 import { holdfast } from 'holdfast'
 import { idempotency } from 'holdfast/transactions'
 import { otherwise } from './engine.mjs'
 
 const node = holdfast({ namespace: 'examples', otherwise })
-const charges = idempotency(node, 'charge', { ttlMs: 10_000 })
+const requests = idempotency(node, 'charge', { ttlMs: 10_000 })
+let charges = []
+const charge = async ({ cents }) => ({ receipt: charges.push(cents) })
+const request = { cents: 500 }
 
-async function charge(request, work = async () => ({ receipt: 'another one' })) {
-  const { status, response } = await charges.run('request-1', request, work)
-  console.log(status, response?.receipt ?? '')
-}
+console.log('The response to a payment is lost, so the client sends the request again.')
+await charge(request)
+await charge(request)
+console.log(`Without a key, the card is charged: ${charges.join(' + ')}`)
 
-// While one is at it, the others hear so, or wait for its answer with `waitMs`.
-let finish = () => {}
-const slow = charge({ cents: 500 }, async ({ id }) => {
-  console.log('the bank gets an id of its own:', id !== 'request-1')
-  await new Promise((resolve) => {
-    finish = resolve
-  })
-  return { receipt: 'number 7' }
+console.log('With a key:')
+charges = []
+const show = (label, { status, response }) =>
+  console.log(`  ${label}: ${status}${response ? `, receipt ${response.receipt}` : ''}`)
+const send = (body) => requests.run('key-1', body, () => charge(body))
+const first = await requests.run('key-1', request, async () => {
+  show('a retry while the first request runs', await send(request))
+  return charge(request)
 })
-await new Promise((resolve) => setTimeout(resolve, 200))
-await charge({ cents: 500 })
-finish()
-await slow
-await charge({ cents: 500 })
-await charge({ cents: 999 }).catch((error) => console.log(error.code))
+show('the first request', first)
+show('a retry afterwards', await send(request))
+await send({ cents: 999 }).catch(({ code }) =>
+  console.log(`  the key with another amount: ${code}`),
+)
+console.log(`  The card is charged: ${charges.join(' + ')}`)
+
+console.log(
+  '\nNotice: the retry gets the stored response of the first request, and the work does not run again.',
+)
 await node.stop()

@@ -1,14 +1,29 @@
-/** Ids and numbers: snowflakes and sequences, which never come twice. */
+/** Unique ids: two processes issue snowflake ids and numbers from segments, without a call for each id. */
 import { holdfast } from 'holdfast'
 import { sequence, snowflake } from 'holdfast/coordination'
 import { otherwise } from './engine.mjs'
 
-const node = holdfast({ namespace: 'examples', otherwise })
+const names = ['web-1', 'web-2']
+const nodes = names.map((process) => holdfast({ namespace: 'examples', process, otherwise }))
 
-const orderIds = snowflake(node, 'order') // no store call per id
-const [first, second] = [await orderIds.next(), await orderIds.next()]
-console.log('ids grow with time:', first < second)
+async function issue(node) {
+  const orderIds = snowflake(node, 'order') // time, a leased worker number, and a counter
+  const ids = []
+  while (ids.length < 5_000) ids.push(await orderIds.next())
+  return ids
+}
+const issued = await Promise.all(nodes.map(issue))
+const isSorted = (ids) => ids.every((id, index) => index === 0 || id > ids[index - 1])
+console.log(
+  `Snowflake: ${issued.flat().length} ids from two processes, ${new Set(issued.flat()).size} distinct.`,
+)
+console.log('They increase in each process:', issued.every(isSorted))
 
-const customerIds = sequence(node, 'customer', { step: 1_000 }) // takes 1,000 at a time
-console.log('customers', await customerIds.next(), await customerIds.next())
-await node.stop()
+for (const [index, node] of nodes.entries()) {
+  const customers = sequence(node, 'customer', { step: 1_000 }) // reserves 1,000 numbers at a time
+  console.log(
+    `Segments: ${names[index]} issues ${await customers.next()}, ${await customers.next()}`,
+  )
+}
+console.log('\nNotice: both kinds are unique, but have gaps and no strict order between processes.')
+await Promise.all(nodes.map((node) => node.stop()))

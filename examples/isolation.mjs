@@ -1,29 +1,35 @@
-/** Isolation: transactions that meet run again as a whole, in your database or in a store of Holdfast. */
+/** Isolation: snapshot isolation allows write skew; two-phase locking, timestamps, optimistic control and serializable MVCC do not. */
 import { holdfast, refuse } from 'holdfast'
-import * as transactions from 'holdfast/transactions'
-import { database, db } from './database.mjs'
+import {
+  mvcc,
+  optimistic,
+  timestampOrdering,
+  transactionalStore,
+  twoPhaseLocking,
+} from 'holdfast/transactions'
 import { otherwise } from './engine.mjs'
 
-const { commutativeUpdate, transaction, transactionalStore } = transactions
 const node = holdfast({ namespace: 'examples', otherwise })
-const wallet = db.schema.createTable('wallet').addColumn('id', 'integer')
-await wallet.addColumn('cents', 'integer').execute()
-await db.insertInto('wallet').values({ id: 1, cents: 1_000 }).execute()
+const controls = [
+  mvcc({ isolation: 'snapshot' }),
+  twoPhaseLocking(),
+  timestampOrdering(),
+  optimistic(),
+  mvcc(),
+]
 
-const pay = transaction(node, 'pay', { database, isolation: 'serializable' })
-const take = (tx) => commutativeUpdate(tx, 'wallet', { id: 1, column: 'cents', by: -499, min: 0 })
-const paid = await Promise.all([pay.run(take), pay.run(take), pay.run(take)])
-console.log('paid', paid.filter(Boolean).length, 'of 3')
-
-// Write skew: each of two doctors may leave if the other stays.
-const { twoPhaseLocking, timestampOrdering, optimistic, mvcc } = transactions
-const snapshots = mvcc({ isolation: 'snapshot' })
-for (const control of [twoPhaseLocking(), timestampOrdering(), optimistic(), mvcc(), snapshots]) {
+console.log('Two doctors are on call. Each may leave if the other stays, and both ask at once.')
+for (const control of controls) {
   const away = transactionalStore(node, control.control, { control })
   const leave = (me, other) =>
     away.run(async (tx) => ((await tx.get(other)) ? refuse('one must stay') : tx.set(me, true)))
-  const ends = await Promise.allSettled([leave('ada', 'bob'), leave('bob', 'ada')])
-  console.log(`${control.control}:`, ends.filter(({ reason }) => reason).length, 'on call')
+  await Promise.allSettled([leave('ada', 'bob'), leave('bob', 'ada')])
+
+  const areAway = await away.run(async (tx) => [await tx.get('ada'), await tx.get('bob')])
+  const onCall = areAway.filter((isAway) => !isAway).length
+  console.log(`  ${control.control}: ${onCall} on call${onCall === 0 ? ' (WRITE SKEW)' : ''}`)
 }
+console.log(
+  '\nNotice: the transactions write different keys, so only a check of what they read finds the conflict.',
+)
 await node.stop()
-await db.destroy()

@@ -1,37 +1,50 @@
-/** A keyspace: every copy takes writes, and each call chooses between consistency and availability. */
-import { holdfast } from 'holdfast'
+/** CAP and BASE: in a network partition, a replica either refuses to answer or answers with stale data. (simulated) */
 import { keyspace } from 'holdfast/data'
-import { otherwise, temporaryFolder } from './engine.mjs'
+import { sleep } from 'holdfast/runtime'
+import { inVirtualTime } from 'holdfast/testing'
 
-const options = {
-  members: ['east', 'west'],
-  copies: 2,
-  folder: temporaryFolder(),
-  timeoutMs: 30_000,
-}
-const merge = (one, other) => [...new Set([...one, ...other])].sort()
-const consistency = 'linearizable'
+const members = ['east', 'west', 'north']
+const options = { members, copies: 3, folder: '/data', consistency: 'linearizable' }
 
-async function member(process) {
-  const node = holdfast({ namespace: 'examples', process, otherwise })
-  const carts = keyspace(node, 'carts', { ...options, consistency: 'causal', merge })
-  await node.start()
-  return { node, carts }
-}
-const [east, west] = await Promise.all(options.members.map(member))
-await east.carts.set('ann', ['soap'], { consistency })
+await inVirtualTime(async (world, runtime) => {
+  const prices = {}
+  for (const process of members) {
+    world.machine(process).process('shop', async (own) => {
+      const listen = `${process}:7000`
+      const node = world.node(own, { process, listen, tls: false, observe: [] })
+      prices[process] = keyspace(node, 'prices', options)
+      await node.start()
+      await new Promise(() => {})
+    })
+  }
+  async function read(member, consistency, more) {
+    const answer = await prices[member]
+      .get('soap', { consistency, ...more })
+      .catch(({ code }) => code)
+    console.log(
+      `  ${member} reads, ${consistency}${more ? ', after seeing that write' : ''}: ${answer}`,
+    )
+  }
+  await sleep(runtime.timers, 5_000)
+  await prices.east.set('soap', 499)
+  await sleep(runtime.timers, 2_000)
 
-await west.carts.stop()
-await east.carts.update('ann', (cart) => [...cart, 'rope'])
-console.log('east alone, causal:', await east.carts.get('ann'))
-const strict = east.carts.get('ann', { consistency, signal: AbortSignal.timeout(200) })
-console.log('east alone, linearizable:', await strict.catch(() => 'no answer'))
+  console.log(
+    'Three replicas hold the price 499. North is cut off, and east sets 549 with a quorum of two.',
+  )
+  for (const other of ['east', 'west']) world.faults.partition('north', other)
+  await prices.east.set('soap', 549)
+  await read('west', 'linearizable')
+  await read('north', 'linearizable')
+  await read('north', 'eventual')
+  await read('north', 'causal')
+  await read('north', 'causal', { atLeast: await prices.east.position() })
 
-await east.carts.stop()
-const westAgain = await member('west')
-await westAgain.carts.update('ann', (cart) => [...cart, 'glass'])
-console.log('west alone, causal:', await westAgain.carts.get('ann'))
-
-const eastAgain = await member('east')
-console.log('together:', await eastAgain.carts.get('ann', { consistency }))
-await Promise.all([east, west, eastAgain, westAgain].map(({ node }) => node.stop()))
+  console.log('The partition heals.')
+  world.faults.heal()
+  await sleep(runtime.timers, 30_000)
+  await read('north', 'eventual')
+})
+console.log(
+  '\nNotice: on the minority side, strong consistency is unavailable, and eventual consistency is stale until it heals.',
+)

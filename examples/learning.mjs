@@ -2,7 +2,6 @@
 import { writeFileSync } from 'node:fs'
 import { holdfast } from 'holdfast'
 import { jsonLines, kMeans, training } from 'holdfast/compute'
-import { z } from 'zod'
 import { otherwise, temporaryFolder } from './engine.mjs'
 
 const file = `${temporaryFolder()}/customers.jsonl`
@@ -14,7 +13,6 @@ writeFileSync(file, customers.map((customer) => JSON.stringify(customer)).join('
 
 const node = holdfast({ namespace: 'examples', otherwise })
 const segments = training(node, 'customer-segments', {
-  schema: z.object({ orders: z.number(), spentCents: z.number() }),
   learner: kMeans({ clusters: 3 }),
   features: ({ orders, spentCents }) => [orders, spentCents / 10_000], // of comparable scales
 })
@@ -23,8 +21,13 @@ await node.start()
 const model = await segments.run(jsonLines(file, { splitBytes: 20_000 }))
 const { centroids, sizes } = model.parameters
 const segment = model.predict({ orders: 9, spentCents: 70_000 })
-console.log(`like ${sizes[segment]} customers with ${centroids[segment][0]} orders on average`)
+console.log(
+  `A customer with 9 orders is in the segment of ${sizes[segment]} customers with ${centroids[segment][0]} orders on average`,
+)
 
 const whole = await segments.run(jsonLines(file))
-console.log('the same in one piece:', JSON.stringify(whole) === JSON.stringify(model))
+console.log(
+  'Training on the unsplit file gives the same model:',
+  JSON.stringify(whole) === JSON.stringify(model),
+)
 await node.stop()

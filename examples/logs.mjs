@@ -18,9 +18,14 @@ renameSync(file, `${file}.1`)
 log({ level: 'error', msg: 'timeout of payment', trace_id: trace })
 await shopLogs.flush()
 
+console.log('Three lines were logged, and the file was rotated before the third.')
 for await (const line of shopLogs.find('timeout', { level: 'error', limit: 100 })) {
-  console.log(line.process, line.level, line.text)
+  console.log(`Errors with the word "timeout": ${line.text}, from ${line.process}`)
 }
-for await (const line of shopLogs.find('', { trace })) console.log('in the trace:', line.text)
-console.log('lines about timeouts:', await shopLogs.count('timeout'))
+for await (const line of shopLogs.find('', { trace }))
+  console.log('In the trace of that error:', line.text)
+console.log('Lines of any level with "timeout":', await shopLogs.count('timeout'))
 await node.stop()
+console.log(
+  '\nNotice: the trace id leads from an error to the other lines of its request, across the rotation.',
+)

@@ -1,4 +1,4 @@
-// Metrics, an alert and a profile: a queue without a consumer ages, and recovers when one comes.
+/** Metrics and alerts: a queue without a consumer raises an alert, which clears when one starts. Needs prom-client. */
 import { gunzipSync } from 'node:zlib'
 import { holdfast } from 'holdfast'
 import { queue } from 'holdfast/messaging'

@@ -28,7 +28,7 @@ async function poolOf(url) {
 
 async function connect(name) {
   if (values.database === 'sqlite') {
-    const library = await import('node:sqlite').catch(() => import('@photostructure/sqlite'))
+    const library = await import('@photostructure/sqlite').catch(() => import('node:sqlite'))
     return new library.DatabaseSync(':memory:')
   }
   const server = await poolOf(values.database)
@@ -51,7 +51,7 @@ export const [a, b, c] = [await database('a'), await database('b'), await databa
 
 export const insertOrder = (tx, { userId, id, cents }) =>
   sql(tx, `INSERT INTO orders VALUES (${[userId, id, cents].map(Number)})`)
-export const ordersIn = (one) => one.transaction((tx) => sql(tx, 'SELECT id FROM orders'))
+export const ordersIn = (one) => one.transaction((tx) => sql(tx, 'SELECT id, user_id FROM orders'))
 
 export async function closeDatabases() {
   for (const close of closers) await close()

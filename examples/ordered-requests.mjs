@@ -1,36 +1,32 @@
-/** Ordered requests: one at a time for each key, many keys at once; what follows a dead letter waits with it. */
-import { holdfast, refuse } from 'holdfast'
+/** Ordered messages: a retry lets later messages overtake, unless they share a key. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { holdfast } from 'holdfast'
 import { queue } from 'holdfast/messaging'
 import { otherwise } from './engine.mjs'
 
-const node = holdfast({ namespace: 'examples', otherwise })
-const changes = queue(node, 'stock-changes', { followers: 'park' })
-const passMs = (durationMs) => new Promise((resolve) => setTimeout(resolve, durationMs))
-const stock = { soap: 1, glass: 0 }
+const node = holdfast({ namespace: 'examples', otherwise, observe: [] })
+const changes = queue(node, 'order-changes')
+let handled = []
 
-async function change({ sku, by }, { attempt }) {
-  if (sku === 'glass' && attempt === 1) throw new Error('the shelf is locked') // its next ones wait for it
-  if (stock[sku] + by < 0) return refuse('sold out')
-  await passMs(10 * Math.random())
-  stock[sku] += by
+function apply(status, { attempt, key }) {
+  // Without a key, the fault lasts until the others have overtaken, so that every run shows the same.
+  const isDatabaseBusy = key === undefined ? handled.length < 2 : attempt === 1
+  if (status === 'created' && isDatabaseBusy) throw new Error('the database is busy')
+  handled.push(status)
 }
-changes.consume(change, { concurrency: 64 })
-
-const all = [1, 1, -2].map((by) => ({ payload: { sku: 'glass', by }, key: 'glass' }))
-for (const by of [-1, -1, 5]) all.push({ payload: { sku: 'soap', by }, key: 'soap' })
-await changes.sendAll(all)
+changes.consume(apply, { concurrency: 1, attemptsMax: 100, backoff: { baseMs: 50, capMs: 200 } })
 await node.start()
 
-const left = async () => {
-  const { waiting, inFlight } = await changes.stats()
-  return waiting + inFlight
+async function send(options) {
+  handled = []
+  for (const status of ['created', 'paid', 'shipped']) await changes.send(status, options)
+  while (handled.length < 3) await sleep(20)
+  return handled.join(', ')
 }
-while ((await left()) > 0) await passMs(50)
-console.log('stock', stock)
-for await (const { payload, reason } of changes.deadLetters()) console.log(payload.by, reason)
-
-stock.soap = 1 // a delivery came
-console.log('put back in their order:', await changes.redrive('all'))
-while ((await left()) > 0) await passMs(50)
-console.log('stock', stock)
+console.log('Sent: created, paid, shipped. The handler fails on "created", which is retried.')
+console.log('Handled without a key:', await send({}))
+console.log('Handled with the order id as key:', await send({ key: 'order-7' }))
+console.log(
+  '\nNotice: one message of a key is in flight at a time, so a failing one holds up its key, and only that key.',
+)
 await node.stop()

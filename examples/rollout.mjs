@@ -1,4 +1,4 @@
-/** Canary release: a broken release is taken back by itself, and a good one gets all users. */
+/** Canary release: a broken release is rolled back automatically, and a good one gets all users. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { client, procedure, rollout, serve, service } from 'holdfast/services'
@@ -30,9 +30,15 @@ async function rollOut(release, ask) {
     shop.ask(undefined, { key: `user-${user}` }).catch(() => {})
     await sleep(1)
   }
-  console.log(release, (await canary.wait(id)).status)
+  console.log(
+    `Release ${release} starts with 25% of the users. Result: ${(await canary.wait(id)).status}`,
+  )
 }
+console.log('Release 1.0 serves all users. Release 1.1 fails every call, and 1.2 works.')
 await rollOut('1.1', () => Promise.reject(new Error('a bug')))
 await rollOut('1.2')
-console.log('ada is served by', await shop.ask(undefined, { key: 'ada' }))
+console.log('Users are now served by', await shop.ask(undefined, { key: 'ada' }))
 await Promise.all(nodes.map((one) => one.stop()))
+console.log(
+  "\nNotice: the callers measure the errors of each release, so the bug reached only the canary's share of the users.",
+)

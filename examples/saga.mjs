@@ -1,40 +1,35 @@
-/** Saga: several steps that all happen, or are undone in reverse; another process goes on if this one dies. */
+/** Saga: a failed step leaves earlier steps done, so a saga runs their compensations in reverse order. */
 import { holdfast, refuse } from 'holdfast'
 import { findTransactions, saga } from 'holdfast/transactions'
 import { otherwise } from './engine.mjs'
 
 const node = holdfast({ namespace: 'examples', otherwise })
+const shop = { stock: 10, coupons: 5 }
+const add = (what, count) => () => {
+  shop[what] += count
+  console.log(`  ${count < 0 ? 'take' : 'compensate'} ${what}: ${shop[what]} left`)
+}
+const charge = ({ cents }) => (cents > 1_000 ? refuse('card declined') : 'charged')
 
 const placeOrder = saga(node, 'place-order', { version: 1 })
-  .step('stock', {
-    run: ({ item }) => console.log('reserve', item),
-    compensate: ({ item }) => console.log('give back', item),
-  })
-  .step('payment', {
-    run: ({ cents }) => (cents > 1_000 ? refuse('card declined') : { receipt: 'r-1' }),
-    pivot: true, // from here on there is only forward
-  })
-  .step('parcel', { run: ({ item }, { results }) => console.log('ship', item, results.payment) })
+  .step('stock', { run: add('stock', -1), compensate: add('stock', 1) })
+  .step('coupon', { run: add('coupons', -1), compensate: add('coupons', 1) })
+  .step('payment', { run: charge, pivot: true }) // after the pivot, the saga only goes forward
+  .step('parcel', { run: () => console.log('  ship the parcel') })
 await node.start()
-const soap = await placeOrder.run({ item: 'soap', cents: 300 }, { id: 'order-1' })
-console.log(soap.status)
-await placeOrder.run({ item: 'soap', cents: 300 }, { id: 'order-1' }) // the same id: nothing happens twice
 
-const boat = await placeOrder.run({ item: 'boat', cents: 900_000 }, { id: 'order-2' })
-console.log(boat.status, 'because:', boat.reason)
+console.log('An order that succeeds:')
+console.log('  result:', (await placeOrder.run({ cents: 300 }, { id: 'order-1' })).status)
+console.log('The same id again, which runs no step:')
+console.log('  result:', (await placeOrder.run({ cents: 300 }, { id: 'order-1' })).status)
 
-const [found] = await findTransactions(node, 'order-2')
-console.log(found.steps.map(({ name, status }) => `${name} ${status}`).join(', '))
+console.log('An order whose payment fails after two steps have committed:')
+const { status, reason } = await placeOrder.run({ cents: 900_000 }, { id: 'order-2' })
+console.log(`  result: ${status}, ${reason}`)
+const [{ steps }] = await findTransactions(node, 'order-2')
+console.log('  stored steps:', steps.map((step) => `${step.name} ${step.status}`).join(', '))
 
-// A step after the pivot cannot be given up: the saga waits for an operator, who mends the cause and lets it go on.
-let postIsClosed = true
-const sendCard = saga(node, 'send-card', { version: 1 })
-  .step('write', { run: () => 'thank you', pivot: true })
-  .step('post', { run: () => (postIsClosed ? refuse('the post is closed') : 'sent') })
-const parked = new Promise((resolve) => node.on('transactionParked', resolve))
-await sendCard.begin({}, { id: 'card-1' })
-console.log('parked at', (await parked).step)
-postIsClosed = false
-await sendCard.retry('card-1')
-console.log((await sendCard.wait('card-1')).status)
+console.log(
+  '\nNotice: no lock spans the steps, so other orders saw the lower stock until the compensation.',
+)
 await node.stop()

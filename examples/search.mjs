@@ -1,4 +1,4 @@
-/** Search: products in four shards are found by their words, ranked, filtered and counted as in one index. */
+/** Distributed search: four shards rank their matches, and the merged result reads like that of one index. */
 import { holdfast } from 'holdfast'
 import { searchIndex } from 'holdfast/data'
 import { otherwise, search } from './engine.mjs'
@@ -17,11 +17,16 @@ await Promise.all(Object.entries(products).map(([sku, product]) => catalogue.set
 
 const found = await catalogue.find('kelp soap', { facets: ['category'], highlight: ['name'] })
 const marked = ({ text, isMatch }) => (isMatch ? `[${text}]` : text)
-for (const { id, highlights } of found.hits) console.log(id, highlights.name.map(marked).join(''))
-console.log(found.facets)
+console.log('"kelp soap" over four shards, best match first:')
+for (const { id, highlights } of found.hits)
+  console.log(' ', id, highlights.name.map(marked).join(''))
+console.log('Matches by category:', found.facets.category)
 
 const ids = ({ hits }) => hits.map(({ id }) => id).join()
 const where = { category: 'bath', priceCents: { max: 499 } }
-console.log('under 5 euros in the bath:', ids(await catalogue.find('', { where })))
-console.log('in Chinese:', ids(await catalogue.find('肥皂')))
+console.log('Bath products under 500 cents:', ids(await catalogue.find('', { where })))
+console.log('A search for 肥皂 (soap):', ids(await catalogue.find('肥皂')))
 await node.stop()
+console.log(
+  '\nNotice: each shard returns only ids and scores (query). Documents are read just for the merged page (fetch).',
+)

@@ -1,4 +1,4 @@
-/** Distributed snapshot: three accounts pass money round, and a cut finds all of it, though nobody stops. */
+/** Chandy-Lamport snapshot: three accounts pass money around, and every snapshot finds all of it. */
 import { holdfast } from 'holdfast'
 import { distributedSnapshot } from 'holdfast/coordination'
 import { otherwise } from './engine.mjs'
@@ -20,6 +20,7 @@ const accounts = members.map((process, index) => {
 await Promise.all(accounts.map(({ node }) => node.start()))
 
 const [{ money }] = accounts
+console.log('300 cents circulate between three accounts, while snapshots are taken.')
 money.send('bob', 300)
 const totals = new Set()
 let cut
@@ -28,6 +29,9 @@ do {
   const parts = [...cut.states.values(), ...cut.inFlight.map(({ message }) => message)]
   totals.add(parts.reduce((sum, cents) => sum + cents))
 } while (cut.inFlight.length > 0) // a stable property: once nothing is in flight, nothing ever will be
-console.log('the total in every cut:', ...totals)
-console.log('it has ended:', Object.fromEntries(cut.states))
+console.log('Balances plus messages in flight, in every snapshot:', ...totals)
+console.log('The last snapshot has nothing in flight:', Object.fromEntries(cut.states))
 await Promise.all(accounts.map(({ node }) => node.stop()))
+console.log(
+  '\nNotice: no account paused. A snapshot adds up because it also records the messages between the accounts.',
+)

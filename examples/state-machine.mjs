@@ -1,4 +1,4 @@
-/** A replicated state machine by Raft: a group grows from one to three, and goes on without its founder. */
+/** Raft: three members apply the same commands, and elect a new leader when theirs stops. */
 import { holdfast, refuse } from 'holdfast'
 import { raft, stateMachine } from 'holdfast/coordination'
 import { otherwise, temporaryFolder } from './engine.mjs'
@@ -19,12 +19,25 @@ const [first, second, third] = nodes.map((node) =>
 )
 await Promise.all(nodes.map((node) => node.start()))
 
-console.log('left:', await first.run(2, { id: 'order-1' }))
+console.log(
+  'shop-1 founds the group and leads it. It sells 2 of 500 tickets. Left:',
+  await first.run(2, { id: 'order-1' }),
+)
 await first.changeMembers(names)
-console.log('the same order elsewhere:', await second.run(2, { id: 'order-1' }))
-console.log(await third.run(499, { id: 'order-2' }).catch((error) => error.message))
+console.log(
+  'Two members join. The same order id, repeated at shop-2. Left:',
+  await second.run(2, { id: 'order-1' }),
+)
+console.log(
+  'An order for 499 at shop-3:',
+  await third.run(499, { id: 'order-2' }).catch((error) => error.message),
+)
 
 await first.stop()
+console.log('shop-1 stops. The other two are a majority, and shop-2 sells 8.')
 await second.run(8, { id: 'order-3' })
-console.log('with two of three:', await third.read((state) => state.left))
+console.log('Left, as shop-3 reads it:', await third.read((state) => state.left))
 await Promise.all(nodes.map((node) => node.stop()))
+console.log(
+  '\nNotice: a command counts once a majority has stored it, so losing one member of three loses nothing.',
+)

@@ -1,4 +1,4 @@
-/** Streaming calls: many values as the input or as the output, each sent when the reader has room for it. */
+/** Streaming calls: many values as the input or as the output, with backpressure. */
 import { holdfast } from 'holdfast'
 import { client, procedure, serve, service, streamOf } from 'holdfast/services'
 import { otherwise } from './engine.mjs'

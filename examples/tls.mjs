@@ -1,4 +1,4 @@
-/** Mutual TLS: the certificate says who calls, and each procedure says who may. */
+/** Mutual TLS: the certificate says who calls, and each procedure says who may. Needs the program openssl. */
 import { holdfast } from 'holdfast'
 import { client, procedure, serve, service } from 'holdfast/services'
 import { certificateAuthority } from 'holdfast/testing/engines'

@@ -24,8 +24,12 @@ await packed
 await node.stop()
 
 const [{ traceId }] = traces.find({ text: 'order-7', failed: true })
+console.log('The failed trace of order-7, with each span below its parent:')
 const depths = new Map()
 for (const { id, parentId, name, error = 'ok' } of traces.read(traceId).spans) {
   depths.set(id, (depths.get(parentId) ?? 0) + 1)
-  console.log('>'.repeat(depths.get(id)), `${name}: ${error}`)
+  console.log(`${'  '.repeat(depths.get(id))}${name}: ${error}`)
 }
+console.log(
+  '\nNotice: the trace context travels in the message, so the failure and its retry belong to the request that caused them.',
+)

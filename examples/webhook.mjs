@@ -1,39 +1,42 @@
-/** Webhooks: signed, tried for days, and never sent into your own network, but for what you allow. */
-import { createServer } from 'node:http'
-import { text } from 'node:stream/consumers'
-import { holdfast } from 'holdfast'
-import { verifyWebhook, webhook } from 'holdfast/messaging'
-import { otherwise } from './engine.mjs'
+/** Best-effort notification: a webhook is retried at growing intervals, given up, and resent later. (simulated) */
+import { webhook } from 'holdfast/messaging'
+import { sleep } from 'holdfast/runtime'
+import { inVirtualTime } from 'holdfast/testing'
 
-const secrets = ['whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw']
-const wanted = new Set(['order-7'])
-const partner = createServer(async (request, response) => {
-  const headers = new Headers(request.headers)
-  const { id, body } = await verifyWebhook({ headers, text: () => text(request) }, { secrets })
-  if (wanted.has(id)) console.log(id, 'came', body.data)
-  response.writeHead(wanted.has(id) ? 204 : 410).end()
+const secrets = [`whsec_${Buffer.from('a secret for this example only').toString('base64')}`]
+const hourMs = 3_600_000
+
+await inVirtualTime(async (world, runtime) => {
+  let status = 503
+  let attempts = 0
+  // The partner exists only in the simulated network. A real one calls `verifyWebhook`: see the guide.
+  world.receives('127.0.0.1:8080', () => {
+    attempts += 1
+    const seconds = Math.round(world.nowMs() / 1_000)
+    const time = seconds < 60 ? `${seconds} s` : `${Math.round(seconds / 60)} min`
+    console.log(`  attempt ${attempts} at ${time}: the partner answers ${status}`)
+    return { status }
+  })
+  const node = world.node(runtime, { observe: [] })
+  const paid = webhook(node, 'order-paid', {
+    secrets,
+    allow: ['127.0.0.1:8080'],
+    timeoutMs: hourMs,
+  })
+  await node.start()
+
+  console.log('The partner is down, and the webhook may be tried for an hour:')
+  await paid.send({ cents: 499 }, { to: 'http://127.0.0.1:8080/hooks', id: 'order-7' })
+  await sleep(runtime.timers, hourMs)
+  console.log('  status:', (await paid.find('order-7')).status)
+
+  console.log('The partner is back. Reconciliation resends what was given up:')
+  status = 204
+  await paid.redrive('all')
+  await sleep(runtime.timers, 5_000)
+  console.log('  status:', (await paid.find('order-7')).status)
+  await node.stop()
 })
-await new Promise((resolve) => partner.listen(0, '127.0.0.1', resolve))
-const address = `127.0.0.1:${partner.address().port}`
-
-const node = holdfast({ namespace: 'examples', otherwise })
-const shipped = webhook(node, 'order-shipped', { secrets, allow: [address] })
-await node.start()
-
-async function becomes(id, status) {
-  while ((await shipped.find(id)).status !== status) await new Promise(setImmediate)
-  return shipped.find(id)
-}
-const to = `http://${address}/hooks`
-await shipped.send({ parcel: 7 }, { to, id: 'order-7' })
-await becomes('order-7', 'delivered')
-await shipped.send({ parcel: 8 }, { to, id: 'order-8' })
-const { status, answer } = await becomes('order-8', 'given-up')
-console.log('order-8 is', status, 'after', answer)
-wanted.add('order-8')
-console.log('put back:', await shipped.redrive(['order-8']))
-await becomes('order-8', 'delivered')
-const inside = { to: 'https://169.254.169.254/latest/meta-data', id: 'order-9' }
-await shipped.send({}, inside).catch(({ code }) => console.log(code))
-await node.stop()
-partner.close()
+console.log(
+  '\nNotice: the sender never rolls back. It tries for a limited time, and keeps the outcome for a later check.',
+)

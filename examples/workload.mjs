@@ -1,10 +1,10 @@
-/** Workload: copies of a program are placed where there is room, and move when a machine leaves. */
+/** Scheduling: replicas are placed on machines that have capacity, and move when a machine leaves. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { agent, workload } from 'holdfast/compute'
 import { otherwise } from './engine.mjs'
 
-const node = holdfast({ namespace: 'examples', otherwise })
+const node = holdfast({ namespace: 'examples', otherwise, observe: [] })
 const server =
   'http.createServer((_, answer) => answer.end()).listen(process.env.PORT, "127.0.0.1")' // in a pod, leave out the host
 const command = [process.execPath, '-e', server]
@@ -20,12 +20,17 @@ const web = workload(node, 'web', {
 const small = agent(node, 'small', { allow: [command], offers: { memoryMb: 300 } })
 await node.start()
 while ((await web.status()).ready < 1) await sleep(20)
-console.log('one copy waits:', (await web.status()).waiting)
+console.log('Two replicas need 256 MB each, and the machine "small" offers 300 MB.')
+console.log('One runs. The other waits, because', (await web.status()).waiting)
 
 await small.stop()
 agent(node, 'large', { allow: [command], offers: { memoryMb: 1_000 } })
 while ((await web.status()).ready < 2) await sleep(20)
-console.log('both run on:', ...(await web.status()).copies.map((copy) => copy.agent))
-
-console.log(web.toKubernetes({ image: 'shop:1' }).split('\n')[1])
+console.log(
+  '"small" leaves and "large" joins. The replicas now run on:',
+  ...(await web.status()).copies.map((copy) => copy.agent),
+)
 await node.stop()
+console.log(
+  '\nNotice: you declare the replicas and their needs. The scheduler keeps making that true as machines change.',
+)

@@ -1,3 +1,4 @@
+/** An AI agent as a workflow: it streams text, waits for approval, and survives a kill of its worker. Needs zod. */
 /**
  * An agent that streams text to a browser, waits for a person's approval of a tool call, and survives a kill -9 of its worker.
  * It needs no server and no model.

@@ -1,7 +1,5 @@
-/**
- * Point-in-time recovery on Postgres: all orders are deleted by mistake, and come back in another database. It starts a
- * server of its own. With `--leases s3:http://KEY:SECRET@HOST/BUCKET` the backup goes to that bucket.
- */
+/** Point-in-time recovery on Postgres: deleted orders come back in another database. Needs Postgres and pg. */
+// It starts a server of its own. With `--leases s3:http://KEY:SECRET@HOST/BUCKET` the backup goes to that bucket.
 import { holdfast } from 'holdfast'
 import { backup } from 'holdfast/data'
 import { files } from 'holdfast/drivers/files'
@@ -29,6 +27,8 @@ await own.query('DELETE FROM orders')
 await own.query('CREATE DATABASE restored')
 await nightly.restore({ into: postgres(restored), at })
 const count = async (db) => (await db.query('SELECT * FROM orders')).rowCount
-console.log(`orders now: ${await count(own)}, restored: ${await count(restored)}`)
+console.log(
+  `Orders after an accidental DELETE: ${await count(own)}. Restored to the moment before it: ${await count(restored)}.`,
+)
 await node.stop()
 await Promise.all([own.end(), restored.end()])

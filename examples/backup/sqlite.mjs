@@ -24,5 +24,10 @@ await nightly.wait()
 await nightly.restore({ into: `${folder}/restored.db`, at })
 const restored = new DatabaseSync(`${folder}/restored.db`)
 const count = (db) => db.prepare('SELECT * FROM orders').all().length
-console.log(`orders now: ${count(own)}, restored: ${count(restored)}`)
+console.log(
+  `Orders after an accidental DELETE: ${count(own)}. Restored to the moment before it: ${count(restored)}.`,
+)
 await node.stop()
+console.log(
+  '\nNotice: a replica would have copied the DELETE. A base backup and its log can stop just before it.',
+)

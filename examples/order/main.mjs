@@ -1,3 +1,4 @@
+/** An order as a workflow that requests can change, with a child workflow, cleanup and a timeout. Needs zod. */
 /**
  * Plays four orders of `order.mjs`: one is changed, paid and shipped, one withdrawn, one cancelled after its payment, and one
  * abandoned. Run `node examples/order/main.mjs`; it needs no server.

@@ -1,4 +1,4 @@
-/** Read-write splitting: you read your own write, however far the replica is behind. Give it `postgres` or `mariadb`. */
+/** Read-write splitting: you read your own write, however far the replica lags. Needs Postgres, pg and mysql2. */
 import { holdfast } from 'holdfast'
 import { readWriteSplit } from 'holdfast/data'
 import { primary, replica, rowsOf, stop } from './servers.mjs'

@@ -1,4 +1,4 @@
-/** Replication: the primary of three Postgres servers is killed, and no acknowledged order is lost. */
+/** Replication: the primary of three servers is killed, and no acknowledged order is lost. Needs Postgres and pg. */
 import { holdfast } from 'holdfast'
 import { replication } from 'holdfast/data'
 import { postgres } from 'holdfast/drivers/postgres'

@@ -1,4 +1,6 @@
-/** A real primary and its replica with a table of products, of the engine that the command line names. */
+/**
+ * A real primary and its replica with a table of products: Postgres, or MariaDB with the argument `mariadb`.
+ */
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { postgres } from 'holdfast/drivers/postgres'
 import { mariadbServer, postgresGroup } from 'holdfast/testing/engines'

@@ -1,4 +1,4 @@
-/** TCC: freeze the money in both banks, then confirm both or cancel both. `node tcc.mjs sqlite sqlite` */
+/** TCC between two real databases. Needs Postgres, MariaDB, pg and mysql2, or the arguments: sqlite sqlite */
 import { holdfast, refuse } from 'holdfast'
 import { participant, tcc } from 'holdfast/transactions'
 import { balances, closeBanks, namespace, records, source, target } from './banks.mjs'

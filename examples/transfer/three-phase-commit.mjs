@@ -1,4 +1,4 @@
-/** Three-phase commit: it ends without its coordinator, and can lose money if the network splits. Take it for learning. */
+/** Three-phase commit between two real databases. Needs Postgres, MariaDB, pg and mysql2. */
 import { holdfast, refuse } from 'holdfast'
 import { threePhaseCommit } from 'holdfast/transactions'
 import { balances, closeBanks, namespace, records, source, target } from './banks.mjs'

@@ -1,4 +1,4 @@
-/** Two-phase commit: one transaction over two databases. `node two-phase-commit.mjs postgres sqlite` */
+/** Two-phase commit between two real databases. Needs Postgres, MariaDB, pg and mysql2. */
 import { holdfast, refuse } from 'holdfast'
 import { twoPhaseCommit } from 'holdfast/transactions'
 import { balances, closeBanks, namespace, records, source, target } from './banks.mjs'

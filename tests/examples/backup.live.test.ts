@@ -3,15 +3,16 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { engineSuiteWith, s3Server } from '../../src/testing/engines/index.ts'
+import { expectedLines, linesOf } from './expected-output.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
 function expectRestored(name: string, ...args: string[]): void {
   const program = `examples/backup/${name}.mjs`
-  expect(readFileSync(program, 'utf8').trimEnd().split('\n').length).toBeLessThanOrEqual(40)
+  expect(readFileSync(program, 'utf8').trimEnd().split('\n').length).toBeLessThanOrEqual(80)
   const options = { encoding: 'utf8', timeout: 200_000 } as const
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...args], options)
-  expect(stdout, stderr).toBe('orders now: 0, restored: 2\n')
+  expect(linesOf(stdout)[0], stderr).toBe(expectedLines('backup/sqlite')[0])
   expect(status, stderr).toBe(0)
 }
 

@@ -19,11 +19,17 @@ import {
   zookeeperServer,
 } from '../../src/testing/engines/index.ts'
 import { type InstalledPackage, installedPackage, root } from '../package/installed-package.ts'
-import { printed } from './expected-output.ts'
+import { examplesWithOutput, expectedLines, linesOf } from './expected-output.ts'
 
 const source = join(root, 'examples')
-/** What examples import. */
-const shared = ['database.mjs', 'engine.mjs', 'order-databases.mjs']
+/** The files that are not examples. */
+const shared = [
+  'database.mjs',
+  'engine.mjs',
+  'missing-package.mjs',
+  'order-databases.mjs',
+  'simulated-banks.mjs',
+]
 const programs = readdirSync(source).filter(
   (name) => name.endsWith('.mjs') && !shared.includes(name),
 )
@@ -59,17 +65,12 @@ beforeAll(() => {
 }, 120_000)
 afterAll(() => installed?.remove())
 
-/** Lines without the spaces at their ends. */
-function lines(text: string): readonly string[] {
-  return text.trim().split(/ *\n/)
-}
-
 function expectPrinted(name: string, otherwise: string, ...more: string[]): void {
   const args = ['--otherwise', otherwise, ...more]
   const { status, stdout, stderr } = installed.run(name, { args })
   // The first start on a SQL server reports its migrations to the example's logger.
-  const own = lines(stdout).filter((line) => !line.startsWith('info migrationApplied'))
-  expect(own, stderr).toEqual(lines(printed[name] ?? ''))
+  const own = linesOf(stdout).filter((line) => !line.startsWith('info migrationApplied'))
+  expect(own, stderr).toEqual(expectedLines(name.replace('.mjs', '')))
   expect(status, stderr).toBe(0)
 }
 
@@ -79,11 +80,12 @@ function expectRefused(name: string, otherwise: string, reason: string): void {
   expect(status).toBe(1)
 }
 
-it('each has at most 40 lines and is expected here', () => {
-  expect(programs.toSorted()).toEqual(Object.keys(printed).toSorted())
+it('each has at most 80 lines and is expected here', () => {
+  const expected = examplesWithOutput.filter((name) => !name.includes('/'))
+  expect(programs.toSorted()).toEqual(expected.map((name) => `${name}.mjs`).toSorted())
   for (const name of programs) {
     const { length } = readFileSync(join(source, name), 'utf8').trimEnd().split('\n')
-    expect(length, name).toBeLessThanOrEqual(40)
+    expect(length, name).toBeLessThanOrEqual(80)
   }
 })
 

@@ -1,4 +1,4 @@
-/** Doors for clients without Holdfast: one procedure over HTTP, Connect and gRPC, described from its schemas. */
+/** Protocol endpoints: one procedure over HTTP, Connect and gRPC. Needs zod, @bufbuild/protobuf and @connectrpc/connect. */
 import { holdfast, refuse } from 'holdfast'
 import { gateway, procedure, serve, service } from 'holdfast/services'
 import { z } from 'zod'
