@@ -12,6 +12,7 @@ import { consoleCommand } from './console/command-line.ts'
 import { demo } from './demo/command-line.ts'
 import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
+import { example } from './example/command-line.ts'
 import { lab } from './lab/command-line.ts'
 import { logs } from './logs/command-line.ts'
 import { migrate } from './migrate/command-line.ts'
@@ -45,6 +46,7 @@ export const commands: readonly Command[] = [
   tables,
   reencrypt,
   policy,
+  example,
   lab,
   completion,
 ]
