@@ -46,6 +46,8 @@ export default {
     search: { provider: 'local', options: { detailedView: true } },
     nav: [
       { text: 'Tutorial', link: '/tutorial' },
+      { text: 'Questions', link: '/questions' },
+      { text: '经典问题', link: '/questions.zh-CN' },
       { text: 'API', link: '/reference/api/' },
       { text: 'Lab', link: '/lab/index.html', target: '_self' },
     ],

@@ -42,7 +42,7 @@ export function filesBelow(folder: string): string[] {
 
 export function pages(): readonly string[] {
   const below = ['docs', 'src', 'examples', 'bench'].flatMap(filesBelow)
-  const top = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md']
+  const top = ['README.md', 'README.zh-CN.md', 'CHANGELOG.md', 'CONTRIBUTING.md']
   return [...top, ...below.filter((path) => path.endsWith('.md'))].filter(isChosen)
 }
 

@@ -42,7 +42,7 @@ it('the README runs code by its 12th line', () => {
 
 it('has the pages that its README and llms.txt link to, and not the tools of the site', () => {
   const home = join(folder, 'node_modules/holdfast')
-  const links = ['README.md', 'llms.txt'].flatMap((page) =>
+  const links = ['README.md', 'README.zh-CN.md', 'llms.txt'].flatMap((page) =>
     [...readFileSync(join(home, page), 'utf8').matchAll(/\]\((?!https?:)([^)#]+)/g)].map(
       ([, link]) => link,
     ),
