@@ -1,6 +1,7 @@
 /**
  * The values that only the options of `holdfast work …` take.
  */
+import { exactJson } from '../../console/work/forms/exact-json.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { ValueKind } from '../command-line/option.ts'
 
@@ -19,10 +20,10 @@ export const tags: ValueKind<JobTags> = {
 
 export const json: ValueKind<unknown> = {
   placeholder: 'JSON',
-  expected: 'JSON',
+  expected: 'JSON, with integers above 2^53 in quotes',
   parse(given) {
     try {
-      return JSON.parse(given)
+      return exactJson(given)
     } catch {
       return undefined
     }

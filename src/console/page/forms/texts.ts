@@ -1,7 +1,9 @@
 /**
  * A form keeps what was typed as text. These functions turn stored values into such texts, and the texts into a request.
  */
+
 import type { FormFields, FormTiming } from '../../work/forms/contract.ts'
+import { exactJson } from '../../work/forms/exact-json.ts'
 import { day } from '../parts/when.tsx'
 
 /** By field. `repeat` is `cron` or `interval`. */
@@ -70,9 +72,10 @@ function checkedInput(text: string): string {
   if (new Blob([JSON.stringify(text)]).size > inputBytesMax)
     throw new Error('The console takes at most 60 kB of input.')
   try {
-    if (text.trim() !== '') JSON.parse(text)
+    if (text.trim() !== '') exactJson(text)
     return text
   } catch (cause) {
+    if (cause instanceof RangeError) throw cause
     throw new Error(`This is not valid JSON: ${(cause as Error).message}`, { cause })
   }
 }

@@ -1,8 +1,10 @@
 /**
  * Shared configurations: which processes know the latest version, and a page to change one by compare-and-set.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { exactJson } from '../../work/forms/exact-json.ts'
 import { offerer, useAnswer } from '../data/ask.ts'
 import { grouped, published } from '../data/published.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
@@ -120,9 +122,9 @@ function Editor({
   }
   function saveDraft(): void {
     try {
-      void save(JSON.parse(draft?.text ?? ''), draft?.expected)
+      void save(exactJson(draft?.text ?? ''), draft?.expected)
     } catch (error) {
-      notify(`That is not valid JSON: ${error}`)
+      notify(error instanceof RangeError ? error.message : `That is not valid JSON: ${error}`)
     }
   }
   return (

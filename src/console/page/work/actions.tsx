@@ -2,10 +2,12 @@
  * Buttons for actions on stored work. They count what matches a filter, ask, repeat the request until it is done or stopped,
  * and say what happened.
  */
+
 import { type Signal, signal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import type { WorkActed, WorkAction, WorkKind, WorkTarget } from '../../work/contract.ts'
+import { exactJson } from '../../work/forms/exact-json.ts'
 import { mayAct } from '../data/view.ts'
 import { ask, Modal, notify } from '../parts/dialog.tsx'
 import { counted, whole } from '../parts/quantity.tsx'
@@ -217,10 +219,11 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
     answer(fields)
   }
   function submit(): void {
-    if (isCopy) close(json === input ? {} : { input: parsed?.payload })
+    if (typeof parsed === 'string') return
+    if (isCopy) close(json === input ? {} : { input: parsed.payload })
     else close(isSignal ? { signal: { name: text.trim(), ...parsed } } : { reason: text.trim() })
   }
-  const isFilled = (isCopy ? json : text).trim() !== '' && parsed !== undefined
+  const isFilled = (isCopy ? json : text).trim() !== '' && typeof parsed !== 'string'
   return (
     <Modal label={title} closed={() => close()}>
       <h2>{title}</h2>
@@ -245,7 +248,7 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
       {(isSignal || isCopy) && (
         <label>
           {isCopy ? 'Input' : 'Payload'}{' '}
-          {parsed === undefined ? <b class="bad">is not valid JSON</b> : <small>as JSON</small>}
+          {typeof parsed === 'string' ? <b class="bad">{parsed}</b> : <small>as JSON</small>}
           <textarea
             class="json"
             rows={isCopy ? 12 : 5}
@@ -271,10 +274,11 @@ function Fields({ asked }: { readonly asked: Form }): JSX.Element {
   )
 }
 
-function parse(text: string): { readonly payload?: unknown } | undefined {
+/** @returns what is wrong, as a string. */
+function parse(text: string): { readonly payload?: unknown } | string {
   try {
-    return text.trim() === '' ? {} : { payload: JSON.parse(text) }
-  } catch {
-    return undefined
+    return text.trim() === '' ? {} : { payload: exactJson(text) }
+  } catch (error) {
+    return error instanceof RangeError ? error.message : 'is not valid JSON'
   }
 }

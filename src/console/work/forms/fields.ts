@@ -1,6 +1,7 @@
 /**
  * Checks that several forms share. Each refusal names its field.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../../errors.ts'
 import { durationMaxMs, requireKey, requireTags } from '../../../jobs/core/options.ts'
@@ -9,6 +10,7 @@ import { requireInteger } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { plainJson, revived } from '../values.ts'
 import type { FormFields, FormRefusal, FormRequest, FormState, Submitted } from './contract.ts'
+import { exactJson } from './exact-json.ts'
 
 export interface CheckedRequest extends FormRequest {
   /** Empty in a form that creates something. */
@@ -88,8 +90,9 @@ export function parsedInput(text: unknown = '', stored?: unknown): Promise<unkno
 
 function parsedJson(text: string): unknown {
   try {
-    return JSON.parse(text)
+    return exactJson(text)
   } catch (cause) {
+    if (cause instanceof RangeError) throw refused(cause.message, 'input', cause)
     throw refused(`the input is not valid JSON: ${errorMessage(cause)}`, 'input', cause)
   }
 }

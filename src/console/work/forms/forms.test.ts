@@ -36,6 +36,7 @@ test('begins one job in the version of the workers, without its definition', asy
     ['version', undefined],
     ['priority', 1_001],
     ['input', '{'],
+    ['input', '{"id":3544790567247868102}'],
     ['tags', { a: '' }],
     ['dueAtMs', 'soon'],
   ])

@@ -1,0 +1,22 @@
+/**
+ * Parses JSON that an operator has typed. `JSON.parse` alone would round a 64-bit id to another one without a word.
+ */
+const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+
+/** @throws {SyntaxError} it is not JSON. @throws {RangeError} an integer would change. */
+export function exactJson(text: string): unknown {
+  const value: unknown = JSON.parse(text)
+  for (const [token] of text.matchAll(stringOrNumber)) {
+    if (/^-?\d{16,}$/.test(token) && isRounded(token))
+      throw new RangeError(`${token} would be rounded to ${Number(token)}; put it in quotes`)
+  }
+  return value
+}
+
+/** A large number that the console has shown itself comes back as it is printed. */
+function isRounded(digits: string): boolean {
+  const number = Number(digits)
+  return (
+    String(number) !== digits && !(Number.isFinite(number) && BigInt(number) === BigInt(digits))
+  )
+}
