@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import process from 'node:process'
-import { inspectable, inspectableOf } from '../../console/peers/inspectable.ts'
+import { inspectorOf } from '../../console/peers/inspectable.ts'
 import { peerViews } from '../../console/peers/peer-views.ts'
 import { consoleAccess, consoleOf } from '../../console/server/index.ts'
 import { storedWork } from '../../console/work/stored-work.ts'
@@ -34,8 +34,7 @@ export async function serveConsole(request: ConsoleRequest): Promise<number> {
   const access = consoleAccess({ listensOn: host, names, token: token.value })
   const node = await openNode(request)
   // The node is never started, so this process only asks the others and does not register.
-  inspectable(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
-  const part = inspectableOf(node)
+  const part = inspectorOf(node, { secret: process.env.HOLDFAST_INSPECT_SECRET || undefined })
   const views = node.hasEngine('registry')
     ? peerViews(node, part)
     : { name: node.namespace, processes: () => [], snapshots: async () => ({}) }

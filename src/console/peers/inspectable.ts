@@ -77,6 +77,13 @@ export function inspectableOf(node: HoldfastNode): InspectablePart {
   return (known ?? inspectable(node)) as InspectablePart
 }
 
+/** For a node that only asks the others. It is never started, so nothing of it waits for a start. */
+export function inspectorOf(node: HoldfastNode, options: InspectableOptions): InspectablePart {
+  const settings = settingsOf(node, options)
+  const create = (): InspectablePart => ({ ...inspectablePart(node, settings), role: 'tool' })
+  return node.part('inspectable', node.runtime.identity.process, settings, create)
+}
+
 function settingsOf({ endpoint }: HoldfastNode, options: InspectableOptions): Settings {
   requireOptions('options of inspectable()', options)
   const { secret } = options
