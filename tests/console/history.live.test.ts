@@ -86,6 +86,8 @@ it('shows a viewer the last hour of each name, and its three charts', async () =
 it('keeps the period in the address, and reads single points by keyboard', async () => {
   await page.goto(`${served.url}support#/work/job/send-invoice?status=failed`)
   await chart('Throughput').waitFor()
+  await page.getByRole('button', { name: 'Charts' }).click()
+  await page.locator('#history:focus').waitFor()
   await picture('job-history')
   await page.getByRole('button', { name: 'Week', exact: true }).press('Enter')
   expect(page.url()).toContain('?status=failed&period=week')

@@ -29,6 +29,8 @@ const titles = (health, more = {}, kind = 'job') =>
 const backlog = (...counts) => counts.map((ready, at) => ({ ready, agoMs: 40_000 - at * 15_000 }))
 const attempts = (failedAttempts, completed) => ({ ...none, failedAttempts, completed })
 const waits = { ready: 500, oldestMs: 20_000 }
+const old = { ready: 5, oldestMs: 61_000 }
+const limited = ['mail is held back by a limit']
 
 it.each([
   ['a name without work needs no worker', { workers: nobody }, []],
@@ -47,6 +49,19 @@ it.each([
     ['The workers of mail have a concurrency of 0'],
   ],
   ['it grows', { ...waits, backlog: backlog(100, 300, 400) }, ['The backlog of mail is growing']],
+  ['it has all its permits', { ...old, leased: 2, limits: { permits: 2 } }, limited],
+  ['a rate leaves workers idle', { ...old, leased: 0, limits: { hasOthers: true } }, limited],
+  [
+    'workers are full below the limits',
+    { ...old, leased: 10, limits: { permits: 50, hasOthers: true } },
+    ['mail has an old backlog'],
+  ],
+  [
+    'a version is missing',
+    { stranded: { id: 'a', version: 2 } },
+    ['No worker of mail has version 2'],
+  ],
+  ['a secret is missing', { stranded: { id: 'a' } }, ['A worker of mail cannot read its jobs']],
   ['a burst is worked off', { ...waits, backlog: backlog(10, 900, 700) }, []],
   ['it varies a little', { ...waits, backlog: backlog(480, 490, 495) }, []],
   ['a lease has expired', { ready: 1, oldestMs: 6_000, expired: 1 }, ['1 expired lease in mail']],

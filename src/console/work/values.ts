@@ -95,3 +95,16 @@ const hexOf = (bytes: Uint8Array): string =>
 export function failureOf(error: ErrorDescription): Pick<WorkAttempt, 'error' | 'stack'> {
   return { error: textOf(error), stack: reportOf(error) }
 }
+
+const units = [
+  [86_400_000, 'd'],
+  [3_600_000, 'h'],
+  [60_000, 'min'],
+  [1_000, 's'],
+] as const
+
+/** In the largest unit that divides it: `90 s`, `2 h`. */
+export function intervalText(everyMs: number): string {
+  const [unitMs, unit] = units.find(([ms]) => everyMs % ms === 0) ?? [1, 'ms']
+  return `${everyMs / unitMs} ${unit}`
+}

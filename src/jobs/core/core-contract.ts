@@ -58,6 +58,8 @@ export interface JobCore {
     readonly report: Report
     readonly retention: Retention
     readonly recorder: HistoryRecorder
+    /** Set by `notePassedOn`, and announced by the workers of this process. */
+    passedOn?: PassedOn
     /** Aborts when the feature has stopped. */
     readonly closed: AbortSignal
     current(): JobStore | undefined
@@ -175,6 +177,21 @@ export interface AnnouncedDefinition {
   }[]
   readonly retainMs?: number | undefined
   readonly retainFailedMs?: number | undefined
+  readonly limits?: SharedLimits | undefined
+}
+
+export type SharedLimits = {
+  readonly [Name in 'permits' | 'rate' | 'groups']?: SharedOptions[Name] | undefined
+}
+
+/** Stored. The latest job that a process left to others, because it lacks its version or cannot read it. */
+export interface PassedOn {
+  readonly id: string
+  readonly atMs: number
+  /** Since when it has been passing jobs on. */
+  readonly sinceMs: number
+  /** The version that it lacks, if that is the cause. */
+  readonly version?: number | undefined
 }
 
 export interface WorkerOptions {

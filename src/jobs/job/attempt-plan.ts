@@ -29,13 +29,17 @@ export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsM
 }
 
 /** `lacks`: why this process must leave the job to another. */
-export type ReadInput = { input: unknown } | { lacks: string } | { error: unknown; final: Outcome }
+export type ReadInput =
+  | { input: unknown }
+  | { lacks: string; version?: number }
+  | { error: unknown; final: Outcome }
 
 export function inputOf({ core, definition, upgrades }: AttemptPlan, claim: Claim): ReadInput {
   const version = versionOf(claim.meta)
   const upgrade =
     version === (definition.version ?? 1) ? (input: unknown) => input : upgrades.get(version)
-  if (upgrade === undefined) return { lacks: `this process does not know version ${version}` }
+  if (upgrade === undefined)
+    return { lacks: `this process does not know version ${version}`, version }
   try {
     return { input: upgrade(core.values.readInput(claim.job)) }
   } catch (cause) {

@@ -18,6 +18,7 @@ import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
 import { storableRefusal } from '../core/store/refusal.ts'
 import type { StoredEnd } from '../core/values.ts'
+import { notePassedOn } from '../core/worker/presence.ts'
 import { type AttemptPlan, inputOf } from './attempt-plan.ts'
 import { AttemptContext, laterMsOf } from './context.ts'
 import type { JobHandler } from './contract.ts'
@@ -40,7 +41,7 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   const { job, attemptsMax = plan.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
   const read = inputOf(plan, claim)
-  if ('lacks' in read) return leaveToOthers(core, claim, read.lacks)
+  if ('lacks' in read) return leaveToOthers(core, claim, read)
   if (job.attempt > attemptsMax) return failWithoutAttempt(plan, claim)
   const context = new AttemptContext(core, claim, attemptsMax)
   core.internals.recorder.started(name, job)
@@ -169,12 +170,17 @@ function withTimeout(
   })
 }
 
-async function leaveToOthers(core: JobCore, claim: Claim, reason: string): Promise<void> {
+async function leaveToOthers(
+  core: JobCore,
+  claim: Claim,
+  { lacks: reason, version }: { lacks: string; version?: number },
+): Promise<void> {
   const { node, name } = core.options
   const { id, createdAtMs } = claim.job
   const ageMs = node.runtime.clock.wallMs() - createdAtMs
   const aimMs = Math.min(unreadableMs.max, Math.max(unreadableMs.min, ageMs * unreadableMs.share))
   const retryMs = Math.round(spreadMs(aimMs, 0.2, node.runtime.random, 'job-unreadable'))
   node.observer.event('jobUnreadable', { name, id, reason, retryMs })
+  notePassedOn(core, id, version)
   await claim.putBack(retryMs, true)
 }

@@ -141,8 +141,8 @@ function Side(): JSX.Element {
       ))}
       {now && (
         <p>
-          {counted(services.size, 'service')},{' '}
-          {counted(now.processes.length, 'process', 'processes')}
+          {now.processes.length > 0 &&
+            `${counted(services.size, 'service')}, ${counted(now.processes.length, 'process', 'processes')}`}
           <br />
           Press <kbd>?</kbd> for the keys
         </p>

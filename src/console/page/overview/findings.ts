@@ -25,7 +25,7 @@ export interface Finding {
   /** What to do about it. */
   readonly remedy?: string
   /** A list of stored work, which takes the place of `at`. */
-  readonly work?: WorkRef & { readonly status: string | undefined }
+  readonly work?: WorkRef & { readonly status?: string | undefined }
   /** The page and the object that say more. */
   readonly at: readonly [page: string, id?: string]
 }

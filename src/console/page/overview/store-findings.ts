@@ -19,6 +19,8 @@ const oldMs = 60_000
 const growth = { spanMinMs: 30_000, factor: 1.25, countMin: 20, oldestMinMs: 10_000 } as const
 /** A live worker takes over an expired lease within this time. */
 const takeoverMs = 5_000
+/** Busy workers also have free slots, between two jobs. */
+const busyShare = 0.75
 const rising = { countMin: 5, share: 0.1, factor: 2, alwaysShare: 0.5 } as const
 const recently = `in the last ${recentMs / 60_000} minutes`
 
@@ -28,7 +30,7 @@ export function storeFindings(answers: StoreAnswers): Finding[] {
   const named = all.flatMap(({ kind, statuses, names }) =>
     names.map((one) => ({ ...one, kind, statuses })),
   )
-  const rules = [waiting, expired, failures, lateMessages, badStatuses, unretained]
+  const rules = [stranded, waiting, expired, failures, lateMessages, badStatuses, unretained]
   const sizeOf = ({ hurt }: Finding): number => Number(hurt[0].replace(/\D/g, ''))
   return [
     ...unreadable(answers),
@@ -37,6 +39,14 @@ export function storeFindings(answers: StoreAnswers): Finding[] {
 }
 
 type Named = WorkName & Pick<KindNames, 'kind' | 'statuses'>
+
+/** Why the work of one name does not start, for its own pages. They show a pause by themselves. */
+export function obstacles(answer: KindNames | undefined, name: string): Finding[] {
+  const one = answer?.names.find((each) => each.name === name)
+  if (answer === undefined || one === undefined || one.isPaused) return []
+  const named = { ...one, kind: answer.kind, statuses: answer.statuses }
+  return [...stranded(named), ...waiting(named)]
+}
 
 const many = (count: number, kind: WorkKind, adjective = ''): string =>
   counted(
@@ -64,6 +74,35 @@ function unreadable(answers: StoreAnswers): Finding[] {
       at: [kinds[kind as WorkKind].page],
     },
   ]
+}
+
+function stranded({ kind, name, health }: Named): Finding[] {
+  if (health?.stranded === undefined) return []
+  const { id, version } = health.stranded
+  const { one, many, page } = kinds[kind]
+  const isUnreadable = version === undefined
+  return [
+    {
+      tone: 'bad',
+      hurt: isUnreadable ? ['?', 'unreadable'] : [`v${version}`, 'missing'],
+      title: isUnreadable
+        ? `A worker of ${name} cannot read its ${many}`
+        : `No worker of ${name} has version ${version}`,
+      why: `The ${one} ${id} is put back without being run, and there may be more.`,
+      remedy: isUnreadable
+        ? 'Give all workers the same secrets and release. Their log has the reason.'
+        : `Deploy a worker with version ${version}, or cancel these ${many}.`,
+      at: [page],
+      work: { kind, name, id },
+    },
+  ]
+}
+
+/** Whether more workers would start nothing more. */
+function isLimited({ limits, workers, leased = 0 }: WorkHealth): boolean {
+  if (limits === undefined || workers === undefined) return false
+  const { permits = Number.POSITIVE_INFINITY, hasOthers } = limits
+  return permits <= workers.concurrency || (hasOthers && leased < busyShare * workers.concurrency)
 }
 
 /** At most one finding: the reason why ready work waits. */
@@ -95,14 +134,24 @@ function waiting(named: Named): Finding[] {
       `Start a process that ${start}, on this store and namespace.`,
     )
   }
-  const remedy =
-    'Add workers or raise their concurrency. If they are idle, check the limits of this name.'
   const before = grownFrom(health)
-  if (before !== undefined) {
-    const more = ` There were ${whole(before.ready)}, ${spoken(before.agoMs)} ago.`
-    return finding('warn', `The backlog of ${name} is growing`, remedy, more)
+  if (before === undefined && oldestMs < oldMs) return []
+  const { leased, limits } = health
+  const more = [
+    before && ` There were ${whole(before.ready)}, ${spoken(before.agoMs)} ago.`,
+    leased !== undefined &&
+      workers?.concurrency &&
+      ` Worker slots in use: ${whole(leased)} of ${whole(workers.concurrency)}.`,
+  ]
+    .filter(Boolean)
+    .join('')
+  if (isLimited(health)) {
+    const remedy = `More workers will not help. Raise the limit (${limits?.text}), or look for ${kinds[kind].many} that run too long.`
+    return finding('warn', `${name} is held back by a limit`, remedy, more)
   }
-  return oldestMs < oldMs ? [] : finding('warn', `${name} has an old backlog`, remedy)
+  const title = before ? `The backlog of ${name} is growing` : `${name} has an old backlog`
+  const remedy = `Add workers or raise their concurrency, or look for ${kinds[kind].many} that run too long.`
+  return finding('warn', title, remedy, more)
 }
 
 /** It must have grown in both halves of the time, so a burst that is being worked off does not count. */
@@ -183,7 +232,7 @@ const notRetried: Advice = [
 const adviceByStatus: Readonly<Record<string, Advice>> = {
   parked: [
     'bad',
-    'Parked work does not continue until an operator acts.',
+    'Parked work does not continue until its cause is fixed.',
     'Read the reason and fix it, then retry.',
   ],
   late: [

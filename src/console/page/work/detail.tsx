@@ -13,6 +13,7 @@ import { When } from '../parts/when.tsx'
 import { Activity, Difference, Streams } from '../runs/run-parts.tsx'
 import { Actions } from './actions.tsx'
 import { kinds } from './kinds.ts'
+import { Obstacles } from './obstacles.tsx'
 import { Attempts, Facts, Failure, Status, Value } from './parts.tsx'
 import { queryOf, useWork } from './requests.ts'
 import { Timeline } from './timeline.tsx'
@@ -64,6 +65,7 @@ export function EntryPage(props: {
           </Nothing>
         </section>
       )}
+      {detail?.status === 'waiting' && <Obstacles {...{ kind, name }} isOfEntry />}
       {detail && <EntryPanels detail={detail} />}
     </>
   )

@@ -214,6 +214,26 @@ export function Pager(props: {
 const summaryOf = ({ summary, group }: WorkEntry): string | undefined =>
   summary === `group ${group}` ? undefined : summary
 
+const tailLength = 12
+
+/** One line. A long id is cut in the middle, because ids often differ only at their end. */
+function IdLink({ entry }: { readonly entry: WorkEntry }): JSX.Element {
+  const { id } = entry
+  const characters = [...id]
+  return (
+    <a class="id" href={workHref(entry)} title={id} aria-label={id}>
+      {characters.length > 2 * tailLength ? (
+        <>
+          <span>{characters.slice(0, -tailLength).join('')}</span>
+          {characters.slice(-tailLength).join('')}
+        </>
+      ) : (
+        id
+      )}
+    </a>
+  )
+}
+
 function Rows(props: {
   readonly entries: readonly WorkEntry[]
   readonly hasStatus: boolean
@@ -275,7 +295,7 @@ function Rows(props: {
           <tr key={entry.id} data-entry={entry.id}>
             {select && <td class="box">{box(`Select ${entry.id}`, [entry.id])}</td>}
             <th scope="row">
-              <a href={workHref(entry)}>{entry.id}</a>
+              <IdLink entry={entry} />
               <EntryLabels entry={entry} />
             </th>
             {hasStatus && (

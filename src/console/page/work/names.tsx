@@ -15,6 +15,7 @@ import { WorkersOfName } from '../workers/workers.tsx'
 import { Actions } from './actions.tsx'
 import { kinds } from './kinds.ts'
 import { WorkList } from './list.tsx'
+import { Obstacles } from './obstacles.tsx'
 import { FactValue, Failure, Status, statusText } from './parts.tsx'
 import { namesByKind, useNames } from './requests.ts'
 
@@ -118,13 +119,31 @@ function FactLine({ facts = [] }: Pick<WorkName, 'facts'>): JSX.Element | null {
   )
 }
 
+/** Scrolls to a panel below the list. The fragment of the address is taken by the route. */
+function Jump({ to, text }: { readonly to: string; readonly text: string }): JSX.Element {
+  function jump(): void {
+    const heading = document.getElementById(to)
+    heading?.setAttribute('tabindex', '-1')
+    heading?.focus({ preventScroll: true })
+    heading?.scrollIntoView({ block: 'center' })
+  }
+  return (
+    <button type="button" onClick={jump}>
+      {text} <span aria-hidden="true">↓</span>
+    </button>
+  )
+}
+
 export function NamePage(props: { readonly kind: WorkKind; readonly name: string }): JSX.Element {
   const { kind, name } = props
   const { page, title } = kinds[kind]
   const of = namesByKind.value[kind]?.output?.names.find((each) => each.name === name)
+  const hasWorkers = kind === 'job' || kind === 'workflow'
   return (
     <>
       <Head up={[page, title]} title={name} say={<FactLine facts={of?.facts} />}>
+        {hasHistory(kind) && <Jump to="history" text="Charts" />}
+        {hasWorkers && <Jump to="workers" text="Workers" />}
         {of && <NameForms kind={kind} of={of} />}
         <Actions {...{ kind, name }} target={{}} what={name} actions={of?.actions ?? []} />
       </Head>
@@ -134,9 +153,10 @@ export function NamePage(props: { readonly kind: WorkKind; readonly name: string
           <div>No process starts work of this name until it is resumed.</div>
         </div>
       )}
-      {(kind === 'job' || kind === 'workflow') && <WorkersOfName name={name} />}
-      {hasHistory(kind) && <HistoryCharts kind={kind} name={name} />}
+      <Obstacles kind={kind} name={name} />
       <WorkList kind={kind} name={name} />
+      {hasHistory(kind) && <HistoryCharts kind={kind} name={name} />}
+      {hasWorkers && <WorkersOfName name={name} />}
     </>
   )
 }

@@ -19,6 +19,7 @@ export function addedHealth(one: WorkHealth, other: WorkHealth): WorkHealth {
   return {
     ...worse,
     expired: worse.expired + better.expired,
+    stranded: worse.stranded ?? better.stranded,
     recent: added('recent'),
     earlier: added('earlier'),
   }

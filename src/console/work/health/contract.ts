@@ -13,11 +13,24 @@ export interface WorkHealth {
   readonly workers?: { readonly count: number; readonly concurrency: number } | undefined
   /** A worker of release 0.3, which is not listed, holds a job or has just ended one. Only checked while jobs wait without a listed one. */
   readonly hasUnlistedWorker?: boolean | undefined
+  /** Leases that have not expired. */
+  readonly leased?: number | undefined
+  /** Of the newest live worker that has any. `text` names all of them. */
+  readonly limits?: WorkLimits | undefined
+  /** A job that the live workers keep leaving to each other. Without `version`, they cannot read it. */
+  readonly stranded?: { readonly id: string; readonly version?: number | undefined } | undefined
   /** `ready` as this console saw it in the last two minutes, oldest first. */
   readonly backlog: readonly BacklogSample[]
   /** The last `recentMs`, and about an hour before that. */
   readonly recent: Outcomes
   readonly earlier: Outcomes
+}
+
+export interface WorkLimits {
+  readonly text: string
+  readonly permits?: number | undefined
+  /** It has a rate limit, or limits for each group. */
+  readonly hasOthers: boolean
 }
 
 export const recentMs = 600_000

@@ -10,6 +10,7 @@ import type { JobCounts, JobName, JobStore } from '../../../ports/jobs/job-store
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './contract.ts'
+import { limitsOf, strandedOf } from './obstacles.ts'
 
 export type HealthOf = (name: JobName, counts: JobCounts) => Promise<WorkHealth>
 
@@ -63,7 +64,9 @@ export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<H
       // A run that sleeps also has the status `running`.
       const expired = kind === 'job' ? Math.min(ready, (statuses.running ?? 0) - leased) : 0
       return {
-        ...{ ready, oldestMs, expired: Math.max(0, expired) },
+        ...{ ready, oldestMs, leased, expired: Math.max(0, expired) },
+        limits: own && limitsOf(own),
+        stranded: own && (await strandedOf(store, name, own, clock.wallMs())),
         workers: own && { count: own.length, concurrency },
         hasUnlistedWorker:
           isUnserved && (await hasUnlistedWorker(store, name, counts, clock.wallMs())),

@@ -6,6 +6,7 @@ import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
 import { historyOf, type JobEntry } from '../../../jobs/job/history.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkAttempt, WorkDetail } from '../contract.ts'
+import { missingVersion, surroundingsOf } from '../runs/open-calls.ts'
 import { failureOf } from '../values.ts'
 import { actionsOf } from './actions.ts'
 import { entryOf, factsOf, finalError, type Reading, unreadable, valuesOf } from './stored-entry.ts'
@@ -21,8 +22,14 @@ export async function jobDetail(reading: Reading, job: StoredJob): Promise<WorkD
     actions: actionsOf('job', job),
     facts: factsOf(reading, job),
   }
+  const isQueued = job.status === 'delayed' || job.status === 'waiting'
+  const around = isQueued ? await surroundingsOf(store, reading.nowMs, []) : undefined
+  const version = around && missingVersion(around, name, job)
   try {
-    return { ...plain, ...decoded(reading, job, journal.slice(0, job.entries)) }
+    const { notes, ...read } = decoded(reading, job, journal.slice(0, job.entries))
+    if (version !== undefined)
+      notes.unshift(`No live worker has version ${version}. Deploy one, so that the job can start.`)
+    return { ...plain, ...read, notes }
   } catch (error) {
     return { ...plain, values: valuesOf(reading, job), notes: [unreadable(error)] }
   }

@@ -52,6 +52,7 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
       facts: [
         oldestMs >= 1_000 && { label: 'Longest wait for a worker', durationMs: oldestMs },
         health.expired > 0 && { label: 'Expired leases', text: String(health.expired) },
+        health.limits !== undefined && { label: 'Limits', text: health.limits.text },
       ].filter((fact) => fact !== false),
       health,
     }

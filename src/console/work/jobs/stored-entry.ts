@@ -81,7 +81,8 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
     { label: 'Created', atMs: createdAtMs },
     startedAtMs !== undefined && { label: 'Started', atMs: startedAtMs },
     isOver && { label: 'Ended', atMs: changedAtMs },
-    isOver && startedAtMs !== undefined && { label: 'Took', durationMs: changedAtMs - startedAtMs },
+    isOver &&
+      startedAtMs !== undefined && { label: 'Elapsed', durationMs: changedAtMs - startedAtMs },
     state === 'delayed' && dueAtMs < neverMs && { label: 'Next run', atMs: dueAtMs },
     state === 'running' && { label: 'Lease until', atMs: dueAtMs },
     state === 'ended' && { label: 'Kept until', atMs: dueAtMs },

@@ -50,6 +50,13 @@ export async function workflowDetail(
     const timeline = timelineOf(around, name, job, history)
     const difference = parked && differenceOf(parked)
     const version = missingVersion(around, name, job)
+    const failure = error && failureOf(error)
+    // Such a step is shown open, with this stack.
+    const isInTimeline = timeline.some(
+      ({ status, attemptList }) =>
+        (status === 'failed' || status === 'parked') &&
+        attemptList?.at(-1)?.stack === failure?.stack,
+    )
     const count = records.size + messages.size
     return {
       ...plain,
@@ -59,7 +66,7 @@ export async function workflowDetail(
       error: plain.error ?? parked?.reason,
       actions: runActions(job, history),
       values: valuesOf(reading, job, error),
-      attemptList: error && [{ status: 'failed', ...failureOf(error) }],
+      attemptList: failure && !isInTimeline ? [{ status: 'failed', ...failure }] : undefined,
       timeline,
       streams: history.hasOutput ? await streamsOf(reading, job) : undefined,
       signals: open.filter(({ kind }) => kind === 'signal').map(({ key }) => partsOf(key).name),

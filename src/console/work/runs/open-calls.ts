@@ -95,7 +95,7 @@ const unattended = ({ names }: Surroundings, name: string, sinceMs: number): Liv
 const isDue = ({ state, dueAtMs }: StoredJob, nowMs: number): boolean =>
   state === 'waiting' || dueAtMs < nowMs - graceMs
 
-/** The version of a run, if it has live workers and none of them can execute it. */
+/** The version of a job or run, if it has live workers and none of them can execute it. */
 export function missingVersion(
   around: Surroundings,
   name: string,
@@ -103,15 +103,18 @@ export function missingVersion(
 ): number | undefined {
   const versions = around.versions.get(name) ?? []
   const version = versionOf(metaOf(job.meta))
-  const isOpenRun = around.names.get(name)?.kind === 'workflow' && !hasEnded(job.status)
-  return isOpenRun && versions.length > 0 && !versions.includes(version) ? version : undefined
+  const isRun = around.names.get(name)?.kind === 'workflow'
+  // The worker of a job upgrades older inputs.
+  const isKnown = versions.some((own) => (isRun ? own === version : own >= version))
+  return hasEnded(job.status) || versions.length === 0 || isKnown ? undefined : version
 }
 
 /** Of a job or run as a whole. */
 function rowStatus(around: Surroundings, name: string, job: StoredJob): LiveStatus {
   const { state, status, changedAtMs: sinceMs } = job
   if (hasEnded(status) || status === 'parked') return { status, sinceMs }
-  const isSoonDue = state !== 'running' && job.dueAtMs < around.nowMs + passedOnMs
+  const wasPassedOn = status === 'delayed' && job.startedAtMs !== undefined
+  const isSoonDue = wasPassedOn || (state !== 'running' && job.dueAtMs < around.nowMs + passedOnMs)
   if (isSoonDue && missingVersion(around, name, job) !== undefined) return { status: needsWorker }
   if (isDue(job, around.nowMs)) return unattended(around, name, job.dueAtMs)
   if (state === 'running' || status === 'compensating') return { status, sinceMs }

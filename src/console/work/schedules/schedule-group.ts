@@ -65,7 +65,8 @@ export function controlled<State extends Control>(
   return undefined
 }
 
-export function timeFacts({ dueAtMs }: WorkEntry, times: DueTimes | undefined): WorkFact[] {
+export function timeFacts({ status, dueAtMs }: WorkEntry, times: DueTimes | undefined): WorkFact[] {
+  if (status === 'late') return [{ label: 'Due since', atMs: dueAtMs }]
   const facts: WorkFact[] = []
   let atMs = dueAtMs
   for (const label of ['Next run', 'Then', 'And then']) {
@@ -76,9 +77,13 @@ export function timeFacts({ dueAtMs }: WorkEntry, times: DueTimes | undefined): 
   return facts
 }
 
-export function notesOf({ status }: WorkEntry, { requestedAtMs }: Control): string[] {
+export function notesOf(
+  { status }: WorkEntry,
+  { requestedAtMs }: Control,
+  whyLate = 'no process runs it, or its previous run has not ended.',
+): string[] {
   return [
-    status === 'late' && 'It is overdue: no process runs it, or its previous run has not ended.',
+    status === 'late' && `It is overdue: ${whyLate}`,
     requestedAtMs !== undefined &&
       'A run was requested. It begins once a process is free to run it.',
   ].filter((note) => note !== false)

@@ -11,11 +11,12 @@ import {
   type StoredSet,
   type Timing,
 } from '../../../jobs/schedules/stored-schedule.ts'
+import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkEntry, WorkFact } from '../contract.ts'
 import { storeOf } from '../stores.ts'
-import { shownValueOf } from '../values.ts'
+import { intervalText, shownValueOf } from '../values.ts'
 import { type FailureOf, lastFailures } from './last-failures.ts'
 import {
   actionsOf,
@@ -27,17 +28,10 @@ import {
 } from './schedule-group.ts'
 
 const timesOf = cachedTimes('a stored schedule')
-const units = [
-  [86_400_000, 'd'],
-  [3_600_000, 'h'],
-  [60_000, 'min'],
-  [1_000, 's'],
-] as const
 
 function timingText(timing: Timing): string {
   if ('cron' in timing) return `${timing.cron} in ${timing.timeZone}`
-  const [unitMs, unit] = units.find(([ms]) => timing.everyMs % ms === 0) ?? [1, 'ms']
-  return `every ${timing.everyMs / unitMs} ${unit}`
+  return `every ${intervalText(timing.everyMs)}`
 }
 
 export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet): ScheduleGroup {
@@ -66,10 +60,15 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
 
   const jobOf = async (id: string) => (await (await storeOf(node, 'jobs'))?.get(to.name, [id]))?.[0]
 
-  async function lastRunOf(id: string): Promise<WorkFact[]> {
-    const job = await jobOf(id)
-    return job === undefined ? [] : [{ label: 'Its status', text: job.status, link: { ...to, id } }]
-  }
+  const lastRunOf = (job: StoredJob | undefined): WorkFact[] =>
+    job === undefined
+      ? []
+      : [{ label: 'Its status', text: job.status, link: { ...to, id: job.id } }]
+
+  const whyLate = (last: StoredJob | undefined): string =>
+    last === undefined || hasEnded(last.status) || overlap === 'allow'
+      ? 'no process runs it. Start one that defines this set of schedules.'
+      : `its last run is still ${last.status}, and runs must not overlap. Open that run to see why, or cancel it.`
 
   return {
     name,
@@ -92,6 +91,7 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
       const { stored, times } = found
       const entry = judged(found, await failuresOf([stored]))
       const { lastId, group, priority, input, version } = stored
+      const last = lastId === undefined ? undefined : await jobOf(lastId)
       return {
         ...entry,
         actions: actionsOf(entry),
@@ -99,7 +99,7 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
           ...facts,
           ...(lastId === undefined
             ? []
-            : [{ label: 'Last run', atMs: entry.atMs }, ...(await lastRunOf(lastId))]),
+            : [{ label: 'Last run', atMs: entry.atMs }, ...lastRunOf(last)]),
           ...timeFacts(entry, times),
           { label: 'Missed runs', text: missed },
           { label: 'Overlap', text: overlap },
@@ -108,7 +108,10 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
           ...(version === undefined ? [] : [{ label: 'Input version', text: String(version) }]),
         ],
         values: [{ label: 'Input', value: shownValueOf(() => decodeValue(input)) }],
-        notes: [...(entry.error ? [`Failing: ${entry.error}`] : []), ...notesOf(entry, stored)],
+        notes: [
+          ...(entry.error ? [`Failing: ${entry.error}`] : []),
+          ...notesOf(entry, stored, whyLate(last)),
+        ],
       }
     },
     beforeDiscard: (records, record) => rememberLastJob(records, name, record, jobOf),

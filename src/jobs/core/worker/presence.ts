@@ -7,7 +7,7 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import { currentKeyId } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { LiveWorker } from '../contract.ts'
-import type { AnnouncedDefinition } from '../core-contract.ts'
+import type { AnnouncedDefinition, JobCore, PassedOn } from '../core-contract.ts'
 import { workerIdOf } from './lease-names.ts'
 
 /** Stored. */
@@ -18,6 +18,7 @@ export interface AnnouncedWorker {
   readonly ttlMs: number
   readonly startedAtMs: number
   readonly definition?: AnnouncedDefinition | undefined
+  readonly passedOn?: PassedOn | undefined
 }
 
 /** Stored. */
@@ -100,6 +101,17 @@ function presence(node: HoldfastNode, admin: JobAdmin): Presence {
     delete: (workerId) => (byId.delete(workerId) ? announce() : Promise.resolve()),
     settled: () => last,
   }
+}
+
+/** A job that no process can run is passed on again within this time. */
+export const passedOnAgainMs = 90_000
+
+/** The row of such a job looks like any delayed one, so the next announcement tells the console. */
+export function notePassedOn({ options, internals }: JobCore, id: string, version?: number): void {
+  const atMs = Math.floor(options.node.runtime.clock.wallMs())
+  const last = internals.passedOn
+  const sinceMs = last !== undefined && atMs - last.atMs < passedOnAgainMs ? last.sinceMs : atMs
+  internals.passedOn = { id, atMs, sinceMs, version }
 }
 
 export type ListedWorker = AnnouncedWorker & Omit<AnnouncedNode, 'workers'>

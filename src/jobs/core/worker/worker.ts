@@ -55,8 +55,13 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
     ttlMs: options.ttlMs,
     startedAtMs: 0,
     get definition() {
-      const { retainMs, retainFailedMs } = core.options
-      return options.versions && { versions: options.versions(), retainMs, retainFailedMs }
+      const { retainMs, retainFailedMs, permits, rate, groups } = core.options
+      const limits =
+        (permits ?? rate ?? groups) === undefined ? undefined : { permits, rate, groups }
+      return options.versions && { versions: options.versions(), retainMs, retainFailedMs, limits }
+    },
+    get passedOn() {
+      return core.internals.passedOn
     },
   }
   let running: RunningWorker | undefined

@@ -2,6 +2,7 @@
  * Takes up a run that a worker has leased: finds its version, reads its journal, and executes a segment. A run that this process
  * cannot execute is released with a delay and reported.
  */
+
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
 import { causedBy } from '../../../observability/tracing/propagation.ts'
@@ -9,6 +10,7 @@ import { deadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.t
 import type { Claim, JobCore } from '../../core/core-contract.ts'
 import { jobErrorOf, versionOf } from '../../core/values.ts'
 import { isolationAfter } from '../../core/worker/crash-isolation.ts'
+import { notePassedOn } from '../../core/worker/presence.ts'
 import type { Definition } from '../definition.ts'
 import { History } from '../replay/history.ts'
 import { transactionSteps } from '../transactions/transaction-steps.ts'
@@ -94,6 +96,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
       const definition = definitions.get(version)
       if (definition === undefined) {
         const report = (): void => observer.event('workflowVersionMissing', { ...about, version })
+        notePassedOn(core, job.id, version)
         return passOn(claim, `version ${version}`, false, report)
       }
       const readInput = (): unknown => {
@@ -126,6 +129,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
         if (!(error instanceof UnreadableRun)) throw error
         const fields = { ...about, ...errorFields(error.cause) }
         const report = (): void => observer.event('workflowUnreadable', fields)
+        notePassedOn(core, job.id)
         await passOn(claim, 'unreadable', error.hadStarted, report)
       }
     },

@@ -1,0 +1,45 @@
+/**
+ * Why work waits although it has workers: their limits, and jobs that none of them can run.
+ */
+import type { SharedLimits } from '../../../jobs/core/core-contract.ts'
+import { type ListedWorker, passedOnAgainMs } from '../../../jobs/core/worker/presence.ts'
+import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import { hasEnded } from '../../../ports/jobs/stored-job.ts'
+import { intervalText } from '../values.ts'
+import type { WorkHealth, WorkLimits } from './contract.ts'
+
+/** A rolling deploy may take this long to start the first process that has the version. */
+const strandedMs = 15_000
+
+export function limitsOf(workers: readonly ListedWorker[]): WorkLimits | undefined {
+  const limits = workers.findLast(({ definition }) => definition?.limits)?.definition?.limits
+  if (limits === undefined) return undefined
+  const texts = ({ permits, rate }: SharedLimits): string[] => [
+    ...(permits === undefined ? [] : [`${permits} at once`]),
+    ...(rate === undefined ? [] : [`${rate.rule.count} per ${intervalText(rate.rule.everyMs)}`]),
+  ]
+  const ofGroups = texts(limits.groups ?? {}).map((text) => `${text} in each group`)
+  const text = [...texts(limits), ...ofGroups].join(', ')
+  const hasOthers = limits.rate !== undefined || ofGroups.length > 0
+  return text === '' ? undefined : { text, permits: limits.permits, hasOthers }
+}
+
+/** @param workers the live ones of `name`. */
+export async function strandedOf(
+  store: JobStore,
+  name: string,
+  workers: readonly ListedWorker[],
+  nowMs: number,
+): Promise<WorkHealth['stranded']> {
+  const versions = workers
+    .filter(({ concurrency }) => concurrency > 0)
+    .flatMap(({ definition }) => definition?.versions.map(({ version }) => version) ?? [])
+  const passed = workers
+    .flatMap(({ passedOn }) => passedOn ?? [])
+    .filter(({ atMs, sinceMs }) => nowMs - atMs < passedOnAgainMs && nowMs - sinceMs >= strandedMs)
+    .filter(({ version }) => version === undefined || !versions.includes(version))
+  if (passed.length === 0) return undefined
+  const jobs = await store.get(name, [...new Set(passed.map(({ id }) => id))].sort())
+  const open = jobs.find(({ state, status }) => state !== 'running' && !hasEnded(status))
+  return open && { id: open.id, version: passed.find(({ id }) => id === open.id)?.version }
+}
