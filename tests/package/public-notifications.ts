@@ -54,6 +54,7 @@ export function ofNotifications(node: HoldfastNode): Pick<Made, 'calls' | 'objec
       only(work),
       options({ id: text(), key: optional(text()), delayMs: optional(only(0)) }),
     ]),
+    'transactionalMessage().resolve': row(paid.resolve, () => [text(), only('rollback')]),
     'transactionalMessage().deadLetters': row(paid.deadLetters, () => [letters]),
     'transactionalMessage().redrive': row(paid.redrive, () => [redriven]),
   }
