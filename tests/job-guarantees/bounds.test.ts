@@ -62,7 +62,7 @@ const beginOptions = [
     (a) => ({ tags: { a } }),
   ],
   ['unique.key', lengths(8_192), (key) => ({ unique: { key } })],
-  ['debounce.key', lengths(8_192), (key) => debounced({ key })],
+  ['debounce.key', lengths(200), (key) => debounced({ key })],
   ['debounce.delayMs', integers(1, centuryMs), (delayMs) => debounced({ delayMs })],
   ['debounce.delayMaxMs', integers(10, centuryMs), (delayMaxMs) => debounced({ delayMaxMs })],
   [

@@ -69,7 +69,7 @@ export interface SharedOptions extends JobLimits {
 }
 
 export interface Debounce {
-  /** 1 to 8_192 characters. */
+  /** 1 to 200 characters. */
   readonly key: string
   /** How long after the last repeat the job is due. 1 to 3_153_600_000_000. */
   readonly delayMs: number

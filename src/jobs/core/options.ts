@@ -149,7 +149,7 @@ export function requireJobName(subject: string, name: string): void {
 }
 
 export const keyLengthMax = 200
-/** Of a unique or debounce key, which is hashed if it is longer than `keyLengthMax`. */
+/** Of a unique key, which is hashed if it is longer than `keyLengthMax`. */
 const hashedKeyLengthMax = 8_192
 
 /** For an id, a group or a key. No store keeps a NUL character. @throws {InvalidArgumentError} */
@@ -264,7 +264,7 @@ export function checkBeginOptions(
   if (debounce === undefined) return
   requireGiven(`debounce of ${subject}`, debounce)
   checkOptionNames(context, `debounce of ${subject}`, debounce, debounceNames)
-  requireKey(`debounce.key of ${subject}`, debounce.key, hashedKeyLengthMax)
+  requireKey(`debounce.key of ${subject}`, debounce.key)
   requireInteger(`debounce.delayMs of ${subject}`, debounce.delayMs, 1, durationMaxMs)
   const { delayMaxMs = durationMaxMs } = debounce
   requireInteger(`debounce.delayMaxMs of ${subject}`, delayMaxMs, debounce.delayMs, durationMaxMs)

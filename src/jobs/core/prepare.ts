@@ -64,7 +64,7 @@ export function prepareJob(
     dueAtMs,
     hasParent: parent !== undefined,
     debounce: debounce && {
-      key: storedKey(core, debounce.key),
+      key: debounce.key,
       delayMaxMs: debounce.delayMaxMs ?? durationMaxMs,
     },
     unique: unique && { key: storedKey(core, unique.key), until: unique.until ?? 'ended' },
