@@ -36,7 +36,7 @@ function openSqlite() {
 }
 
 /** Of the postmaster, its running children and those that have ended, so autovacuum is included. Linux only. */
-function postgresCpuMs(pid) {
+export function postgresCpuMs(pid) {
   const read = (of, file) => {
     try {
       return readFileSync(`/proc/${of}/${file}`, 'utf8')
