@@ -85,3 +85,35 @@ it('VC-5: hybrid times grow over receipts, overflows, and restarts with a clock 
     await expect(hybridClock(third, 'orders').now()).rejects.toMatchObject({ code: 'unavailable' })
     await Promise.all([second.stop(), third.stop()])
   }))
+
+it('VC-2: dotted versions compare as the sets of writes that they include', () => {
+  const property = fc.property(steps, (taken) => {
+    const reads = [vectorClock()]
+    const writes = taken.map(([server, choice]) => {
+      const [read, stored = vectorClock()] = [choice % reads.length, reads.at(-1)]
+      const version = dottedVersion(`s${server}`, reads[read] ?? stored, stored)
+      reads.push(stored.merge(version.clock))
+      return { version, read }
+    })
+    for (const [first, one] of writes.entries()) {
+      for (const [second, other] of writes.entries()) {
+        const unseen = first === second ? 'equal' : 'concurrent'
+        const order = first < other.read ? 'before' : second < one.read ? 'after' : unseen
+        expect(one.version.compare(other.version)).toBe(order)
+      }
+    }
+  })
+  fc.assert(property, runs)
+})
+
+it('VC-5: restarts do not put a hybrid clock ahead of its machine, whatever skewMaxMs is', () =>
+  inVirtualTime(async (world, runtime) => {
+    let last = ''
+    for (const skewMaxMs of [500, 500, 60_000, 60_000, 60_000, 1]) {
+      await using node = world.node(runtime)
+      const time = await hybridClock(node, 'orders', { skewMaxMs }).now()
+      expect(Date.parse(time.slice(0, 24))).toBeLessThanOrEqual(runtime.clock.wallMs())
+      expect(time > last).toBe(true)
+      last = time
+    }
+  }))

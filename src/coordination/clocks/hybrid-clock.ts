@@ -93,7 +93,8 @@ function clockOf(
   /** The earliest time that may be given out next. */
   let next = { ms: 0, count: 0 }
   let boundMs = 0
-  let hasLoaded = false
+  /** Monotonic time before which nothing is issued. It is set when the stored bound is first read. */
+  let readyAtMs: number | undefined
   const task = `the reservation of the hybrid clock "${name}"`
   const reservations = outage(node, { task, signal: node.signal })
   let reserving: Promise<void> | undefined
@@ -107,8 +108,11 @@ function clockOf(
     const records = await node.port('records')
     const stored = await records.get(space, key)
     const storedMs = Number(stored?.value ?? 0)
-    if (!hasLoaded) pass(storedMs, 0)
-    hasLoaded = true
+    if (readyAtMs === undefined) {
+      pass(storedMs, 0)
+      // Waits out the last reservation. Starting ahead by it would use up the skew that peers accept.
+      readyAtMs = clock.monotonicMs() + Math.min(storedMs - wallMs(), reserveMs)
+    }
     const raisedMs = Math.max(wantedMs, storedMs)
     const write = { space, key, value: String(raisedMs), expiresInMs: retainMs }
     const version = await records.put({ ...write, expected: stored?.version ?? 'absent' })
@@ -141,7 +145,11 @@ function clockOf(
             `the clock of this machine is ${waitMs + skewMaxMs} ms behind the hybrid clock "${name}", which never goes back. Correct the clock; if it is right now and was ahead before, wait that long or give the process a new name`,
           )
         }
-        if (waitMs > 0) await sleep(timers, waitMs)
+        const pauseMs = Math.max(
+          waitMs,
+          readyAtMs === undefined ? 0 : readyAtMs - clock.monotonicMs(),
+        )
+        if (pauseMs > 0) await sleep(timers, Math.ceil(pauseMs))
         else if (ms >= boundMs) await reserve(ms + reserveMs)
         else {
           // There is time left, and the next call tries again.

@@ -22,14 +22,27 @@ export interface VectorClock {
 }
 
 export interface DottedVersion {
-  /** `before` or `equal`: a writer that has seen `other` replaces this version. */
-  compare(other: VectorClock): Order
-  /** The smallest clock that includes this version. A reader gets those of all siblings, merged. */
+  /**
+   * Compares with another version, or with the clock that a writer has read. `before` or `equal`: this version is
+   * replaced.
+   */
+  compare(other: DottedVersion | VectorClock): Order
+  /**
+   * The smallest clock that includes this version. A reader gets those of all siblings, merged. It also covers earlier
+   * siblings from the same server, so compare versions themselves and not their clocks.
+   */
   readonly clock: VectorClock
 }
 
 type Counters = ReadonlyMap<string, bigint>
 
+/** The writes that a version includes: all up to `gapless`, and its own, which `upper` adds. */
+interface History {
+  readonly gapless: Counters
+  readonly upper: Counters
+}
+
+const histories = processWide('vector-clock.histories', () => new WeakMap<object, History>())
 const replicasMax = 1_000
 const textLengthMax = 232_000
 const known = processWide('vector-clock.known', () => new WeakMap<VectorClock, Counters>())
@@ -69,13 +82,27 @@ export function dottedVersion(
   const dot = countersOf('seen', seen.merge(stored).tick(replica)).get(replica) ?? 1n
   const upper = new Map(past).set(replica, dot)
   const gapless = dot === (past.get(replica) ?? 0n) + 1n ? upper : past
-  return {
+  const own = { gapless, upper }
+  const version: DottedVersion = {
     clock: clockOf(upper),
     compare(other) {
-      const theirs = countersOf('other', other)
-      return orderOf(covers(gapless, theirs), covers(theirs, upper))
+      const theirs = histories.get(other) ?? historyOf(other as VectorClock)
+      return orderOf(includes(own, theirs), includes(theirs, own))
     },
   }
+  histories.set(version, own)
+  return version
+}
+
+function historyOf(clock: VectorClock): History {
+  const counters = countersOf('other', clock)
+  return { gapless: counters, upper: counters }
+}
+
+function includes(one: History, other: History): boolean {
+  const has = ([replica, counter]: [string, bigint]): boolean =>
+    counter <= (one.gapless.get(replica) ?? 0n) || counter === one.upper.get(replica)
+  return covers(one.gapless, other.gapless) && [...other.upper].every(has)
 }
 
 function clockOf(counters: Counters): VectorClock {

@@ -34,12 +34,13 @@ export async function noteAmount(
   async function write(): Promise<void> {
     if ((await records.put({ ...note, expected: 'absent' })) !== undefined) return
     const found = await records.get(notes, note.key)
-    if (found === undefined || found.value === note.value) return
+    if (found === undefined) return
     if ((await records.add(space, key, { ...probe, id, retainMs })) === undefined) {
-      // The earlier call crossed a bound or failed, so its id is free.
+      // The earlier call crossed a bound or failed, so its id is free. Its note would expire too early.
       await records.put({ ...note, expected: found.version })
       return
     }
+    if (found.value === note.value) return
     throw new KeyReusedError(
       `the id "${id}" has changed ${subject} by ${found.value}, and now comes with ${by}; give each change its own id, also a reversal`,
     )

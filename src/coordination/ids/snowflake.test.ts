@@ -143,3 +143,17 @@ describe('snowflake', () => {
     }),
   )
 })
+
+it.each([1, 64, 1_000])('spreads ids over partitions at one id in %i ms', (everyMs) =>
+  withNode(async ({ node }) => {
+    const ids: bigint[] = []
+    while (ids.length < 800) {
+      ids.push(await snowflake(node, 'order').next())
+      await sleep(node.runtime.timers, everyMs)
+    }
+    for (const count of [2, 10, 16]) {
+      for (let part = 0n; part < count; part += 1n)
+        expect(ids.filter((id) => id % BigInt(count) === part).length).toBeGreaterThan(400 / count)
+    }
+  })(),
+)

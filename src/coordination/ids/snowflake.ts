@@ -95,7 +95,7 @@ export function snowflakeIds(
   })
   let own: WorkerTime | undefined
   let lastMs = 0
-  /** How many ids of the last millisecond are used. */
+  /** The next number in the last millisecond. */
   let used = perMsMax
   let reserving: Promise<void> | undefined
 
@@ -136,13 +136,24 @@ export function snowflakeIds(
           continue
         }
         if (ms > own.untilMs - reserveMs / 2) reserveAhead(ms)
-        used = ms === lastMs ? used + 1 : 1
+        // A millisecond that is borrowed from the future is used in full.
+        if (ms !== lastMs) used = ms === clockMs ? firstNumber(ms) : 0
+        used += 1
         lastMs = ms
         const time = BigInt(ms - epochMs)
         return (time << 22n) | BigInt(own.number * perMsMax + used - 1)
       }
     },
   }
+}
+
+/**
+ * Where the numbers of a millisecond begin: a hash of it, in the lower half of the range. If they began at 0, most ids
+ * would end in the same bits, and `id % n` would choose one partition.
+ */
+function firstNumber(ms: number): number {
+  const mixed = Math.imul(ms ^ (ms >>> 16), 0x85ebca6b)
+  return Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35) >>> 21
 }
 
 function requireSaneClock(clockMs: number, ms: number): void {
