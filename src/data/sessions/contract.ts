@@ -22,8 +22,11 @@ export interface SessionsOptions<Data, Input = unknown> extends VersionedOptions
    * @defaultValue 30 days, or `idleMs` if that is longer
    */
   readonly ageMaxMs?: number
-  /** Returns the user of a session (1 to 200 characters), or `undefined` for a guest. `deleteAll` requires it. */
-  readonly owner?: (data: Data) => string | undefined
+  /**
+   * Returns the user of a session (1 to 200 characters, or an integer), or `null` or `undefined` for a guest. `deleteAll`
+   * requires it. It also applies to sessions that were created before it was added or changed.
+   */
+  readonly owner?: (data: Data) => string | number | bigint | null | undefined
   /**
    * Where the session data is kept.
    * @defaultValue central()
@@ -64,5 +67,5 @@ export interface Sessions<Data, Input = Data> {
   /** Ends the session. Idempotent. */
   delete(id: string): Promise<void>
   /** Ends all sessions of an owner with one write. Safe to repeat. */
-  deleteAll(owner: string): Promise<void>
+  deleteAll(owner: string | number | bigint): Promise<void>
 }

@@ -20,6 +20,11 @@ export interface SessionRecord extends Ownership {
   readonly proof: string
   readonly loginMs: number
   readonly usedMs: number
+  /** The idle timeout of the last writer, and the expiry that it gave the record. Releases up to 0.3 set neither. */
+  readonly idleMs?: number
+  readonly expiresMs?: number
+  /** Owners that later versions of the option `owner` derived. None had ever been logged out everywhere. */
+  readonly aliases?: readonly string[] | undefined
   /** Absent: every token that is accepted carries the present data. */
   readonly data?: StoredValue | undefined
   readonly tokens?: Revisions | undefined
@@ -44,6 +49,7 @@ interface Revisions {
 }
 
 const formatVersion = 1
+const aliasesMax = 4
 /** For requests that were under way when the client got a newer token. */
 const overlapMs = 60_000
 
@@ -73,6 +79,13 @@ export function used(record: SessionRecord, revision: number, nowMs: number): Se
       ...(revision > oldest && { shown: { revision, atMs: nowMs } }),
     },
   }
+}
+
+/** Records an owner that differs from the one at the login, so that processes with another option see its logout. */
+export function withAlias(record: SessionRecord, owner: string | undefined): SessionRecord {
+  const { aliases = [] } = record
+  if (owner === undefined || owner === record.owner || aliases.includes(owner)) return record
+  return { ...record, aliases: [...aliases, owner].slice(-aliasesMax) }
 }
 
 /** With one more token, and with other data if that is given. */

@@ -34,6 +34,13 @@ export interface SessionRecords {
   delete(handle: string, expected: bigint): Promise<boolean>
   ownership(owner: string | undefined): Promise<Ownership>
   raiseEpoch(owner: string): Promise<void>
+  /**
+   * Whether an owner that was not recorded at the login has been logged out everywhere. Nothing tells whether that was
+   * before the login, so every logout counts.
+   */
+  isAliasLoggedOut(found: Found, owner: string | undefined): Promise<boolean>
+  /** Whether a use must be written: the last one is old, or was written under other timeouts. */
+  needsTouch(record: SessionRecord, nowMs: number): boolean
   /** How long the session lives after its last use. */
   lifeMs(record: SessionRecord): number
 }
@@ -43,14 +50,18 @@ export function digest(secret: string): string {
   return bytesToHex(sha256(utf8ToBytes(secret)).subarray(0, 16))
 }
 
+/** A use is written only this often, so most requests only read. */
+const touchEveryMs = (idleMs: number): number => Math.min(idleMs / 10, 300_000)
+
 export function sessionRecords(
   node: HoldfastNode,
   name: string,
   storage: () => SessionStorage | Promise<SessionStorage>,
-  { unusedMsMax, ageMaxMs }: { readonly unusedMsMax: number; readonly ageMaxMs: number },
+  { idleMs, ageMaxMs }: { readonly idleMs: number; readonly ageMaxMs: number },
 ): SessionRecords {
   const space = `session:${name}`
   const epochs = `session-epoch:${name}`
+  const unusedMsMax = idleMs + touchEveryMs(idleMs)
 
   async function ownership(owner: string | undefined): Promise<Ownership> {
     if (owner === undefined) return {}
@@ -66,17 +77,31 @@ export function sessionRecords(
     return Math.max(1, Math.ceil(Math.min(unusedMsMax, loginMs + ageMaxMs - usedMs)))
   }
 
+  const expiresMs = (record: SessionRecord): number => record.usedMs + lifeMs(record)
+
+  /** The engine expires idle records, but too late if they were written under a longer `idleMs`. */
+  function isIdle(record: SessionRecord, nowMs: number): boolean {
+    const { usedMs, idleMs: writtenMs = Number.POSITIVE_INFINITY } = record
+    return writtenMs > idleMs && nowMs >= usedMs + touchEveryMs(writtenMs) + idleMs
+  }
+
   return {
     ownership,
     lifeMs,
+    isAliasLoggedOut: async (found, owner) => owner !== found.owner && isLoggedOut({ owner }),
+    needsTouch: (record, nowMs) =>
+      Math.abs(nowMs - record.usedMs) >= touchEveryMs(idleMs) ||
+      record.expiresMs !== expiresMs(record),
     async find(claims) {
       const stored = await (await storage()).get(space, digest(claims.handle))
       if (stored === undefined) return 'unknown'
       const { version } = stored
       const record = decodeRecord(`a session of "${name}"`, stored.value)
       const nowMs = node.runtime.clock.wallMs()
-      if (nowMs >= record.loginMs + ageMaxMs) return 'expired'
+      if (nowMs >= record.loginMs + ageMaxMs || isIdle(record, nowMs)) return 'expired'
       if (await isLoggedOut(record)) return 'logged-out'
+      for (const owner of record.aliases ?? [])
+        if (await isLoggedOut({ owner })) return 'logged-out'
       const proof = digest(claims.secret)
       const { previous, owner, tokens, data = claims.data } = record
       if (proof === previous?.proof) {
@@ -90,7 +115,8 @@ export function sessionRecords(
     },
     async put(handle, record, expected) {
       const records = await storage()
-      const write = { space, key: digest(handle), value: encodeRecord(record), expected }
+      const value = encodeRecord({ ...record, idleMs, expiresMs: expiresMs(record) })
+      const write = { space, key: digest(handle), value, expected }
       return (await records.put({ ...write, expiresInMs: lifeMs(record) })) !== undefined
     },
     async delete(handle, expected) {

@@ -35,6 +35,8 @@ export interface Claims {
   readonly owner?: string | undefined
   /** The token should be replaced, because it will expire or its key is an older one. */
   readonly isAgeing?: boolean
+  /** The token must be replaced at once, because its key may be removed before the next request. */
+  readonly hasOldKey?: boolean
 }
 
 export interface IdContext {

@@ -4,14 +4,15 @@
  */
 
 import { ConfigurationError, InvalidArgumentError, isHoldfastError } from '../../errors.ts'
-import { requireFunction, requireLength, requireText, shownValue } from '../../ports/arguments.ts'
+import { requireFunction, requireLength, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Session, Sessions, SessionsOptions } from './contract.ts'
-import { firstRevision, revised, type SessionRecord, used } from './session-record.ts'
+import { ownerOf, ownerOfStored, ownerText } from './session-owner.ts'
+import { firstRevision, revised, type SessionRecord, used, withAlias } from './session-record.ts'
 import { digest, type Found, type RefusalReason, sessionRecords } from './session-records.ts'
 import type { Claims, SessionStore } from './session-store.ts'
 import { writeQueue } from './write-queue.ts'
@@ -26,10 +27,16 @@ interface Content<Data> extends Omit<Session<Data>, 'id'> {
   readonly stored: StoredValue
 }
 
+interface Opened<Data> extends Found {
+  readonly value: Data
+  /** What this process's option `owner` makes of the data. It takes precedence in `owner`. */
+  readonly derivedOwner: string | undefined
+}
+
 /** What a change makes of a session. */
 type Transition<Data> = (
   claims: Claims,
-  found: Found,
+  found: Opened<Data>,
   content: Content<Data>,
 ) => Promise<readonly [Secrets, SessionRecord]>
 
@@ -42,14 +49,9 @@ export function sessionsPart<Data>(
   const { idleMs, ageMaxMs, store } = options
   const subject = `a session of "${name}"`
   const audience = `${node.namespace}/${name}`
-  /** A use is written down only this often, so most requests only read. */
-  const touchEveryMs = Math.min(idleMs / 10, 300_000)
   const own = store.storage?.(node, name)
   const storage = () => own ?? node.port('records')
-  const records = sessionRecords(node, name, storage, {
-    unusedMsMax: idleMs + touchEveryMs,
-    ageMaxMs,
-  })
+  const records = sessionRecords(node, name, storage, options)
   const values = versionedValues(node, subject, options)
   const inTurn = writeQueue(runtime, subject)
   const life = lifecycle(`the sessions "${name}"`)
@@ -62,19 +64,19 @@ export function sessionsPart<Data>(
     observer.event('sessionRefused', { name, reason })
   }
 
-  function requireId(id: string): void {
-    if (typeof id === 'string') return
-    throw new InvalidArgumentError(`id of ${subject} is ${shownValue(id)}; expected a string`)
-  }
-
   async function decode(id: string): Promise<Claims | undefined> {
-    requireId(id)
+    requireId(subject, id)
     const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
     return typeof claims === 'string' ? refused(claims) : claims
   }
 
-  function encode(secrets: Secrets, record: SessionRecord, data: StoredValue): Promise<string> {
-    const claims = { ...secrets, revision: record.tokens?.newest ?? 0, data, owner: record.owner }
+  function encode(
+    secrets: Secrets,
+    record: SessionRecord,
+    data: StoredValue,
+    owner = record.owner,
+  ): Promise<string> {
+    const claims = { ...secrets, revision: record.tokens?.newest ?? 0, data, owner }
     return store.encode(claims, { audience, nowMs: record.usedMs, lifeMs: records.lifeMs(record) })
   }
 
@@ -89,41 +91,46 @@ export function sessionsPart<Data>(
   async function contentFrom(stored: StoredValue): Promise<Content<Data>> {
     requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
     const data = await values.read(stored)
-    const owner = options.owner?.(data)
-    if (owner !== undefined) requireText(`owner of ${subject}`, owner, 200)
-    return { stored, data, owner }
+    return { stored, data, owner: ownerOf(subject, options.owner, data) }
+  }
+
+  async function open(found: Found, stored = found.data): Promise<Opened<Data> | undefined> {
+    const value = await values.read(stored)
+    const derivedOwner = ownerOfStored(subject, options.owner, value)
+    if (await records.isAliasLoggedOut(found, derivedOwner)) return refused('logged-out')
+    return { ...found, value, derivedOwner, owner: derivedOwner ?? found.owner }
   }
 
   async function fresh(
     secret: string,
     content: Content<Data>,
-    before?: SessionRecord,
+    before?: Found,
   ): Promise<SessionRecord> {
     const usedMs = nowMs()
     // The same owner keeps epoch and age. A renewal must not outlive a logout that runs beside it.
-    const { owner, epoch, loginMs } =
+    const { owner, epoch, aliases, loginMs } =
       before !== undefined && before.owner === content.owner
-        ? before
-        : { ...(await records.ownership(content.owner)), loginMs: usedMs }
+        ? withAlias(before.record, content.owner)
+        : { ...(await records.ownership(content.owner)), aliases: undefined, loginMs: usedMs }
     const place = firstRevision(content.stored, store.carriesData)
-    return { proof: digest(secret), owner, epoch, loginMs, usedMs, ...place }
+    return { proof: digest(secret), owner, epoch, aliases, loginMs, usedMs, ...place }
   }
 
-  const updated: Transition<Data> = async (claims, { record }, { stored, owner }) => {
-    if (owner === record.owner)
-      return [claims, revised(used(record, claims.revision, nowMs()), stored)]
+  const updated: Transition<Data> = async (claims, { record, derivedOwner }, { stored, owner }) => {
+    if (owner === derivedOwner)
+      return [claims, revised(used(withAlias(record, owner), claims.revision, nowMs()), stored)]
     throw new InvalidArgumentError(
       `update gives ${subject} another owner; expected renew(id, change), which also changes the id`,
     )
   }
 
-  const renewed: Transition<Data> = async ({ handle }, { record, data }, content) => {
+  const renewed: Transition<Data> = async ({ handle }, found, content) => {
     const secret = randomId()
-    const { proof, owner, epoch } = record
-    const previous = { proof, owner, epoch, data, untilMs: nowMs() + graceMs }
+    const { proof, owner, epoch } = found.record
+    const previous = { proof, owner, epoch, data: found.data, untilMs: nowMs() + graceMs }
     return [
       { handle, secret },
-      { ...(await fresh(secret, content, record)), previous },
+      { ...(await fresh(secret, content, found)), previous },
     ]
   }
 
@@ -140,21 +147,23 @@ export function sessionsPart<Data>(
       const found = await records.find(claims)
       if (typeof found === 'string') return refused(found)
       if (found.status !== 'current') return refused(found.status)
+      // A copy, because `change` may modify its argument, and the old id goes on reading the earlier data.
+      const opened = await open(found, structuredClone(found.data))
+      if (opened === undefined) return undefined
       // Without a change the stored form stays, so that no transform is applied twice.
-      const content = await (change
-        ? contentOf(change(await values.read(found.data)))
-        : contentFrom(found.data))
-      const [secrets, record] = await transition(claims, found, content)
-      const next = await encode(secrets, record, content.stored)
+      const content = await (change ? contentOf(change(opened.value)) : contentFrom(found.data))
+      const [secrets, record] = await transition(claims, opened, content)
+      const next = await encode(secrets, record, content.stored, content.owner)
       if (!(await records.put(claims.handle, record, found.version))) return 'conflict'
       return { id: next, data: content.data, owner: content.owner }
     })
   }
 
   /** A touch that fails changes nothing about the read, and the next request tries again. */
-  async function touch(claims: Claims, { record, version }: Found): Promise<SessionRecord> {
-    if (Math.abs(nowMs() - record.usedMs) < touchEveryMs) return record
-    const touched = used(record, claims.revision, nowMs())
+  async function touch(claims: Claims, { record, version, owner }: Found): Promise<SessionRecord> {
+    const aliased = withAlias(record, owner)
+    if (aliased === record && !records.needsTouch(record, nowMs())) return record
+    const touched = used(aliased, claims.revision, nowMs())
     const next = claims.isAgeing ? revised(touched) : touched
     try {
       return (await touches.track(records.put(claims.handle, next, version))) ? next : record
@@ -195,15 +204,20 @@ export function sessionsPart<Data>(
         await remove(claims)
         return refused('replayed')
       }
-      const record = found.status === 'current' ? await touch(claims, found) : undefined
-      const isBehind = record !== undefined && claims.revision < (record.tokens?.newest ?? 0)
-      const latest = isBehind ? await encode(claims, record, found.data) : id
-      return { id: latest, data: await values.read(found.data), owner: found.owner }
+      const opened = await open(found)
+      const isCurrent = found.status === 'current'
+      // Removed, because a process with an earlier option `owner` would still accept it.
+      if (opened === undefined) return isCurrent ? remove(claims) : undefined
+      const { value: data, owner } = opened
+      if (!isCurrent) return { id, data, owner }
+      const record = await touch(claims, opened)
+      const isStale = claims.hasOldKey || claims.revision < (record.tokens?.newest ?? 0)
+      return { id: isStale ? await encode(claims, record, found.data, owner) : id, data, owner }
     },
     update: (id, change) => write(id, change, updated),
     renew: (id, change) => write(id, change, renewed),
     async identify(id) {
-      requireId(id)
+      requireId(subject, id)
       const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
       return typeof claims === 'string' ? undefined : digest(`identity/${claims.handle}`)
     },
@@ -211,8 +225,8 @@ export function sessionsPart<Data>(
       const claims = await decode(id)
       if (claims !== undefined) await remove(claims)
     },
-    async deleteAll(owner) {
-      requireText('owner', owner, 200)
+    async deleteAll(given) {
+      const owner = ownerText('owner', given)
       if (options.owner === undefined) {
         throw new ConfigurationError(
           `deleteAll needs the option \`owner\` of the sessions "${name}"`,
@@ -222,4 +236,9 @@ export function sessionsPart<Data>(
     },
     start: async () => void (await storage()),
   }
+}
+
+function requireId(subject: string, id: string): void {
+  if (typeof id === 'string') return
+  throw new InvalidArgumentError(`id of ${subject} is ${shownValue(id)}; expected a string`)
 }

@@ -145,7 +145,6 @@ describe('on SQLite', () => {
     it('SS-6: a token of an older secret is read and replaced', async () => {
       const [old, rotated] = pair(store(), store([newSecret, secret]))
       const { id } = await old.create(ann)
-      nowMs += touchMs
       const next = await idOf(rotated.get(id))
       expect((await rotated.get(next))?.data).toEqual(ann)
       expect(await refusal(old.get(next))).toBe('not-authentic')

@@ -104,7 +104,7 @@ export function jwt(options: JwtOptions): SessionStore {
       const { jwtVerify } = await jose()
       const time = { currentDate: new Date(nowMs), clockTolerance: clockToleranceSeconds }
       return jwtVerify(id, keys.find, { ...accepted, ...time, audience }).then(
-        ({ payload }) => claimsOf(payload, true),
+        ({ payload, protectedHeader }) => claimsOf(payload, protectedHeader.kid !== keys.newest),
         refusalOf,
       )
     },
@@ -159,7 +159,7 @@ function payloadOf({ handle, secret, revision, data, owner }: Claims, aud: strin
   }
 }
 
-function claimsOf(payload: JWTPayload, isAgeing: boolean): Claims | 'not-authentic' {
+function claimsOf(payload: JWTPayload, hasOldKey: boolean): Claims | 'not-authentic' {
   const { sid: handle, sec: secret, rev: revision, ver: version } = payload
   if (typeof handle !== 'string' || typeof secret !== 'string') return 'not-authentic'
   if (typeof revision !== 'number' || typeof version !== 'number') return 'not-authentic'
@@ -168,7 +168,14 @@ function claimsOf(payload: JWTPayload, isAgeing: boolean): Claims | 'not-authent
     value: payload.data,
     ...(payload.cdc === true && { codec: true }),
   }
-  return { handle, secret, revision, data, isAgeing }
+  return {
+    handle,
+    secret,
+    revision,
+    data,
+    hasOldKey,
+    isAgeing: hasOldKey || payload.exp !== undefined,
+  }
 }
 
 function refusalOf(error: { readonly code?: string }): 'not-authentic' | 'expired' {
