@@ -258,6 +258,20 @@ it('SS-5: a cookie keeps a browser on its endpoint at every gateway, and moves w
   expect(await visit(cookie)).toEqual({ stays: false, isPinnedAnew: true })
 })
 
+it('SS-5: no shared cache may store the response that sets the sticky cookie', async () => {
+  const caching = {
+    'cache-control': 'Public, max-age=5, s-maxage=60, private="a, b"',
+    'surrogate-control': 'max-age=60',
+  }
+  const pages = await backend((_request, response) => void response.writeHead(200, caching).end())
+  const { url } = await front([pages], { sticky: 'cookie' })
+  const { headers } = await ask(url)
+  expect(headers['cache-control']).toBe('private, max-age=5')
+  expect(headers).not.toHaveProperty('surrogate-control')
+  const [cookie = ''] = String(headers['set-cookie']).split(';')
+  expect((await ask(url, '', { headers: { cookie } })).headers).toMatchObject(caching)
+})
+
 it('a limiter counts each client, however the path is spelled', async () => {
   const { url } = await front([await backend(echo)], {}, (node) => {
     const rate = tokenBucket({ count: 1, everyMs: 3_600_000, burst: 1 })

@@ -23,8 +23,10 @@ export interface Exchange<Request = unknown> {
   sender(): { readonly peer: Peer; readonly user: unknown }
   /** Equal for equal bodies. The handler can still read the body. */
   body(): Promise<Uint8Array | 'too-large' | 'not-parsed'>
-  /** Adds to the response, also to that of an error. A cookie replaces an earlier one of its name. */
+  /** Adds to the response, also to that of an error. */
   setHeader(name: string, value: string): void
+  /** Adds a `Set-Cookie` line in place of an earlier one of its name, and forbids caching. No handler can undo either. */
+  setCookie(line: string): void
   /** The client has gone before the response was complete. */
   onGone(listener: () => void): void
   /** Runs the handler. Resolves when it has answered or the client has gone. */

@@ -12,6 +12,7 @@ import {
   type Step,
 } from './exchange.ts'
 import { requestBody } from './request-body.ts'
+import { setNodeCookie } from './response-cookies.ts'
 import { type HeldResponse, holdBack, sendInstead } from './server-response.ts'
 
 /** The part of a framework's request that is used here. */
@@ -96,10 +97,12 @@ function nodeExchange<Request extends NodeRequest>(
     body: () => requestBody(request),
     hasBegun: () => raw.headersSent,
     setHeader(name, value) {
-      const all = name === 'set-cookie' ? withCookie(headers()[name], value) : value
-      if (!('raw' in response)) return void response.setHeader(name, all)
-      response.removeHeader(name)
-      response.header(name, all)
+      if ('raw' in response) response.header(name, value)
+      else response.setHeader(name, value)
+    },
+    setCookie(line) {
+      // Fastify ignores a header that comes too late, and Express throws.
+      if (!('raw' in response && raw.headersSent)) setNodeCookie(raw, line)
     },
     onGone: (listener) => void closed(raw).then(() => raw.writableEnded || listener()),
     proceed() {
@@ -129,9 +132,4 @@ export function closed(response: ServerResponse): Promise<void> {
     closings.get(response) ?? new Promise((resolve) => response.once('close', resolve))
   closings.set(response, closing)
   return closing
-}
-
-function withCookie(earlier: string | string[] | undefined, cookie: string): string[] {
-  const name = cookie.slice(0, cookie.indexOf('=') + 1)
-  return [...[earlier ?? []].flat().filter((line) => !line.startsWith(name)), cookie]
 }

@@ -33,10 +33,7 @@ export function holdBack(response: ServerResponse, before: OutgoingHttpHeaders):
       write: collect,
       writeHead(status: number, ...rest: unknown[]) {
         response.statusCode = status
-        const headers = rest.find((value) => typeof value === 'object')
-        if (!Array.isArray(headers)) return setHeaders(response, { ...headers })
-        const flat = Array.isArray(headers[0]) ? headers.flat() : headers
-        for (let at = 0; at < flat.length; at += 2) response.appendHeader(flat[at], flat[at + 1])
+        setHeadHeaders(response, rest)
         return response
       },
       end(...values: unknown[]) {
@@ -84,6 +81,15 @@ export function sendInstead(
   response.write = acknowledge
   // Access logs read it later.
   Object.defineProperty(response, 'statusCode', { get: () => status, set() {} })
+}
+
+/** Sets the headers among the arguments of `writeHead`: an object, a flat list or a list of pairs. */
+export function setHeadHeaders(response: ServerResponse, values: readonly unknown[]): void {
+  const headers = values.find((value) => typeof value === 'object' && value !== null)
+  if (!Array.isArray(headers)) return void setHeaders(response, { ...headers })
+  const flat = Array.isArray(headers[0]) ? headers.flat() : headers
+  for (let at = 0; at < flat.length; at += 2) response.removeHeader(flat[at])
+  for (let at = 0; at < flat.length; at += 2) response.appendHeader(flat[at], flat[at + 1])
 }
 
 function setHeaders(response: ServerResponse, headers: OutgoingHttpHeaders): ServerResponse {

@@ -65,8 +65,7 @@ export function sessionStep<Data>(
     const id = cookieValue(exchange.header('cookie'), name)
     const session = await requestSession(sessions, id, (next) => {
       const seconds = next === undefined ? 0 : Math.ceil(sessions.ageMaxMs / 1_000)
-      exchange.setHeader('set-cookie', `${name}=${next ?? ''}; Max-Age=${seconds}; ${attributes}`)
-      exchange.setHeader('cache-control', 'no-store')
+      exchange.setCookie(`${name}=${next ?? ''}; Max-Age=${seconds}; ${attributes}`)
     })
     exchange.state.session = session as RequestSession<unknown>
     exchange.state.identifySession = async () => id && ((await sessions.identify?.(id)) ?? id)

@@ -17,6 +17,7 @@ import {
   type Step,
 } from '../core/exchange.ts'
 import { errorReply } from '../core/problems.ts'
+import { setHonoCookie } from './cookies.ts'
 
 const states = processWide('exchange.states', () => new WeakMap<Context, ExchangeState>())
 
@@ -27,8 +28,7 @@ export function middleware(step: Step<Context>): MiddlewareHandler {
     await runStep(step, honoExchange(context, next, headers))
     // A deadline has answered long ago.
     if (states.get(context)?.isAnswered && context.res.bodyUsed) return
-    for (const [name, value] of headers)
-      context.header(name, value, { append: name === 'set-cookie' })
+    for (const [name, value] of headers) context.header(name, value)
   }
 }
 
@@ -93,6 +93,7 @@ function honoExchange(
     header: (name) => req.header(name),
     sender: () => ({ peer: peerOf(context), user: context.get('user') }),
     setHeader: (name, value) => void headers.set(name, value),
+    setCookie: (line) => setHonoCookie(context, line),
     hasBegun: () => false,
     proceed,
     async body() {

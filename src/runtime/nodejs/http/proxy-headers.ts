@@ -3,6 +3,7 @@
  * but stated anew, so that an endpoint cannot see its end elsewhere than we did.
  */
 import type { IncomingHttpHeaders } from 'node:http'
+import { overridesCacheControl, privateCacheControl } from '../../http/shared-caches.ts'
 
 const hopByHop: ReadonlySet<string> = new Set([
   ...['connection', 'keep-alive', 'te', 'trailer', 'transfer-encoding', 'upgrade'],
@@ -39,7 +40,10 @@ export function responseHeaders(
   for (const name in source) {
     if (!hopByHop.has(name) && !named?.has(name) && name !== ':status') target[name] = source[name]
   }
-  if (cookie !== undefined) target['set-cookie'] = [...(target['set-cookie'] ?? []), cookie]
+  if (cookie === undefined) return target
+  target['set-cookie'] = [...(target['set-cookie'] ?? []), cookie]
+  target['cache-control'] = privateCacheControl(target['cache-control'])
+  for (const name in target) if (overridesCacheControl(name)) delete target[name]
   return target
 }
 
