@@ -2,7 +2,7 @@
  * Log line parser: finds time, level, message and trace id in JSON lines and in plain text, also inside the envelope of a
  * container runtime.
  */
-import { jsonFields, unwrapped, withoutColours } from './formats/envelopes.ts'
+import { jsonFields, unwrapped } from './formats/envelopes.ts'
 import { type LogLevel, levelOfField, levelOfText } from './formats/levels.ts'
 import { type LocalTime, timeOfField, timeOfText } from './formats/times.ts'
 
@@ -84,7 +84,7 @@ export function parseLine(raw: string, local?: LocalTime): ParsedLine {
       levelOfField(nested) ??
       (prefix === '' ? undefined : levelOfText(prefix)) ??
       'info',
-    text: message === undefined ? text : withoutColours(message),
+    text: message ?? text,
     trace,
   }
 }

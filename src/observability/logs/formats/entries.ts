@@ -2,6 +2,7 @@
  * Entries: the lines that one call of a logger wrote, such as a message with its stack trace.
  */
 import { decoderOf, detectEncoding, isWide } from '../../../runtime/reading/encoding.ts'
+import { withoutColours } from './colours.ts'
 import { type Unwrapped, unwrapped } from './envelopes.ts'
 import { levelOfText } from './levels.ts'
 import { hasTime } from './times.ts'
@@ -174,7 +175,8 @@ export function entriesOf(reader: LineReader, bytes: Uint8Array, ends: readonly 
     start: entry.start,
     end: entry.end,
     isOpen: open.includes(entry),
-    raw: entry.first.wrap?.(entry.text.trimEnd()) ?? entry.text.trimEnd(),
+    // A container runtime can cut a line within a colour code.
+    raw: entry.first.wrap?.(withoutColours(entry.text).trimEnd()) ?? entry.text.trimEnd(),
   }))
 }
 

@@ -1,6 +1,7 @@
 /**
  * What container runtimes put around each line of output: the CRI format of Kubernetes, and Docker's `json-file`.
  */
+import { withoutColours } from './colours.ts'
 
 export interface Unwrapped {
   /** What the program wrote, without colour codes. */
@@ -14,11 +15,6 @@ export interface Unwrapped {
 }
 
 const cri = /^(\d{4}-\d\d-\d\dT\S{9,30}) (stdout|stderr) ([FP])(?: |$)/
-// biome-ignore lint/suspicious/noControlCharactersInRegex: the escape sequences of terminals
-const escapes = /\x1b(?:\[[\d;:?]{0,64}[A-Za-z]|\][^\x07\x1b\n]{0,2048}(?:\x07|\x1b\\))/g
-
-export const withoutColours = (text: string): string =>
-  text.includes('\x1b') ? text.replace(escapes, '') : text
 
 export function jsonFields(text: string): Readonly<Record<string, unknown>> | undefined {
   try {

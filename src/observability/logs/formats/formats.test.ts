@@ -139,3 +139,44 @@ it('joins a cut line and a trace across the lines of the other stream', () => {
     expect([...raws(text.slice(0, cut)), ...raws(text.slice(cut))]).toEqual(raws(text))
   }
 })
+
+const red = (text: string): string => `\x1b[1;31m${text}\x1b[0m`
+const traceId = 'ab'.repeat(16)
+const plain = (text: string): string => text
+const winston = (paint: typeof red): string =>
+  json({
+    level: paint('warn'),
+    time: paint(stamp),
+    msg: `C:\\${paint('sto')}ck`,
+    trace: paint(traceId),
+  })
+
+it.each<[string, (paint: typeof red) => string]>([
+  ['JSON', winston],
+  ['JSON from Docker', (paint) => docker(`${winston(paint)}\n`)],
+  ['JSON from Compose', (paint) => `shop-1  | ${winston(paint)}`],
+  ['JSON within JSON', (paint) => json({ level: 40, msg: winston(paint) })],
+  ['logfmt', (paint) => `level=warn msg="${paint('stock').replaceAll('\x1b', '\\x1b')}"`],
+  ['rsyslog', (paint) => `${stamp} web shop[7]: ${paint('WARN').replaceAll('\x1b', '#033')} no`],
+])('reads coloured %s as if it had no colours', (_, line) => {
+  expect(raws(`${line(red)}\n`)).toEqual([line(plain)])
+  expect(parseLine(line(red))).toEqual({ ...parseLine(line(plain)), level: 'warn' })
+})
+
+it('removes escaped links, colours in the bytes of journald, and a colour code that was cut', () => {
+  const link = json({ msg: '\x1b]8;;file:///a\x1b\\stock\x1b]8;;\x07\x1b(B\x1b[K' })
+  expect(parseLine(link).text).toBe('stock')
+  const journal = json({ __REALTIME_TIMESTAMP: '1', MESSAGE: [...Buffer.from(red('Müller'))] })
+  expect(parseLine(journal).text).toBe('Müller')
+  expect(raws(`${stamp} stdout P no \x1b[3\n${stamp} stdout F 1mstock\n`)).toEqual([
+    `${stamp} stdout F no stock`,
+  ])
+})
+
+it.each(['0001-01-01T00:00:00Z', '1970-01-01T00:00:00Z', '2300-01-01T00:00:00Z', 9_999_999_999])(
+  'does not take the placeholder %s for the time of a line',
+  (time) => {
+    expect(parseLine(`${time} no stock`).atMs).toBeUndefined()
+    expect(parseLine(json({ time, ts: stamp })).atMs).toBe(atMs)
+  },
+)

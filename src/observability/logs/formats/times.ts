@@ -46,7 +46,17 @@ function stampOf(text: string): RegExpExecArray | undefined {
 
 export const hasTime = (text: string): boolean => stampOf(text) !== undefined
 
-export function timeOfText(text: string, local?: LocalTime): number | undefined {
+/** Nanoseconds since 1970 fit a signed 64-bit integer until this time, in the year 2262. */
+const latestMs = 9_223_372_036_854
+
+/** Dates such as 0001-01-01, 1970-01-01 and 9999-12-31 stand for "unset" or "never". */
+const ifPlausible = (atMs: number | undefined): number | undefined =>
+  atMs !== undefined && atMs >= dayMs && atMs <= latestMs ? atMs : undefined
+
+export const timeOfText = (text: string, local?: LocalTime): number | undefined =>
+  ifPlausible(statedTime(text, local))
+
+function statedTime(text: string, local?: LocalTime): number | undefined {
   const { year, month = '', day = '', hour = '', rest, half, zone } = stampOf(text)?.groups ?? {}
   if (rest === undefined) return undefined
   const hours = half === undefined ? hour : (Number(hour) % 12) + (half === 'P' ? 12 : 0)
@@ -67,5 +77,5 @@ export function timeOfField(value: unknown, local?: LocalTime): number | undefin
   if (!isNumber) return typeof value === 'string' ? timeOfText(value, local) : undefined
   const number = Number(value)
   const unit = [1, 1e3, 1e6, 1e9].find((one) => number >= 1e9 * one && number < 1e10 * one)
-  return unit && Math.floor((number * 1_000) / unit)
+  return unit && ifPlausible(Math.floor((number * 1_000) / unit))
 }

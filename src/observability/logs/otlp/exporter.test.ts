@@ -169,3 +169,21 @@ it(
     expect(clock.monotonicMs() - startMs).toBeLessThan(1_000)
   }),
 )
+
+it(
+  'a line dated before 1970 or far in the future is exported with the time of its collection',
+  withNode(async ({ node, world }) => {
+    const records: Record<string, string>[] = []
+    world.receives('10.0.0.9:4318', ({ body }) => {
+      records.push(...JSON.parse(String(body)).resourceLogs[0].scopeLogs[0].logRecords)
+      return { status: 200 }
+    })
+    const lines = ['0001', '2099', '2600'].map((year) => `${year}-01-01T00:00:00Z expires\n`)
+    await append(node.runtime.disk, '/a.log', lines.join(''))
+    const otlp = { url: 'http://10.0.0.9:4318/v1/logs' }
+    await logs(node, 'app', { files: ['/*.log'], retainMs: 60_000, otlp }).flush()
+    expect(records.map((one) => one.timeUnixNano)).toEqual(
+      lines.map(() => records[0]?.observedTimeUnixNano),
+    )
+  }),
+)

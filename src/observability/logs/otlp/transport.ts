@@ -3,6 +3,7 @@
  */
 import type { HttpAnswer } from '../../../runtime/network.ts'
 import type { Batch } from '../batch-reader.ts'
+import { dayMs } from '../chunk.ts'
 import { levels, processOf } from '../line-parser.ts'
 
 export type Attributes = Readonly<Record<string, string>>
@@ -39,7 +40,8 @@ export function recordsOf(batch: Batch, namespace: string, machine: string): Log
     },
     observedMs: atMs,
     records: lines.map(({ raw, position, parsed, orderMs }) => ({
-      atMs: Math.max(1, parsed.atMs ?? orderMs),
+      // Receivers reject times far in the future. Within a day, the cause may be a clock or a time zone.
+      atMs: parsed.atMs !== undefined && parsed.atMs <= atMs + dayMs ? parsed.atMs : orderMs,
       severityNumber: 5 + 4 * levels.indexOf(parsed.level),
       severityText: parsed.level,
       body: raw,
