@@ -2,6 +2,7 @@
  * Headers of NATS as pairs, in which a name can repeat.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
+import { textOfBytes } from '../../ports/data/byte-text.ts'
 
 export type HeaderPairs = readonly (readonly [name: string, value: string])[]
 
@@ -24,13 +25,53 @@ export function wireHeaders(pairs: HeaderPairs): { encode(): Uint8Array } {
   return { encode: () => encoder.encode(`NATS/1.0\r\n${lines}\r\n`) }
 }
 
-/** @param read the client parses headers on first use, and throws at a name that the protocol forbids. */
-export function headerPairs(read: () => Iterable<[string, string[]]> | undefined): HeaderPairs {
+/** Whether the client may have replaced bytes that are not UTF-8. */
+export const hasReplacements = (pairs: HeaderPairs): boolean =>
+  pairs.some(([, value]) => value.includes('\ufffd'))
+
+const textOfLatin1 = (text: string): string =>
+  textOfBytes(Uint8Array.from(text, (byte) => byte.charCodeAt(0)))
+
+/** @param block has one character for each byte. */
+function pairsOfBlock(block: string): HeaderPairs {
+  return block
+    .split('\r\n')
+    .slice(1)
+    .flatMap((line) => {
+      const [, name, value = ''] = /^([^:]+):[ \t]*(.*[^ \t])?/s.exec(line) ?? []
+      return name === undefined ? [] : [[textOfLatin1(name), textOfLatin1(value)] as const]
+    })
+}
+
+/** The header block of a delivered message. It is internal to the clients, so another connection may lack it. */
+export function deliveredBlock(message: object): string | undefined {
+  const { _rdata: bytes, _msg } = message as { _rdata?: Uint8Array; _msg?: { hdr: number } }
+  return bytes && _msg && Buffer.from(bytes.subarray(0, _msg.hdr)).toString('latin1')
+}
+
+/** The header block of a message that the leader has returned, in the pinned version of `@nats-io/jetstream`. */
+export function storedBlock(message: object): string | undefined {
+  const base64 = (message as { smr?: { message: { hdrs?: string } } }).smr?.message.hdrs
+  return base64 && atob(base64)
+}
+
+/**
+ * @param read the client parses headers on first use, as UTF-8, and throws at a name that the protocol forbids.
+ * @param readBlock gives the bytes, for what the client has lost.
+ */
+export function headerPairs(
+  read: () => Iterable<[string, string[]]> | undefined,
+  readBlock: () => string | undefined,
+): HeaderPairs {
   try {
     const headers = read()
     if (headers === undefined) return []
-    return [...headers].flatMap(([name, values]) => values.map((value) => [name, value] as const))
+    const pairs = [...headers].flatMap(([name, values]) =>
+      values.map((value) => [name, value] as const),
+    )
+    const block = hasReplacements(pairs) ? readBlock() : undefined
+    return block === undefined ? pairs : pairsOfBlock(block)
   } catch (error) {
-    return [[errorHeader, errorMessage(error)]]
+    return [...pairsOfBlock(readBlock() ?? ''), [errorHeader, errorMessage(error)]]
   }
 }

@@ -19,7 +19,13 @@ import {
 import type { DriverContext } from '../../ports/driver.ts'
 import { escapedName } from '../shared/names.ts'
 import type { NatsClient } from './client.ts'
-import { type HeaderPairs, headerPairs, wireHeaders } from './headers.ts'
+import {
+  type HeaderPairs,
+  hasReplacements,
+  headerPairs,
+  storedBlock,
+  wireHeaders,
+} from './headers.ts'
 import { jetStreamOf } from './jetstream.ts'
 import type { NatsOptions } from './options.ts'
 import { codes, hasCode, jetStreamError } from './refusals.ts'
@@ -119,7 +125,11 @@ function messageOf(stored: StoredMsg): StreamMessage {
   const { seq: sequence, subject, data, timestamp } = stored
   // Older replicas write `2026-01-02 03:04:05.678 +0000 UTC`.
   const storedAtMs = Date.parse(timestamp.replace(' +0000 UTC', 'Z').replace(' ', 'T'))
-  return { sequence, subject, data, headers: headerPairs(() => stored.header), storedAtMs }
+  const headers = headerPairs(
+    () => stored.header,
+    () => storedBlock(stored),
+  )
+  return { sequence, subject, data, headers, storedAtMs }
 }
 
 /** JetStream reserves `max_bytes` for each stream, and a topic has many streams. */
@@ -217,6 +227,7 @@ export function natsStreams(
       })
       if (found === null) return undefined
       const message = messageOf(found)
+      if (hasReplacements(message.headers)) return undefined // the leader's answer has the bytes
       return { ...message, headers: message.headers.filter(([name]) => !replicaHeader.test(name)) }
     },
     async remove(stream, sequence) {

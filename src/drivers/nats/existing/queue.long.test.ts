@@ -7,7 +7,7 @@ import {
   startedNats,
 } from '../../../../tests/drivers/live-nats.ts'
 import { rawBytes } from '../../../codecs/index.ts'
-import { queue } from '../../../messaging/index.ts'
+import { queue, topic } from '../../../messaging/index.ts'
 import { engineSuiteWith } from '../../../testing/engines/index.ts'
 import { freePorts } from '../../../testing/engines/ports.ts'
 import { nats } from '../driver.ts'
@@ -69,6 +69,35 @@ engineSuiteWith(describe, { controlled: true })('nats', 'queues on existing stre
       expect(events()).not.toContain('backgroundFailed')
     },
   )
+
+  test('a header that is not UTF-8 keeps its bytes in a queue, a dead letter and a topic', async () => {
+    const { url } = await startedNats()
+    const other = await otherProgram(url)
+    await other.api.streams.add({ name: 'ORDERS', subjects })
+    const { node } = shopNodes()(nats(url, { existing: { orders: 'ORDERS', events: 'ORDERS' } }))
+    const orders = queue(node, 'orders')
+    const own = topic(node, 'own', { partitions: 1 })
+    const got: unknown[] = []
+    orders.consume((_, { headers }) => {
+      got.push(headers)
+      throw new Error('not yet')
+    }, quickly)
+    for (const events of [topic(node, 'events'), own])
+      events.group('audit').consume((_, { headers }) => void got.push(headers), quickly)
+    await node.start()
+    const block = Buffer.from(
+      'NATS/1.0\r\nName: M\xfcller\xa0\r\nCity: K\xc3\xb6ln\r\n\r\n',
+      'latin1',
+    )
+    for (const subject of ['orders.eu', 'holdfast.shop.own.log-0'])
+      await other.connection.request(subject, '1', {
+        timeout: 5_000,
+        headers: { encode: () => block } as never,
+      })
+    const headers = { Name: `holdfast-base64:${btoa('M\xfcller\xa0')}`, City: 'Köln' }
+    await expect.poll(() => got).toMatchObject(Array(4).fill(headers))
+    await expect.poll(() => listed(orders.deadLetters())).toMatchObject([{ headers }])
+  })
 
   test('a send that the stream cannot take or confirm is refused with the cause', async () => {
     const { url } = await startedNats()

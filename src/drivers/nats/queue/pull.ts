@@ -10,7 +10,7 @@ import { notifier } from '../../../runtime/notifier.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import type { NatsClient, NatsMessage } from '../client.ts'
 import type { PullSource } from '../durables.ts'
-import { headerPairs } from '../headers.ts'
+import { deliveredBlock, headerPairs } from '../headers.ts'
 import { apiPrefixOf } from '../jetstream.ts'
 import { permissionError } from '../refusals.ts'
 import { nanosPerMs, type StreamMessage } from '../streams.ts'
@@ -116,7 +116,10 @@ function pulledMessage(source: PullSource, message: NatsMessage): PulledMessage 
     reply,
     data,
     subject: whole.subject,
-    headers: headerPairs(() => whole.headers),
+    headers: headerPairs(
+      () => whole.headers,
+      () => deliveredBlock(message),
+    ),
     deliveries: Number(deliveries),
     sequence: Number(sequence),
     storedAtMs: Number(nanos.slice(0, -6)),
