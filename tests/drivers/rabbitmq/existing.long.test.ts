@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { rawBytes } from '../../../src/codecs/index.ts'
 import { refuse } from '../../../src/errors.ts'
 import { type Delivery, type Queue, queue } from '../../../src/messaging/index.ts'
+import { cutter } from '../../../src/testing/engines/index.ts'
 import { builtRelease, releases } from '../../golden/stores.mjs'
 import { json, lettersOf, onBothVersions, patience, quickly, quorum, untilDead } from './fixture.ts'
 
@@ -79,6 +80,33 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
       expect(await count(`${name}.copied`)).toBe(0)
     },
   )
+
+  test.each(['classic', 'quorum'])('crashes count as attempts in a %s queue', async (type) => {
+    const name = `poison-${type}`
+    await plain().assertQueue(name, { arguments: { 'x-queue-type': type } })
+    plain().sendToQueue(name, json('poison'), { messageId: 'p-1' })
+    const options = { existing: { [name]: name } }
+    const limits = { concurrency: 2, attemptsMax: 3 }
+    for (const expected of [1, 2, 3]) {
+      const proxy = await cutter(urlOf('guest'))
+      const { node } = open(options, proxy.url)
+      const attempts: number[] = []
+      queue(node, name).consume((_, { attempt, signal }) => {
+        attempts.push(attempt)
+        return new Promise((_, reject) => signal.addEventListener('abort', reject))
+      }, limits)
+      await node.start()
+      await expect.poll(() => attempts, patience).toEqual([expected])
+      await proxy.close()
+    }
+    const { node } = open(options)
+    const poison = queue(node, name)
+    poison.consume(() => {}, limits)
+    await node.start()
+    await untilDead(poison, 1)
+    expect(await lettersOf(poison)).toMatchObject([{ id: 'p-1', payload: 'poison' }])
+    expect(await count(name)).toBe(0)
+  })
 
   test('equal messages without an id get different ids, which they keep', async () => {
     const { node } = open()

@@ -18,7 +18,7 @@ import type { Outages } from '../../shared/connection/outages.ts'
 import { requireReceive, requireSettlement } from '../../shared/queue-arguments.ts'
 import type { AmqpChannel, AmqpMessage } from '../client.ts'
 import { amqpError, isMissing, missingError } from '../refusals.ts'
-import { decodeMessage } from '../wire/message.ts'
+import { decodeMessage, isUncountedRedelivery } from '../wire/message.ts'
 import { type Subscription, subscription } from '../wire/subscription.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import { backoff, settlements, type Unacknowledged } from './settlements.ts'
@@ -90,8 +90,9 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     queue.depth.seen(received.envelope.at)
     options.counted(1)
     unfinished += 1
-    if (over.aborted)
-      void settle(entry, giveBack) // it was under way when the consumer stopped
+    // A copy stores the attempt that crashed. Without it, a poison message would never reach `attemptsMax`.
+    const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
+    if (over.aborted || needsCopy) void settle(entry, giveBack)
     else if (waiting.length > 0 || delivered.size >= inFlightMax) waiting.push(entry)
     else deliver(entry)
   }

@@ -121,6 +121,11 @@ export function decodeMessage(raw: AmqpMessage, nowMs: number, newId: () => stri
   return { raw, envelope, message, attempts: count(envelope.attempts) + returned + 1 }
 }
 
+/** A classic queue says that it has delivered a message before, but not how often. */
+export const isUncountedRedelivery = ({ fields, properties: { headers } }: AmqpMessage): boolean =>
+  fields.redelivered === true &&
+  (headers?.['x-delivery-count'] ?? headers?.['x-acquired-count']) === undefined
+
 /** A dead letter as the queue that it died in had it. Dead-lettering replaces the exchange and can replace the routing key. */
 export function beforeDeath(raw: AmqpMessage): AmqpMessage {
   const [death = {}] = deathsOf(raw.properties.headers)
