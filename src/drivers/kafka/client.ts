@@ -1,5 +1,5 @@
 /**
- * Kafka client: the reads and the administration that the driver needs of a client library, and the failures of all
+ * Kafka client: the requests that the driver needs of a client library, and the failures of all
  * requests sorted by outcome.
  */
 import {
@@ -28,7 +28,18 @@ export interface KafkaBroker {
   fetch(topic: string, from: Offsets, limits: FetchLimits): Promise<ReadonlyMap<number, Fetched>>
   /** @param time in milliseconds, `earliest` or `latest`. The answer is -1 if no record is so late. */
   offsets(topic: string, partitions: readonly number[], time: number): Promise<Offsets>
+  newProducerId(): Promise<ProducerId>
+  /** Waits for all in-sync replicas. @param sequences of each first record. @returns the offset of each first record. */
+  produce(topic: string, batches: Batches, id: ProducerId, sequences: Offsets): Promise<Offsets>
 }
+
+export interface ProducerId {
+  readonly producerId: Int64
+  readonly producerEpoch: number
+}
+
+/** The records of each partition. */
+export type Batches = ReadonlyMap<number, readonly KafkaRecord[]>
 
 /** Each library has its own form. */
 type Int64 = bigint | string

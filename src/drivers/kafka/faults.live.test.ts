@@ -116,6 +116,25 @@ engineSuite('kafka', 'one Kafka', () => {
       await expect(logs.declare(compact, {})).rejects.toThrow('is compacted')
     })
 
+    test('a send that is retried across a frozen broker is stored once', async () => {
+      const events: string[] = []
+      const logs = await nodeOn({ logs: driverAt([server.url]) }, events).port('logs')
+      const log = `frozen-${client}`
+      await logs.declare(log, { partitions: 1 })
+      const append = (id: string) => logs.append(log, { id, body: '' })
+      await append('before')
+      await server.pause()
+      onTestFinished(server.resume)
+      events.length = 0
+      const retried = append('during')
+      await expect.poll(() => events, patience).toContain('backgroundFailed')
+      await server.resume()
+      await retried
+      await append('after')
+      const admin = await adminAt(server.url)
+      expect(await admin.fetchTopicOffsets(`test.${log}`)).toMatchObject([{ high: '3' }])
+    })
+
     test('G-1: an append to a paused broker is unknown, and the next one works', async () => {
       const impatient = driverAt([server.url], undefined, { retryForMs: 0 })
       const [logs, log] = [await nodeOn({ logs: impatient }).port('logs'), `paused-${client}`]

@@ -1,15 +1,17 @@
 /**
- * Reads and administration over the user's KafkaJS 2.2. Its consumer reads only within a group, but hands its cluster to
+ * Requests over the user's KafkaJS 2.2. Its consumer reads only within a group, but hands its cluster to
  * each partition assigner; the brokers of that cluster take single requests. The consumer itself never runs.
  */
 import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
 import {
+  allReplicas,
   brokerTimeoutMs,
   type Fetched,
   type FetchedRecord,
   fetchBytesMax,
   type KafkaBroker,
   type KafkaClient,
+  type ProducerId,
   readCommitted,
   type TopicConfigs,
   topicResource,
@@ -40,6 +42,8 @@ interface Broker {
   describeConfigs(request: object): Promise<{ resources: [{ configEntries: ConfigEntry[] }] }>
   alterConfigs(request: object): Promise<unknown>
   fetch(request: object): Promise<{ responses: ByPartition<FetchedPartition> }>
+  initProducerId(request: object): Promise<ProducerId>
+  produce(request: object): Promise<{ topics: ByPartition<{ baseOffset: string }> }>
   listOffsets(request: object): Promise<{ responses: ByPartition<{ offset: string }> }>
 }
 
@@ -183,6 +187,19 @@ function requestsOf(broker: Broker): KafkaBroker {
         topics: [{ topic, partitions }],
       })
       return new Map(responses[0]?.partitions.map((one) => [one.partition, fetchedOf(one)]))
+    },
+    newProducerId: () => broker.initProducerId({ transactionTimeout: brokerTimeoutMs }),
+    async produce(topic, batches, { producerId, producerEpoch }, sequences) {
+      const partitions = [...batches].map(([partition, records]) => ({
+        partition,
+        firstSequence: sequences.get(partition),
+        messages: records.map((one) => ({ ...one, headers: Object.fromEntries(one.headers) })),
+      }))
+      const { topics } = await broker.produce({
+        ...{ producerId, producerEpoch, acks: allReplicas, timeout: brokerTimeoutMs },
+        topicData: [{ topic, partitions }],
+      })
+      return new Map(topics[0]?.partitions.map((one) => [one.partition, Number(one.baseOffset)]))
     },
     async offsets(topic, numbers, timestamp) {
       const partitions = numbers.map((partition) => ({ partition, timestamp }))

@@ -15,9 +15,8 @@ import { kafkaJsClient } from './kafkajs-client.ts'
 import type { KafkaNames } from './names.ts'
 import { platformaticClient } from './platformatic-client.ts'
 import { topicDelivery } from './producer/delivery.ts'
-import { kafkaJsProducer } from './producer/kafkajs-producer.ts'
 import { javaPartition } from './producer/partitioner.ts'
-import { platformaticProducer } from './producer/platformatic-producer.ts'
+import { kafkaProducer, type ProducerState } from './producer/producer.ts'
 import { type TopicWriter, topicWriter } from './producer/writer.ts'
 import { boundsOf, offsetsAt, readPages } from './reading/pages.ts'
 import { readAhead } from './reading/read-ahead.ts'
@@ -52,10 +51,7 @@ export function kafkaLogs(
     if (isClosed) throw new ClosedError('the logs were closed')
     const found = writers.get(topic)
     if (found !== undefined) return found
-    const newProducer = () =>
-      source.kind === 'kafkajs'
-        ? kafkaJsProducer(source.kafka, topic)
-        : platformaticProducer(source, topic)
+    const newProducer = (state: ProducerState) => kafkaProducer(newClient(), topic, state)
     const outage = outages(`sending to the Kafka topic ${topic}`)
     const writer = topicWriter(topicDelivery({ topic, runtime, retryForMs, outage, newProducer }))
     writers.set(topic, writer)

@@ -15,8 +15,16 @@ export interface PlatformaticConnection {
 }
 
 /** Takes the fields of the request in the protocol's order. */
+export interface Api<Answer> {
+  async(connection: PlatformaticConnection, ...fields: unknown[]): Promise<Answer>
+}
+
 interface Request<Answer> {
-  readonly api: { async(connection: PlatformaticConnection, ...fields: unknown[]): Promise<Answer> }
+  readonly api: Api<Answer>
+}
+
+export interface ProduceResponse {
+  responses: { partitionResponses: { index: number; baseOffset: bigint }[] }[]
 }
 
 export interface MetadataResponse {
@@ -54,12 +62,6 @@ interface Admin extends PlatformaticClient {
   incrementalAlterConfigs(options: object): Promise<unknown>
 }
 
-interface Producer extends PlatformaticClient {
-  readonly producerId: bigint | undefined
-  initIdempotentProducer(options: object): Promise<unknown>
-  send(options: object): Promise<{ offsets?: { partition: number; offset: bigint }[] }>
-}
-
 interface Codec {
   readonly available: boolean
   decompressSync(data: Buffer): Buffer
@@ -90,8 +92,9 @@ export interface FetchedPartition {
 
 export interface Platformatic {
   Admin: new (options: object) => Admin
-  Producer: new (options: object) => Producer
   compressionsAlgorithms: Record<'snappy' | 'zstd', Codec>
+  /** The method of a client that picks the version of a request. */
+  kGetApi: symbol
   fetchV12: Request<{ responses: { partitions: FetchedPartition[] }[] }>
   listOffsetsV5: Request<{ topics: [{ partitions: { partitionIndex: number; offset: bigint }[] }] }>
 }

@@ -1,11 +1,12 @@
 /**
- * Reads and administration over `@platformatic/kafka`. Its `Admin` keeps the connections and picks the versions of requests.
- * Fetches go over those connections as single requests.
+ * Requests over `@platformatic/kafka`. Its `Admin` keeps the connections and picks the versions of requests.
+ * Reads and writes go over those connections as single requests.
  */
 
 import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
 import { unref } from '../shared/connection/process-hold.ts'
 import {
+  allReplicas,
   brokerTimeoutMs,
   type Fetched,
   type FetchedRecord,
@@ -17,11 +18,13 @@ import {
 } from './client.ts'
 import type {
   Address,
+  Api,
   FetchedPartition,
   MetadataResponse,
   Platformatic,
   PlatformaticClient,
   PlatformaticConnection,
+  ProduceResponse,
   RecordBatch,
 } from './platformatic-api.ts'
 import { isIpAddress, type PlatformaticSource } from './source.ts'
@@ -185,16 +188,27 @@ export function platformaticClient(source: PlatformaticSource): KafkaClient {
     async broker(id) {
       const address = addresses.get(id)
       if (address === undefined) throw new UnavailableError(`broker ${id} of Kafka has no address`)
-      return brokerOn(library, await (await client()).connections.get(address))
+      const admin = await client()
+      return brokerOn(library, admin, await admin.connections.get(address))
     },
     close,
   }
 }
 
 function brokerOn(
-  { fetchV12, listOffsetsV5 }: Platformatic,
+  { fetchV12, listOffsetsV5, kGetApi }: Platformatic,
+  client: PlatformaticClient,
   connection: PlatformaticConnection,
 ): KafkaBroker {
+  /** Sends the newest version that the broker offers. */
+  async function request<Answer>(name: string, ...fields: unknown[]): Promise<Answer> {
+    const api = await new Promise<Api<Answer>>((resolve, reject) =>
+      Reflect.get(client, kGetApi).call(client, name, (error: Error | null, found: Api<Answer>) =>
+        error ? reject(error) : resolve(found),
+      ),
+    )
+    return api.async(connection, ...fields)
+  }
   return {
     async fetch(topicId, from, { waitMs, bytes }) {
       const partitions = [...from].map(([partition, offset]) => ({
@@ -211,6 +225,29 @@ function brokerOn(
         '',
       )
       return new Map(responses[0]?.partitions.map((one) => [one.partitionIndex, fetchedOf(one)]))
+    },
+    newProducerId: () => request('InitProducerId', null, brokerTimeoutMs, -1n, -1),
+    async produce(topic, batches, { producerId, producerEpoch }, numbers) {
+      const messages = [...batches].flatMap(([partition, records]) =>
+        records.map(({ key, value, headers }) => ({
+          ...{ topic, partition, key, value },
+          headers: new Map(headers.map(([name, bytes]) => [Buffer.from(name), bytes])),
+        })),
+      )
+      // The library asks for `topic:partition`.
+      const sequences = {
+        getWithDefault: (key: string) => numbers.get(Number(key.slice(topic.length + 1))),
+      }
+      const fields = [
+        allReplicas,
+        brokerTimeoutMs,
+        messages,
+        { producerId, producerEpoch, sequences },
+      ]
+      const { responses } = await request<ProduceResponse>('Produce', ...fields)
+      return new Map(
+        responses[0]?.partitionResponses.map((one) => [one.index, Number(one.baseOffset)]),
+      )
     },
     async offsets(name, numbers, time) {
       const partitions = numbers.map((partitionIndex) => ({

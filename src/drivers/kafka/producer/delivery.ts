@@ -1,6 +1,6 @@
 /**
  * Delivers batches to one topic: retries what Kafka calls retriable until a deadline, and tracks for each partition
- * whether an attempt may have been stored. Retries use the same idempotent producer, so the broker drops the repeats.
+ * whether an attempt may have been stored. Retries keep the producer id and sequence numbers, so the broker drops the repeats.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
@@ -14,15 +14,22 @@ import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { answerWithin } from '../../shared/answer-within.ts'
-import { answerWithinMs, causesOf, isKafkaError, isSilence, kafkaError } from '../client.ts'
-import type { Batches, KafkaProducer } from './producer.ts'
+import {
+  answerWithinMs,
+  type Batches,
+  causesOf,
+  isKafkaError,
+  isSilence,
+  kafkaError,
+} from '../client.ts'
+import { type KafkaProducer, notSent, type ProducerState } from './producer.ts'
 
 export interface DeliveryOptions {
   readonly topic: string
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
   readonly retryForMs: number
   readonly outage: Outage
-  newProducer(): KafkaProducer
+  newProducer(state: ProducerState): KafkaProducer
 }
 
 /** For each partition, the offset of its first record or its failure. */
@@ -49,6 +56,8 @@ const beforeAppend =
   /^(NOT_ENOUGH_REPLICAS|UNKNOWN_TOPIC_OR_PARTITION)$|_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/
 /** A broker answers its first producer so, while it gets ids for producers. That is no outage. */
 const fetchingIds = /LOAD_IN_PROGRESS/
+/** Sequence numbers wrap to 0. */
+const sequenceCount = 2 ** 31
 const sequenceErrors = /SEQUENCE|PRODUCER_(ID|EPOCH)/
 const brokerErrors = /LEADER|REPLICAS|REQUEST_TIMED_OUT|STORAGE|LOAD_IN_PROGRESS/
 
@@ -57,8 +66,22 @@ function isUnwritten(error: unknown, partitions: number): boolean {
   const causes = causesOf(error)
   return (
     isKafkaError(error, /TOPIC_AUTHORIZATION_FAILED/) ||
-    causes.some(({ message = '' }) => /^Connection to \S+ (failed|timed out)/.test(message)) ||
+    causes.some(({ name }) => name === notSent) ||
     causes.filter(({ apiId, type }) => beforeAppend.test(apiId ?? type ?? '')).length >= partitions
+  )
+}
+
+const needsNewConnections = (error: Error): boolean =>
+  isSilence(error) || !isKafkaError(error, brokerErrors)
+
+/** A refused producer id is kept while another partition needs it for a repeat. */
+function needsNewId({ errors, perhapsStored, pending }: Round): boolean {
+  const isRefused = (partition: number): boolean =>
+    isKafkaError(errors.get(partition), sequenceErrors)
+  const partitions = [...pending.keys()]
+  return (
+    partitions.some(isRefused) &&
+    partitions.every((one) => isRefused(one) || !perhapsStored.has(one))
   )
 }
 
@@ -78,6 +101,7 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
   const about = { topic, right: 'Write' }
   const closed = new AbortController()
   let producer: KafkaProducer | undefined
+  let state: ProducerState = { sequences: new Map() }
   let gaveUpMs = Number.NEGATIVE_INFINITY
 
   const answered = <Answer>(answer: Promise<Answer>): Promise<Answer> =>
@@ -86,6 +110,12 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
   function retire(): void {
     producer?.close()
     producer = undefined
+  }
+
+  /** The broker takes all batches under a new producer id for new ones. */
+  function resetProducerId(): void {
+    retire()
+    state = { sequences: new Map() }
   }
 
   async function send(own: KafkaProducer, round: Round, list: readonly number[]): Promise<void> {
@@ -97,6 +127,8 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
       for (const partition of list) {
         const offset = offsets.get(partition)
         if (offset === undefined) throw new Error(`the response lacks partition ${partition}`)
+        const next = (state.sequences.get(partition) ?? 0) + (pending.get(partition)?.length ?? 0)
+        state.sequences.set(partition, next % sequenceCount)
         results.set(partition, offset)
         pending.delete(partition)
       }
@@ -120,7 +152,7 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
     round.errors.clear()
     try {
       if (closed.signal.aborted) throw new ClosedError('the logs were closed')
-      producer ??= options.newProducer()
+      producer ??= options.newProducer(state)
       const own = producer
       const leaders = await answered(own.leaders(partitions, isRetry))
       const lists = byLeader(partitions, isRetry ? new Map() : leaders)
@@ -129,18 +161,6 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
       const error = kafkaError(cause, 0, about)
       for (const partition of partitions) round.errors.set(partition, error)
     }
-  }
-
-  /** A new producer has new connections and certificates, but the broker takes its batches for new ones. */
-  function needsNewProducer({ errors, perhapsStored, pending }: Round): boolean {
-    const mayRepeat = [...pending.keys()].some((one) => perhapsStored.has(one))
-    return [...errors.values()].some(
-      (error) =>
-        isSilence(error) ||
-        isKafkaError(error, sequenceErrors) ||
-        (!mayRepeat && !isKafkaError(error, brokerErrors)) ||
-        isKafkaError(error, /^RangeError$/), // the sequence number has passed 32 bits
-    )
   }
 
   function giveUp(
@@ -173,12 +193,13 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
           } else if (attempts >= 3 || !isKafkaError(error, fetchingIds)) outage.failed(error)
         }
         if (round.errors.size === 0 || round.pending.size === 0) continue
-        if (needsNewProducer(round)) retire()
+        if (needsNewId(round)) resetProducerId()
+        else if ([...round.errors.values()].some(needsNewConnections)) retire()
         const pauseMs = backoffMs(backoff, random, 'kafka-send', attempts + 1)
         // After `close`, the next attempt reports it.
         await sleep(timers, pauseMs, { signal: closed.signal }).catch(() => {})
       }
-      if ([...round.results.values()].some((one) => one instanceof Error)) retire()
+      if ([...round.results.values()].some((one) => one instanceof Error)) resetProducerId()
       else outage.recovered()
       return round.results
     },

@@ -10,12 +10,12 @@ import { topicWriter } from './writer.ts'
 const protocol = (apiId: string) => Object.assign(new Error(apiId), { apiId })
 type Answer = (bodies: string, attempt: number) => Error | 'silence' | undefined
 
-/** All partitions have one leader. A request is noted as `producer:bodies`. */
+/** All partitions have one leader. A request is noted as `producer id:bodies`. */
 function scripted(runtime: Runtime, answer: Answer) {
   const requests: string[] = []
-  let producers = 0
-  const newProducer = () => {
-    const own = ++producers
+  const ids = new Set<object>()
+  const newProducer = (state: object) => {
+    const own = ids.add(state).size
     return {
       leaders: async (partitions: readonly number[]) => new Map(partitions.map((one) => [one, 0])),
       async send(batches: ReadonlyMap<number, readonly { value: Buffer | null }[]>) {
@@ -80,7 +80,7 @@ test(
     async ({ append, requests }) => {
       expect(await append('a')).toEqual(['unknown'])
       expect(await append('b')).toEqual(['invalid'])
-      expect(requests).toEqual(['1:a', '2:a', '3:b'])
+      expect(requests).toEqual(['1:a', '1:a', '2:b'])
     },
   ),
 )
@@ -122,6 +122,20 @@ test(
       timers.schedule(10, close)
       expect(await append('a')).toEqual(['unknown'])
       expect(requests).toEqual(['1:a'])
+    },
+  ),
+)
+
+test(
+  'a refused producer id is replaced only when no other partition needs it for a repeat',
+  script(
+    (bodies, attempt) => {
+      if (bodies === 'a') return attempt < 6 ? protocol('UNKNOWN_PRODUCER_ID') : undefined
+      return attempt < 4 ? 'silence' : undefined
+    },
+    async ({ append, requests }) => {
+      expect(await append('aB')).toEqual([10, 10])
+      expect(requests).toEqual(['1:aB', '1:a', '1:B', '1:a', '1:B', '2:a'])
     },
   ),
 )
