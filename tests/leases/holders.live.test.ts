@@ -10,14 +10,14 @@ import { Pool } from 'pg'
 import { build } from 'tsdown'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgresConnection } from '../../src/drivers/postgres/client.ts'
-import { leaseTables } from '../../src/drivers/postgres/lease-tables.ts'
 import { postgresLeases } from '../../src/drivers/postgres/leases.ts'
-import { sharedLeaseFunctions } from '../../src/drivers/postgres/shared-lease-tables.ts'
+import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts'
 import { redisConnection } from '../../src/drivers/redis/client.ts'
 import { redisLeases } from '../../src/drivers/redis/leases.ts'
 import { leaseTables as sqliteTables } from '../../src/drivers/sqlite/leases/lease-tables.ts'
 import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
 import type { LeaseStore } from '../../src/ports/lease-store.ts'
+import { allStatementsOf } from '../../src/runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 
 const engineSuite = engineSuiteWith(describe)
@@ -73,7 +73,7 @@ const engines = {
     const server = await postgresServer()
     const pool = new Pool({ connectionString: server.url })
     const connection = postgresConnection(pool, runtime)
-    await connection.migrate(leaseTables + sharedLeaseFunctions)
+    await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
     return {
       url: server.url,
       store: postgresLeases(connection, { namespace: 'test', runtime }),

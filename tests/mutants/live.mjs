@@ -181,7 +181,7 @@ const postgres = [
   mutant(
     'postgres-lost-delivery-stays-lost',
     'postgresQueueFaults',
-    'src/drivers/postgres/queue/functions.ts',
+    'src/drivers/postgres/queue/exchange-function.ts',
     '  if known is not null then',
     '  if false then',
     'messages whose delivery was lost on the way never come again',

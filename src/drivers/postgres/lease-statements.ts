@@ -30,12 +30,22 @@ with mine as (
 update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name
 returning l.name`
 
-export const acquireStatement: string = `select token::text, ms from holdfast_lease_acquire(${leaseName}, $2, $3::float8, $4, $5, $6)`
-export const shareStatement: string = `select token::text, ms from holdfast_lease_share(${leaseName}, $2, $3::float8, $4, $5, $6, $7, $8::int)`
-export const releaseStatement: string = `select held, token::text, ms
-  from holdfast_lease_release(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`
-export const renewStatement: string = `select holdfast_lease_renew(${leaseName}, $2, $3::bigint, $4::float8) as ms`
-export const withdrawStatement: string = `select holdfast_lease_withdraw(${leaseName}, $2)`
+/** The same two for the time of an open transaction, which keeps the old versions of each row. */
+export const takeNewestLocksStatement: string = `select * from holdfast_lease_take_locks(
+  ${withLockTimeout('$1::text[]', '$5')}, $2::text[], $3::text[], $4::float8[])`
+export const freeNewestLocksStatement =
+  'select * from holdfast_lease_free_locks($1::text[], $2::text[], $3::bigint[])'
+
+type LeaseCalls = Readonly<Record<'acquire' | 'share' | 'release' | 'renew' | 'withdraw', string>>
+
+export const leaseCalls = (version: '' | '_v2'): LeaseCalls => ({
+  acquire: `select token::text, ms from holdfast_lease_acquire${version}(${leaseName}, $2, $3::float8, $4, $5, $6)`,
+  share: `select token::text, ms from holdfast_lease_share${version}(${leaseName}, $2, $3::float8, $4, $5, $6, $7, $8::int)`,
+  release: `select held, token::text, ms
+  from holdfast_lease_release${version}(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`,
+  renew: `select holdfast_lease_renew${version}(${leaseName}, $2, $3::bigint, $4::float8) as ms`,
+  withdraw: `select holdfast_lease_withdraw${version}(${leaseName}, $2)`,
+})
 export const evictStatement: string = `select holdfast_lease_evict(${leaseName}) as held`
 
 export const readStatement: string = `

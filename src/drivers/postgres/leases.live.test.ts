@@ -3,6 +3,7 @@ import { Pool } from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import type { LeaseStore } from '../../ports/lease-store.ts'
+import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { titleOf } from '../../testing/conformance/conformance.ts'
@@ -15,9 +16,8 @@ import {
   postgresServer,
 } from '../../testing/engines/index.ts'
 import { type PostgresClient, type PostgresConnection, postgresConnection } from './client.ts'
-import { leaseTables } from './lease-tables.ts'
 import { postgresLeases } from './leases.ts'
-import { sharedLeaseFunctions } from './shared-lease-tables.ts'
+import { postgresStoreSchema } from './server/schema.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 interface Opened {
@@ -49,7 +49,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
     beforeAll(async () => {
       server = await postgresServer()
       network = await cutter(server.url)
-      await connect(server.url).migrate(leaseTables + sharedLeaseFunctions)
+      await connect(server.url).migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
     })
     afterAll(async () => {
       await closeAll()

@@ -28,20 +28,19 @@ import { splitOnRefusal, turnBatch } from '../shared/turn-batch.ts'
 import type { PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import {
-  acquireStatement,
   evictStatement,
   freeLocksStatement,
+  freeNewestLocksStatement,
+  leaseCalls,
   listMax,
   listStatement,
   readStatement,
-  releaseStatement,
-  renewStatement,
-  shareStatement,
   sweepStatement,
   takeLocksStatement,
-  withdrawStatement,
+  takeNewestLocksStatement,
 } from './lease-statements.ts'
 import { turnMs } from './lease-tables.ts'
+import { watchHorizon } from './positions/horizon.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -61,6 +60,8 @@ const capabilities: LeaseCapabilities = {
 export interface PostgresLeasesOptions {
   readonly namespace: string
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
+  /** `false`: only the functions of the first schema exist. Default: `true`. */
+  readonly isMigrated?: boolean
 }
 
 interface Answer {
@@ -71,12 +72,14 @@ interface Released extends Answer {
   readonly held: boolean
 }
 
-/** The tables must be there: `connection.migrate(leaseTables + sharedLeaseFunctions)`. */
+/** The tables of `postgresStoreSchema` must be there. */
 export function postgresLeases(
   connection: PostgresConnection,
-  { namespace, runtime }: PostgresLeasesOptions,
+  { namespace, runtime, isMigrated = true }: PostgresLeasesOptions,
 ): LeaseStore {
   const { clock, timers, random } = runtime
+  const calls = leaseCalls(isMigrated ? '_v2' : '')
+  const watch = isMigrated ? watchHorizon(connection, clock) : undefined
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const channel = `holdfast_${random.id('postgres-leases')}`
   const wakes = leaseWakes(timers, channel, (...to) => connection.listen(...to))
@@ -102,7 +105,8 @@ export function postgresLeases(
       lockTimeoutMs,
     ]
     type Row = { name: string; token: string }
-    const rows = await connection.query<Row>(takeLocksStatement, values)
+    const statement = watch?.() ? takeNewestLocksStatement : takeLocksStatement
+    const rows = await connection.query<Row>(statement, values)
     const tokens = new Map(rows.map(({ name, token }) => [name, token]))
     return all.map((one) => (first.get(one.name) === one ? tokens.get(keyOf(one.name)) : undefined))
   }
@@ -115,7 +119,8 @@ export function postgresLeases(
         leases.map(({ attemptId }) => attemptId),
         leases.map(({ token = 0n }) => token),
       ]
-      const rows = await connection.query<{ name: string }>(freeLocksStatement, values)
+      const statement = watch?.() ? freeNewestLocksStatement : freeLocksStatement
+      const rows = await connection.query<{ name: string }>(statement, values)
       const freed = new Set(rows.map(({ name }) => name))
       return leases.map(({ name }) => freed.has(keyOf(name)))
     }),
@@ -155,8 +160,8 @@ export function postgresLeases(
       const place = await wakes.placeFor(request)
       const values = [keyOf(name), attemptId, ttlMs, holder, place, channel]
       const [answer] = several
-        ? await connection.query<Answer>(shareStatement, [...values, ...kindOf(request)])
-        : await connection.query<Answer>(acquireStatement, values)
+        ? await connection.query<Answer>(calls.share, [...values, ...kindOf(request)])
+        : await connection.query<Answer>(calls.acquire, values)
       return answered(request, sentMs, answer as Answer, true)
     },
 
@@ -166,7 +171,7 @@ export function postgresLeases(
       const { name, attemptId, token = 0n } = lease
       const sentMs = clock.monotonicMs()
       const values = [keyOf(name), attemptId, token, ttlMs]
-      const [answer] = await connection.urgent.query<{ ms: number }>(renewStatement, values)
+      const [answer] = await connection.urgent.query<{ ms: number }>(calls.renew, values)
       const renewed = renewedLease(lease, sentMs, answer?.ms ?? 0)
       if (contended.has(lease)) contended.add(renewed)
       return renewed
@@ -183,7 +188,7 @@ export function postgresLeases(
         : [null, 0, '', '', '']
       const kind = next && isShared(next) ? kindOf(next) : [null, null]
       const values = [keyOf(name), attemptId, token, ...asked, ...kind]
-      const [answer] = await connection.query<Released>(releaseStatement, values)
+      const [answer] = await connection.query<Released>(calls.release, values)
       const { held } = answer as Released
       return next ? { held, next: answered(next, sentMs, answer as Released, true) } : { held }
     },
@@ -192,7 +197,7 @@ export function postgresLeases(
       requireLeaseName(name)
       requireAttempt(attemptId)
       wakes.forget(attemptId)
-      await connection.query(withdrawStatement, [keyOf(name), attemptId])
+      await connection.query(calls.withdraw, [keyOf(name), attemptId])
     },
 
     async read(name) {

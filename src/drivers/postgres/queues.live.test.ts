@@ -4,6 +4,7 @@
 import { Pool } from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
+import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { titleOf } from '../../testing/conformance/conformance.ts'
@@ -16,8 +17,8 @@ import {
 } from '../../testing/engines/index.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
 import { type PostgresClient, postgresConnection } from './client.ts'
-import { queueTables } from './queue/functions.ts'
 import { postgresQueues } from './queues.ts'
+import { postgresStoreSchema } from './server/schema.ts'
 
 const engineSuite = engineSuiteWith(describe)
 
@@ -45,7 +46,7 @@ engineSuite('postgres', 'queues in Postgres', () => {
     server = await postgresServer()
     const { client, end } = (clients.pg as (url: string) => Opened)(server.url)
     const connection = postgresConnection(client, { timers: runtime.timers })
-    await connection.migrate(queueTables)
+    await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
     await end()
   })
   afterAll(async () => {

@@ -17,6 +17,8 @@ import type {
 import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
 import type { PostgresArgument, PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
+import { watchHorizon } from './positions/horizon.ts'
+import { scanPositions } from './positions/scan-positions.ts'
 import {
   discardStatement,
   findStatement,
@@ -45,6 +47,8 @@ import { checkingId, isStaleId } from './server/row-ids.ts'
 export interface PostgresQueuesOptions extends SqlQueuesOptions {
   /** Called when the row of a queue is gone. */
   readonly emptied?: () => void
+  /** `false`: only the functions of the first schema exist. Default: `true`. */
+  readonly isMigrated?: boolean
 }
 
 const statements = {
@@ -63,14 +67,23 @@ function checked(text: string): string {
   return checkingId('holdfast_queue', text)
 }
 
-/** The tables must be there: `connection.migrate(queueTables)`. */
+/** The tables of `postgresStoreSchema` must be there. */
 export function postgresQueues(
   connection: PostgresConnection,
   options: PostgresQueuesOptions,
 ): ClosableQueueStore {
-  const { runtime } = options
-  const sleepers = wakeUps(connection, runtime, `holdfast_queue_${runtime.random.id('channel')}`)
-  const send = exchanges(connection, runtime.timers, sleepers.countConsumers)
+  const { runtime, isMigrated = true } = options
+  const watch = isMigrated
+    ? watchHorizon(connection, runtime.clock, 'holdfast_queue_message')
+    : undefined
+  const beginScan = watch && scanPositions(watch, runtime.clock)
+  const sleepers = wakeUps(
+    connection,
+    runtime,
+    `holdfast_queue_${runtime.random.id('channel')}`,
+    watch,
+  )
+  const send = exchanges(connection, runtime.timers, sleepers.countConsumers, beginScan)
   const wait = alignedWaits(runtime)
 
   const ask = <Row>(text: string, { id, name }: SqlQueue, ...values: PostgresArgument[]) =>
@@ -96,7 +109,7 @@ export function postgresQueues(
       if (row === undefined) throw new Error('an upsert returns its row')
       return row
     },
-    ...publishing(connection, runtime.timers),
+    ...publishing(connection, runtime.timers, beginScan),
     hasLockTimeouts: true,
     isLockTimeout,
     async unlockedRows(rows) {

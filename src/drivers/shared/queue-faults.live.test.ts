@@ -12,6 +12,7 @@ import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { outcomeOf } from '../../errors.ts'
 import type { Delivery, QueueStore } from '../../ports/queue-store.ts'
+import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
@@ -28,8 +29,8 @@ import { queueTables as mariadbQueueTables } from '../mariadb/queue/procedures.t
 import { verifiedQueueProcedures } from '../mariadb/queue/verified.ts'
 import { mariadbQueues } from '../mariadb/queues.ts'
 import { postgresConnection } from '../postgres/client.ts'
-import { queueTables } from '../postgres/queue/functions.ts'
 import { postgresQueues } from '../postgres/queues.ts'
+import { postgresStoreSchema } from '../postgres/server/schema.ts'
 import { redisConnection } from '../redis/client.ts'
 import { redisQueues } from '../redis/queues.ts'
 
@@ -76,7 +77,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
       const pool = new Pool({ connectionString: url })
       pool.on('error', () => {}) // connections are cut on purpose
       const connection = postgresConnection(pool, { timers: runtime.timers })
-      await connection.migrate(queueTables)
+      await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
       const store = postgresQueues(connection, { runtime, namespace: 'test' })
       onTestFinished(async () => {
         await store.close()

@@ -19,6 +19,7 @@ import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/
 import { storedJobOf, tagsOf } from '../../shared/jobs/job-rows.ts'
 import { keepsLaterEntries, repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument } from '../client.ts'
+import type { BeginScan } from '../positions/scan-positions.ts'
 
 export type ScopeOf = (name: string) => string
 
@@ -166,6 +167,7 @@ type Response = [
   maintained: [nextMs: number | null, unreported: Row[] | null, hasMoreDue: boolean][] | null,
   leased: LeasedRow[] | null,
   surveyed: (StoredSurvey | 'undeclared' | null)[] | null,
+  positions: Row | null,
 ]
 
 export interface PostgresExchangeResult extends BatchExchangeResult {
@@ -203,6 +205,7 @@ export function exchangeCall(
   scopeOf: ScopeOf,
   requests: readonly NamedExchange[],
   waitsForLocks: boolean,
+  beginScan: BeginScan,
 ): ExchangeCall {
   const parts = requests.map(
     ({ name, exchange }): Part => ({
@@ -230,6 +233,11 @@ export function exchangeCall(
   const maintained = parts.filter(({ exchange }) => exchange.tends)
   const taking = parts.filter(({ exchange }) => exchange.take !== undefined)
   const surveying = parts.filter(({ exchange }) => exchange.survey !== undefined)
+  const scanning = parts.filter(
+    ({ exchange }) => exchange.tends || exchange.take || exchange.survey,
+  )
+  const scan = scanning.length === 0 ? undefined : beginScan()
+  const scans = scan && scanning.map(({ scope }) => [scope, scan.argumentFor(scope)])
   return {
     values: [
       ...[jsonOf(writeRows), writes.length, [...routes].join(), waitsForLocks],
@@ -237,9 +245,11 @@ export function exchangeCall(
       jsonOf(taking.map(({ scope, exchange }) => takeRow(scope, exchange.take as Take))),
       taking.some(({ exchange }) => 'gate' in (exchange.take as Take)),
       jsonOf(surveying.map(({ scope, exchange }) => ({ scope, ...exchange.survey }))),
+      scans ? JSON.stringify(Object.fromEntries(scans)) : null,
     ],
     resultsOf(text) {
-      const [nowMs, written, due, leased, surveys]: Response = JSON.parse(String(text))
+      const [nowMs, written, due, leased, surveys, positions]: Response = JSON.parse(String(text))
+      for (const scope in positions) scan?.remember(scope, positions[scope])
       for (const [place, outcome, state, status, entries] of written ?? []) {
         const { part, index } = writes[place - 1] as (typeof writes)[number]
         const isBare = outcome === 'absent' || outcome === 'locked'

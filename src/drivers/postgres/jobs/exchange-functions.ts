@@ -2,10 +2,11 @@
  * The exchanges of many names as one call: writes, maintenance, takes and surveys. What most calls need is one statement for all
  * names, so a further name costs a few index lookups.
  */
-import { reportWithinMs, takeLengthMax } from '../../../ports/jobs/job-exchange.ts'
+import { reportWithinMs } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { waiting } from './functions.ts'
-import { maintenanceFunctions } from './maintenance-functions.ts'
+import { maintenanceFunctions } from './exchange/maintenance-functions.ts'
+import { positionFunctions, voidPositions } from './exchange/position-functions.ts'
+import { takeFunctions } from './exchange/take-functions.ts'
 import { lockTimeouts, nowMs, planned } from './tables.ts'
 
 const isEnd = "w.move = 'end'"
@@ -54,6 +55,9 @@ begin
       debounce = case when v_state = 'delayed' then debounce end,
       priority = coalesce(w.priority, priority), input = coalesce(w.input, input), meta = coalesce(w.meta, meta)
     where key = w.key;
+    if v_due is null and v_state = 'waiting' and w.priority is not null then
+      ${voidPositions('w.scope')};
+    end if;
     return json_build_array('applied', v_state, v_state, v_result -> 3);
   end if;
   return v_result;
@@ -150,88 +154,10 @@ begin
 end $write$;
 `
 
-/**
- * Turns takes under limits into shares, for those whose gate has not moved. A gate that is locked is about to move, so no take
- * waits for it. Nor does one wait long for a rate that another call's maintenance deletes, which could deadlock.
- */
-const admitFunction = `
-create or replace function holdfast_job_admit(p_takes json, p_now bigint) returns bigint[]
-language plpgsql set lock_timeout = ${lockTimeouts.row} as $admit$
-declare
-  v_admitted bigint[] := '{}';
-  t record;
-begin
-  for t in select * from rows from (json_to_recordset(p_takes) as (scope text, gate bigint, rate text, rates json, "rateMs" bigint))
-    with ordinality where gate is not null
-  loop
-    begin
-      update holdfast_job_name set gate = gate + 1, rate = t.rate where scope = (
-        select scope from holdfast_job_name where scope = t.scope and gate = t.gate and not paused for no key update skip locked);
-      continue when not found;
-      if t.rates is not null then
-        insert into holdfast_job_rate (name, scope, rate, expires)
-        select t.scope || (one ->> 0), t.scope, one ->> 1, p_now + t."rateMs" from json_array_elements(t.rates) as one
-        on conflict (name) do update set rate = excluded.rate, expires = excluded.expires;
-      end if;
-      v_admitted := v_admitted || t.ordinality;
-    exception when lock_not_available or deadlock_detected then null;
-    end;
-  end loop;
-  return v_admitted;
-end $admit$;
-`
-
-/**
- * Returns the leased jobs in their order, each as its take's place and its fields, how long all offered inputs are, and since
- * when it has waited. If the last group with waiting jobs is the empty one, it is the only one. A take under limits has spent its rate, so it always gets
- * one job, by which its worker knows to correct that.
- */
-const leaseFunction = `
-create or replace function holdfast_job_lease(p_takes json, p_admitted bigint[], p_now bigint) returns json
-language plpgsql as $lease$
-declare
-  v_result json;
-begin
-  with offered as (
-    select t.ordinality as take, t.lease, t.ttl, t.pins, t.counted, t.most, job.*, share.place
-    from rows from (json_to_recordset(p_takes) as (
-        scope text, lease text, ttl bigint, pins boolean, counted int, most int, after text, groups text[], counts int[]))
-      with ordinality as t,
-      lateral (
-        select case
-          when t.most is null then case when t.ordinality = any(p_admitted) then t.groups end
-          else (
-            select case
-              when (select paused from holdfast_job_name n where n.scope = t.scope) then null
-              when grp = '' then array[''] else holdfast_job_groups(t.scope, t.after, t.most) end
-            from (select grp from ${waiting} >= t.scope and scope || grp < left(t.scope, -1) || ';'
-              order by scope || grp desc limit 1) last)
-          end as groups offset 0) found_in,
-      unnest(found_in.groups) with ordinality as share (name, place),
-      lateral (
-        select *, row_number() over () as turn from (
-          select key, attempt, due, octet_length(input) as size from ${waiting} = t.scope || share.name order by priority desc, seq
-          limit coalesce(t.counts[share.place], (t.most - share.place + cardinality(found_in.groups)) / cardinality(found_in.groups))
-          for no key update skip locked) head) job),
-  ranked as (
-    select *, row_number() over turns as rank, sum(size) over turns as total from offered window turns as (order by turn, take, place)),
-  leased as (
-    update holdfast_job j set state = 'running', lease = o.lease, due = p_now + o.ttl, started = coalesce(started, p_now),
-      attempt = case when j.attempt >= coalesce(o.counted, ${2 ** 31 - 1}) then j.attempt else j.attempt + 1 end,
-      status = case when pinned then status else 'running' end, changed = case when pinned then changed else p_now end,
-      pinned = pinned or o.pins
-    from ranked o where j.key = o.key and (o.total - o.size < ${takeLengthMax} or (o.most is null and o.turn = 1 and o.place = 1))
-    returning o.rank, json_build_array(
-      o.take, id, status, input, meta, grp, priority, o.attempt + 1::bigint, entries, progress, created, started, changed, j.due, o.total,
-      o.due, tags, receipt) as job)
-  select json_agg(job order by rank) into v_result from leased;
-  return v_result;
-end $lease$;
-`
-
 const exchangeBatchFunction = `
 create or replace function holdfast_job_exchange_batch(
-  p_writes json, p_count int, p_routes text, p_waits boolean, p_maintained text[], p_takes json, p_gated boolean, p_surveys json)
+  p_writes json, p_count int, p_routes text, p_waits boolean, p_maintained text[], p_takes json, p_gated boolean, p_surveys json,
+  p_scans jsonb)
 returns text language plpgsql ${planned} set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.table} as $exchange$
 declare
   v_now bigint;
@@ -239,28 +165,38 @@ declare
   v_maintained json;
   v_taken json;
   v_surveyed json;
+  v_positions jsonb;
+  v_admitted bigint[];
+  v_outcome record;
 begin
   if p_routes <> 'probe' or p_maintained is not null or p_takes is not null then lock table holdfast_job in row exclusive mode; end if;
   v_now := ${nowMs};
   if p_writes is not null then v_written := holdfast_job_write_batch(p_writes, p_count, p_routes, p_waits, v_now); end if;
-  if p_maintained is not null then v_maintained := holdfast_job_maintain(p_maintained, v_now); end if;
-  if p_takes is not null then
-    v_taken := holdfast_job_lease(p_takes, case when p_gated then holdfast_job_admit(p_takes, v_now) end, v_now);
+  if p_scans is not null then v_positions := holdfast_job_locate_all(p_scans, null); end if;
+  if p_maintained is not null then
+    v_outcome := holdfast_job_maintain(p_maintained, v_now, p_scans, v_positions);
+    v_maintained := v_outcome.o_results;
+    v_positions := v_outcome.p_positions;
+  end if;
+  if p_gated then v_admitted := holdfast_job_admit(p_takes, v_now); end if;
+  if p_takes is not null and p_scans is null then v_taken := holdfast_job_lease(p_takes, v_admitted, v_now, null);
+  elsif p_takes is not null then v_taken := holdfast_job_lease_from(p_takes, v_admitted, v_now, v_positions);
   end if;
   if p_surveys is not null then
-    select json_agg(holdfast_job_survey(one ->> 'scope', one, v_now) order by place) into v_surveyed
+    if p_scans is not null and v_taken is not null then v_positions := holdfast_job_locate_all(p_scans, v_positions); end if;
+    select json_agg(holdfast_job_survey_from(one ->> 'scope', one, v_now, v_positions -> (one ->> 'scope')) order by place) into v_surveyed
     from json_array_elements(p_surveys) with ordinality as survey (one, place);
   end if;
-  return json_build_array(v_now, v_written, v_maintained, v_taken, v_surveyed)::text;
+  return json_build_array(v_now, v_written, v_maintained, v_taken, v_surveyed, v_positions)::text;
 end $exchange$;
 `
 
 export const exchangeFunctions: string = [
+  positionFunctions,
   writeExtendedFunction,
   writeOneFunction,
   writeBatchFunction,
   maintenanceFunctions,
-  admitFunction,
-  leaseFunction,
+  takeFunctions,
   exchangeBatchFunction,
 ].join('')

@@ -22,6 +22,8 @@ import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleHints } from '../../shared/jobs/write-rules.ts'
 import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
+import { watchHorizon } from '../positions/horizon.ts'
+import { scanPositions } from '../positions/scan-positions.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { type Ask, postgresJobAdmin } from './admin.ts'
@@ -57,7 +59,8 @@ const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
 const EXCHANGE = `
   select holdfast_job_exchange_batch(
-    $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json) as result`
+    $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json,
+    $9::text::jsonb) as result`
 const GET = `select * from holdfast_job_get($1::text, $2::text::text[], $3::boolean) as job (${typedJobColumns})`
 const JOURNAL =
   'select * from holdfast_job_journal($1::text, $2::text, $3::int, $4::int) as entry (name text, value text)'
@@ -146,7 +149,9 @@ export function postgresJobs(
     }
   }
 
-  const counts = postgresCounts(ask, context.runtime.clock)
+  const { clock } = context.runtime
+  const beginScan = scanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
+  const counts = postgresCounts(ask, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Together, so that a node with many names does not open its whole pool at the start. */
   const declare = turnBatch<string, JobKind>({
@@ -185,7 +190,7 @@ export function postgresJobs(
       return addResultsOf(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
-      const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks)
+      const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks, beginScan)
       const [row] = await ask(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
       const results = resultsOf(row?.result)
       const ofClients: ScopedHint[] = []

@@ -5,6 +5,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { SqlExchange, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
 import { withLockTimeout } from '../connection/local-settings.ts'
+import type { BeginScan, Scan } from '../positions/scan-positions.ts'
 import { isPausedSql } from './admin-statements.ts'
 import { sharedStatement } from './shared-statement.ts'
 
@@ -19,24 +20,36 @@ interface StateRow {
   readonly row_id: null
   readonly look_in_ms: number | null
   readonly has_more: boolean | null
+  readonly located?: string | null
 }
 
 type ExchangeRow = TakenRow | StateRow
 export type SendExchange = (exchange: Exchange) => Promise<readonly ExchangeRow[]>
 
-// After the tables were emptied or restored, the id of a consumer may be that of another. Hence the conditions.
-const exchangeStatement = `select * from holdfast_queue_exchange($1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
-  case when ${isPausedSql('$1::int')} then 0 else $4::int end, $5::int, $6::bigint[], $7::text::json, $8::bigint[])
-  where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
-    where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`
-
-const sharedExchangeStatement = `select a.n, e.* from json_to_recordset(${withLockTimeout('$1::text::json', '$2')})
+const ownArguments = `$1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
+  case when ${isPausedSql('$1::int')} then 0 else $4::int end, $5::int, $6::bigint[], $7::text::json, $8::bigint[]`
+const sharedRows = `json_to_recordset(${withLockTimeout('$1::text::json', '$2')})
   as a (n int, queue int, name text, consumer bigint, channel text, ttl int, take int, held int,
-    done bigint[], others text, known bigint[]),
+    done bigint[], others text, known bigint[], scan jsonb)`
+const sharedArguments = `a.ttl, case when ${isPausedSql('a.queue')} then 0 else a.take end, a.held, a.done, a.others::json, a.known`
+
+const current = {
+  alone: `select * from holdfast_queue_exchange_v2(${ownArguments}, $9::text, $10::text, $12::text::jsonb)`,
+  shared: `select a.n, e.* from ${sharedRows},
+  lateral holdfast_queue_exchange_v2(a.queue, a.consumer, ${sharedArguments}, a.channel, a.name, a.scan) e`,
+}
+
+// After the tables were emptied or restored, the id of a consumer may be that of another. Hence the conditions.
+const unmigrated = {
+  alone: `select * from holdfast_queue_exchange(${ownArguments})
+  where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
+    where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`,
+  shared: `select a.n, e.* from ${sharedRows},
   lateral holdfast_queue_exchange(a.queue,
     (select c.id from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
       where c.id = a.consumer and c.channel = a.channel and q.id = a.queue and q.name = a.name),
-    a.ttl, case when ${isPausedSql('a.queue')} then 0 else a.take end, a.held, a.done, a.others::json, a.known) e`
+    ${sharedArguments}) e`,
+}
 
 /** A consumer that holds nothing has no heartbeat to lose. */
 const isIdle = ({ left, done, others }: Exchange): boolean =>
@@ -49,11 +62,19 @@ const weight = {
   max: 2_000,
 }
 
+function remember(scan: Scan | undefined, { queue }: Exchange, rows: readonly ExchangeRow[]): void {
+  const located = scan && rows.findLast((row) => row.row_id === null)?.located
+  scan?.remember(String(queue.id), JSON.parse(located ?? 'null'))
+}
+
+/** @param beginScan is absent while a migration is pending. */
 export function exchanges(
   connection: PostgresConnection,
   timers: Timers,
   countConsumers: () => number,
+  beginScan: BeginScan | undefined,
 ): SendExchange {
+  const statements = beginScan ? current : unmigrated
   return sharedStatement<Exchange, readonly ExchangeRow[]>({
     timers,
     weight,
@@ -61,25 +82,34 @@ export function exchanges(
     // A queue's keys are locked in order, and before its row. So only its first exchange in a statement may settle keys.
     keyOf: ({ queue, consumer, others }) => (others === null ? consumer : `queue ${queue.id}`),
     rankOf: ({ others }) => (others === null ? 1 : 0),
-    sendAlone(one) {
+    async sendAlone(one) {
       const { queue, consumer, ttlMs, take, left, done, others, known, channel } = one
-      return (isIdle(one) ? connection : connection.urgent).query<ExchangeRow>(exchangeStatement, [
+      const scan = beginScan?.()
+      const position = scan ? JSON.stringify(scan.argumentFor(String(queue.id))) : null
+      const on = isIdle(one) ? connection : connection.urgent
+      const rows = await on.query<ExchangeRow>(statements.alone, [
         ...[queue.id, consumer, ttlMs, take, left, done, others, known],
         ...[channel, queue.name, one.lockTimeoutMs],
+        ...(beginScan ? [position] : []),
       ])
+      remember(scan, one, rows)
+      return rows
     },
     async sendShared(all, lockTimeoutMs) {
+      const scan = beginScan?.()
       const asked = all.map(
         ({ queue, consumer, channel, ttlMs, take, left, done, others, known }, n) => ({
           ...{ n, queue: queue.id, name: queue.name, consumer, channel },
           ...{ ttl: ttlMs, take, held: left, done, others, known },
+          scan: scan?.argumentFor(String(queue.id)),
         }),
       )
       const rows = await (all.every(isIdle) ? connection : connection.urgent).query<
         ExchangeRow & { readonly n: number }
-      >(sharedExchangeStatement, [JSON.stringify(asked), lockTimeoutMs])
+      >(statements.shared, [JSON.stringify(asked), lockTimeoutMs])
       const responses = all.map((): ExchangeRow[] => [])
       for (const row of rows) responses[row.n]?.push(row)
+      for (const [n, one] of all.entries()) remember(scan, one, responses[n] ?? [])
       return responses
     },
   })

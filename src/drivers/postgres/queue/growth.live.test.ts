@@ -2,9 +2,10 @@
 import { Client } from 'pg'
 import { describe, expect, it } from 'vitest'
 import { migrate } from '../../../migrations/index.ts'
+import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
 import { engineSuiteWith, postgresServer } from '../../../testing/engines/index.ts'
 import { postgres } from '../index.ts'
-import { queueTables } from './functions.ts'
+import { postgresStoreSchema } from '../server/schema.ts'
 import { beginStatement, isFullStatement } from './statements.ts'
 
 const rowsRead = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables
@@ -13,7 +14,7 @@ const rowsRead = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_sta
 async function withQueueTables(url) {
   const client = new Client(url)
   await client.connect()
-  await client.query(queueTables)
+  await client.query(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
   return client
 }
 
@@ -35,9 +36,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a long queue in Pos
       return { n, i: `${n}`, b: 'x'.repeat(200), t: 0, d: n === 0 ? 0 : delayMs, u: false }
     })
     await client.query('select holdfast_queue_publish(1, $1)', [JSON.stringify(messages)])
+    await client.query("insert into holdfast_queue (name) values ('long')")
     const [{ id }] = (await client.query(beginStatement, [1, '', 60_000])).rows
     await client.query('begin')
-    const exchange = "select id from holdfast_queue_exchange(1, $1, 60000, 64, 0, '{}', null, null)"
+    const exchange =
+      "select id from holdfast_queue_exchange_v2(1, $1, 60000, 64, 0, '{}', null, null, '', 'long', null)"
     const delivered = (await client.query(exchange, [id])).rows
     const [{ rows }] = (await client.query(rowsRead)).rows
     await client.end()

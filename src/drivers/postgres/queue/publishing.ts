@@ -6,9 +6,10 @@ import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
 import type { SqlQueue, SqlQueueEngine } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
 import { withLockTimeout } from '../connection/local-settings.ts'
+import type { BeginScan, Scan } from '../positions/scan-positions.ts'
 import { checkingId } from '../server/row-ids.ts'
 import { sharedStatement } from './shared-statement.ts'
-import { hasRoomStatement, isFullStatement } from './statements.ts'
+import { hasRoomStatement, isFullStatement, locatedRoomStatement } from './statements.ts'
 
 interface Insert {
   readonly queue: SqlQueue
@@ -16,6 +17,8 @@ interface Insert {
   /** Absent: no message has a key or an id to check. */
   readonly lockTimeoutMs?: number
 }
+
+type NamedQueue = Pick<SqlQueue, 'id' | 'name'>
 
 const checked = (text: string): string => checkingId('holdfast_queue', text)
 
@@ -49,6 +52,7 @@ const mayShare = ({ json, lockTimeoutMs = lockTimeoutsMs.batch }: Insert): boole
 export function publishing(
   connection: PostgresConnection,
   timers: Timers,
+  beginScan: BeginScan | undefined,
 ): Pick<SqlQueueEngine, 'isFull' | 'publish' | 'publishChecked'> {
   async function insertAlone({ queue, json, lockTimeoutMs }: Insert): Promise<readonly number[]> {
     const [row] = await (lockTimeoutMs === undefined
@@ -82,16 +86,29 @@ export function publishing(
     },
   })
 
+  /** Those of the queues that are certainly not full. */
+  async function withRoom(ids: readonly number[], scan?: Scan): Promise<readonly NamedQueue[]> {
+    if (scan === undefined) return connection.query<NamedQueue>(hasRoomStatement, [ids])
+    type Row = NamedQueue & { readonly has_room: boolean; readonly located: string | null }
+    const scans = Object.fromEntries(ids.map((id) => [id, scan.argumentFor(String(id))]))
+    const rows = await connection.query<Row>(locatedRoomStatement, [JSON.stringify(scans)])
+    for (const { id, located } of rows) scan.remember(String(id), JSON.parse(located ?? 'null'))
+    return rows.filter((row) => row.has_room)
+  }
+
   const isFull = sharedStatement<{ readonly queue: SqlQueue }, boolean>({
     timers,
     async sendAlone({ queue: { id, name } }) {
+      const scan = beginScan?.()
+      if (scan && (await withRoom([id], scan))[0]?.name === name) return false
       const [row] = await connection.query<{ is_full: boolean }>(statements.isFull, [id, name])
       return row?.is_full ?? false
     },
     async sendShared(all) {
-      const rows = await connection.query<SqlQueue>(hasRoomStatement, [
+      const rows = await withRoom(
         all.map(({ queue }) => queue.id),
-      ])
+        beginScan?.(),
+      )
       const names = new Map(rows.map(({ id, name }) => [id, name]))
       return all.map(({ queue }) => (names.get(queue.id) === queue.name ? false : undefined))
     },

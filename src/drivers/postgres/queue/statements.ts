@@ -51,22 +51,36 @@ where q.id = any($1::int[]) and counted.count < ${countedMax} and q.length_max >
   (select m.row_id from ${ready('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
     - (select m.row_id from ${ready('q.id', false)} limit 1) + 1, 0)`
 
-/** After the commit of what it announces: an idle consumer that lies down now looks once more. */
-export const wakeStatement = `
+export type WakeStatements = Readonly<Record<'alone' | 'shared' | 'pollRequest', string>>
+
+/** They run after the commit of what they announce: an idle consumer that lies down now looks once more. */
+const wakeStatementsOn = (consumers: (queue: string) => string): WakeStatements => ({
+  alone: `
 select pg_notify(one.channel, one.id::text)::text from (
-  select c.channel, c.id from holdfast_queue_consumer c where c.queue = $1::int and c.is_idle
-  order by c.alive_until desc limit 1) one`
-
-export const sharedWakeStatement = `
+  select c.channel, c.id from ${consumers('$1::int')} c where c.queue = $1::int and c.is_idle
+  order by c.alive_until desc limit 1) one`,
+  shared: `
 select pg_notify(one.channel, one.id::text)::text from unnest($1::int[]) as asked (queue), lateral (
-  select c.channel, c.id from holdfast_queue_consumer c where c.queue = asked.queue and c.is_idle
-  order by c.alive_until desc limit 1) one`
-
-/** Also consumers that are busy now, because they may be idle by the time of the next message. */
-export const pollRequestStatement: string = `
+  select c.channel, c.id from ${consumers('asked.queue')} c where c.queue = asked.queue and c.is_idle
+  order by c.alive_until desc limit 1) one`,
+  // Also consumers that are busy now, because they may be idle by the time of the next message.
+  pollRequest: `
 select pg_notify(one.channel, '${pollPrefix}' || one.id)::text from unnest($1::int[]) as asked (queue), lateral (
-  select c.channel, c.id from holdfast_queue_consumer c where c.queue = asked.queue
-  order by c.is_idle desc, c.alive_until desc limit 3) one`
+  select c.channel, c.id from ${consumers('asked.queue')} c where c.queue = asked.queue
+  order by c.is_idle desc, c.alive_until desc limit 3) one`,
+})
+
+export const wakeStatements: WakeStatements = wakeStatementsOn(() => 'holdfast_queue_consumer')
+/** These skip the old row versions that an open transaction keeps. */
+export const skippingWakeStatements: WakeStatements = wakeStatementsOn(
+  (queue) => `holdfast_queue_consumers(${queue})`,
+)
+
+/** As `hasRoomStatement`, from scan positions. */
+export const locatedRoomStatement = `
+select q.id, q.name, room.has_room, room.located::text from jsonb_each($1::text::jsonb) asked,
+  lateral (select * from holdfast_queue q where q.id = asked.key::int limit 1) q,
+  holdfast_queue_room(q.id, q.length_max, asked.value) room`
 
 export const beginStatement = `
 insert into holdfast_queue_consumer (queue, channel, alive_until)

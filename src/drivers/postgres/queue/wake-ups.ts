@@ -4,8 +4,9 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresConnection } from '../client.ts'
 import { wakeUpGuard } from '../connection/wake-up-guard.ts'
+import type { WatchHorizon } from '../positions/horizon.ts'
 import { type QueueRequest, sharedStatement } from './shared-statement.ts'
-import { pollRequestStatement, sharedWakeStatement, wakeStatement } from './statements.ts'
+import { skippingWakeStatements, type WakeStatements, wakeStatements } from './statements.ts'
 
 export interface WakeUps {
   listen(consumer: string, woken: () => void): Promise<string>
@@ -22,20 +23,24 @@ export function wakeUps(
   connection: PostgresConnection,
   runtime: Runtime,
   channel: string,
+  watch: WatchHorizon | undefined,
 ): WakeUps {
+  const statements = (): WakeStatements => (watch?.() ? skippingWakeStatements : wakeStatements)
   const sleepers = new Map<string, () => void>()
   const waking = new Map<number, 'once' | 'again'>()
   let listening: Promise<() => void> | undefined
   const send = sharedStatement<QueueRequest, unknown>({
     timers: runtime.timers,
-    sendAlone: ({ queue }) => connection.query(wakeStatement, [queue.id]),
+    sendAlone: ({ queue }) => connection.query(statements().alone, [queue.id]),
     async sendShared(all) {
-      await connection.query(sharedWakeStatement, [all.map(({ queue }) => queue.id)])
+      await connection.query(statements().shared, [all.map(({ queue }) => queue.id)])
       return all.map(() => true)
     },
   })
 
-  const guard = wakeUpGuard<number>(runtime, (ids) => connection.query(pollRequestStatement, [ids]))
+  const guard = wakeUpGuard<number>(runtime, (ids) =>
+    connection.query(statements().pollRequest, [ids]),
+  )
 
   async function wake(queueId: number): Promise<void> {
     if (waking.has(queueId)) {

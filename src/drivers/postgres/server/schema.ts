@@ -12,7 +12,10 @@ import { cacheTables } from '../cache/tables.ts'
 import { leaseTables } from '../lease-tables.ts'
 import { logTables } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
+import { leaseLookupMigration } from '../positions/lease-functions.ts'
+import { exchangeMigration } from '../queue/exchange-function.ts'
 import { queueTables } from '../queue/functions.ts'
+import { arrivalsMigration } from '../queue/position-functions.ts'
 import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { rateTables } from '../rates/tables.ts'
 import { recordTables } from '../record-tables.ts'
@@ -45,7 +48,14 @@ export const postgresStoreSchema: SqlSchema = {
 on conflict (is_only) do update set digest = excluded.digest`,
     ],
   },
-  migrations: [positionMigration, vacuumMigration, sequenceOwnerMigration],
+  migrations: [
+    positionMigration,
+    vacuumMigration,
+    sequenceOwnerMigration,
+    arrivalsMigration,
+    exchangeMigration,
+    leaseLookupMigration,
+  ],
 }
 
 export const advisoryLockSchema: SqlSchema = {

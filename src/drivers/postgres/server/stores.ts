@@ -8,7 +8,7 @@ import { reportFindings } from '../../../ports/data/server-findings.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext, DriverStores, Port } from '../../../ports/driver.ts'
 import type { SearchStore } from '../../../ports/search/search-store.ts'
-import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import type { SqlMigration, SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { ensureSchema, sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'
@@ -27,6 +27,9 @@ import { postgresJobs } from '../jobs/jobs.ts'
 import { postgresLeases } from '../leases.ts'
 import { postgresLogs } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
+import { leaseLookupMigration } from '../positions/lease-functions.ts'
+import { exchangeMigration } from '../queue/exchange-function.ts'
+import { arrivalsMigration } from '../queue/position-functions.ts'
 import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { postgresQueues } from '../queues.ts'
 import { postgresRates } from '../rates/rates.ts'
@@ -85,7 +88,7 @@ export async function openStores(
   }
   const ensure = (tables: SqlSchema) => ensureSchema(context, database, tables)
   let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
-  let hasOffsets = true
+  let pending: readonly string[] = []
   let state: StoredState
   try {
     const facts = await serverFacts(opened)
@@ -97,7 +100,7 @@ export async function openStores(
     state = await storedState(opened, facts, namespace)
     if (ports?.some((port) => !onDemand.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema))
-        hasOffsets = await ensureStoreTables(context, database)
+        pending = await ensureStoreTables(context, database)
       if (locks === 'advisory') {
         await ensure(advisoryLockSchema)
         advisory = await advisoryLeases(connection, { runtime, namespace, schema })
@@ -108,7 +111,13 @@ export async function openStores(
     throw error
   }
   const emptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
-  const queues = postgresQueues(connection, { runtime, namespace, emptied })
+  const hasOffsets = !pending.includes(positionMigration.name)
+  const after = ({ name }: SqlMigration) => ({
+    runtime,
+    namespace,
+    isMigrated: !pending.includes(name),
+  })
+  const queues = postgresQueues(connection, { ...after(exchangeMigration), emptied })
   const logs = postgresLogs(connection, { runtime, namespace, emptied, hasOffsets })
   const jobs = postgresJobs(connection, database, context, state)
   offerStoredValues({ queues, logs, jobs }, database, namespace)
@@ -122,7 +131,7 @@ export async function openStores(
     }
   })
   return {
-    leases: advisory ?? postgresLeases(connection, { runtime, namespace }),
+    leases: advisory ?? postgresLeases(connection, after(leaseLookupMigration)),
     registry: postgresRegistry(connection, { runtime, namespace }),
     records: postgresRecords(connection, { timers, namespace }),
     queues,
@@ -181,19 +190,22 @@ const risksWithout = new Map([
     sequenceOwnerMigration.name,
     'after a move by logical replication, new dead letters can repeat the positions of old ones',
   ],
+  [arrivalsMigration.name, 'queues slow down while another transaction stays open'],
+  [exchangeMigration.name, 'queues slow down while another transaction stays open'],
+  [leaseLookupMigration.name, 'busy locks slow down while another transaction stays open'],
 ])
 
 /**
  * A role without DDL rights can run on the tables of release 0.2 until their owner migrates.
- * @returns whether topics have their position offsets.
+ * @returns the migrations that are still pending.
  */
 async function ensureStoreTables(
   context: DriverContext,
   database: DatabaseStore,
-): Promise<boolean> {
+): Promise<readonly string[]> {
   try {
     await ensureSchema(context, database, postgresStoreSchema)
-    return true
+    return []
   } catch (error) {
     if (!isHoldfastError(error) || !['configuration', 'busy'].includes(error.code)) throw error
     const pending = await sqlTarget(context, database, postgresStoreSchema).pending()
@@ -208,7 +220,7 @@ async function ensureStoreTables(
     })
     if (findings.length === 0) throw error
     reportFindings(context.observer, 'postgres', findings)
-    return !pending.includes(positionMigration.name)
+    return pending
   }
 }
 

@@ -3,6 +3,7 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { Delivery, QueueStore } from '../../../ports/queue-store.ts'
+import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import {
@@ -18,8 +19,8 @@ import { queueTables as mariadbTables } from '../../mariadb/queue/procedures.ts'
 import { verifiedQueueProcedures } from '../../mariadb/queue/verified.ts'
 import { mariadbQueues } from '../../mariadb/queues.ts'
 import { postgresConnection } from '../../postgres/client.ts'
-import { queueTables } from '../../postgres/queue/functions.ts'
 import { postgresQueues } from '../../postgres/queues.ts'
+import { postgresStoreSchema } from '../../postgres/server/schema.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()
@@ -41,7 +42,8 @@ async function open(url: string, { createsTables = false } = {}) {
   if (url.startsWith('postgres')) {
     const pool = new pg.Pool({ connectionString: url })
     const connection = postgresConnection(pool, { timers: runtime.timers })
-    if (createsTables) await connection.migrate(queueTables)
+    if (createsTables)
+      await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
     const store = postgresQueues(recording(connection, sent), options)
     const close = () =>
       store

@@ -1,21 +1,33 @@
 /**
  * The part of an exchange that does what is due: it promotes delayed jobs, ends expired leases, and deletes old jobs.
  */
-import { lingerMs } from '../../../ports/jobs/job-admin.ts'
-import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
-import { dueJobs, isDue } from './functions.ts'
-import { readJobColumns } from './read-functions.ts'
-import { lockTimeouts, nowMs } from './tables.ts'
+import { lingerMs } from '../../../../ports/jobs/job-admin.ts'
+import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
+import { neverMs } from '../../../../ports/jobs/stored-job.ts'
+import { dueJobs } from '../functions.ts'
+import { readJobColumns } from '../read-functions.ts'
+import { lockTimeouts, nowMs } from '../tables.ts'
+import { dueFloor } from './position-functions.ts'
 
 const firstDue = (state: string): string =>
-  `(select due from holdfast_job where scope || state = name.scope || '${state}' order by due limit 1)`
+  `(select due from holdfast_job where scope || state = name.scope || '${state}'
+        and due between ${dueFloor('p_positions -> name.scope', `'${state}'`)} and name.until order by due limit 1)`
+
+/**
+ * A lease that has ended leaves an index entry in the future. While those are kept, the search for the next due time of a busy name
+ * stops early, and its worker asks again then.
+ */
+const searchedUntil = `case when p_scans is null then ${neverMs}
+      else p_now + greatest(250, least(5000, 20 * (p_scans -> scope ->> 'quietMs')::bigint)) end`
+
+const isDue = `key = any(array(${dueJobs('key', 'p_now and due >= v_due')}))`
 
 /** No further job is deleted in a call after so many values of output, or the statement could time out on every try. */
 const deletedOutputsMax = 100_000
 
 const isDeleted = `key = any(array(select key from (
     select key, sum(outputs) over (rows between unbounded preceding and 1 preceding) as ahead
-    from (${dueJobs('key, outputs', 'p_now - v_linger')}) due_jobs
+    from (${dueJobs('key, outputs', 'p_now - v_linger and due >= v_due')}) due_jobs
   ) counted where coalesce(ahead, 0) < ${deletedOutputsMax}))`
 
 const lingerOf = (scope: string): string =>
@@ -23,17 +35,19 @@ const lingerOf = (scope: string): string =>
 
 /** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
 const maintainOneFunction = `
-create or replace function holdfast_job_maintain_one(p_scope text, p_now bigint) returns json
+create or replace function holdfast_job_maintain_one(p_scope text, p_now bigint, p_position jsonb, p_until bigint) returns json
 language plpgsql as $maintain_one$
 declare
   v_unreported json;
-  v_next bigint;
+  v_next bigint := p_until;
   v_due bigint;
   v_state text;
   v_linger bigint := 0;
 begin
   foreach v_state in array array['reporting', 'delayed', 'running', 'ended'] loop
-    select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
+    v_due := ${dueFloor('p_position', 'v_state')};
+    select due into v_due from holdfast_job where scope || state = p_scope || v_state and due between v_due and greatest(v_next, p_now)
+      order by due limit 1;
     if v_state = 'ended' and v_due <= p_now then v_linger := ${lingerOf('p_scope')}; end if;
     if v_due + v_linger <= p_now then
       if v_state = 'reporting' then
@@ -48,7 +62,8 @@ begin
           status = case when pinned then status else 'waiting' end, changed = case when pinned then changed else p_now end
         where ${isDue};
       end if;
-      select due into v_due from holdfast_job where scope || state = p_scope || v_state order by due limit 1;
+      select due into v_due from holdfast_job where scope || state = p_scope || v_state and due between v_due and greatest(v_next, p_now)
+      order by due limit 1;
     end if;
     v_next := least(v_next, v_due + v_linger);
   end loop;
@@ -64,7 +79,7 @@ const maintenanceMs = 100
 
 /** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */
 const maintainFunction = `
-create or replace function holdfast_job_maintain(p_scopes text[], p_now bigint) returns json
+create or replace function holdfast_job_maintain(p_scopes text[], p_now bigint, p_scans jsonb, inout p_positions jsonb, out o_results json)
 language plpgsql set lock_timeout = ${lockTimeouts.row} as $maintain$
 declare
   v_results json[] := '{}';
@@ -73,28 +88,32 @@ declare
   one record;
 begin
   for one in
-    select name.scope, least(${['delayed', 'running', 'reporting', 'ended'].map(firstDue).join(',\n      ')}) as due,
+    select name.scope, name.until, least(name.until, ${['delayed', 'running', 'reporting', 'ended'].map(firstDue).join(',\n      ')}) as due,
       (select expires from holdfast_job_rate r where r.scope = name.scope order by expires limit 1) as expires
-    from unnest(p_scopes) as name (scope)
+    from (select scope, ${searchedUntil} as until from unnest(p_scopes) as given (scope) offset 0) name
   loop
     v_done := null;
     v_more := false;
     if least(one.due, one.expires) <= p_now then
       if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
         begin
-          v_done := holdfast_job_maintain_one(one.scope, p_now);
+          v_done := holdfast_job_maintain_one(one.scope, p_now, p_positions -> one.scope, one.until);
           one.due := v_done ->> 1;
         exception when lock_not_available or deadlock_detected then null;
         end;
       end if;
+      if p_scans is not null then
+        p_positions := p_positions || holdfast_job_locate_all(jsonb_build_object(one.scope, p_scans -> one.scope), p_positions);
+      end if;
       if one.due <= p_now then
-        perform from holdfast_job where scope || state = one.scope || 'delayed' and due <= p_now limit 1 for no key update skip locked;
+        perform from holdfast_job where scope || state = one.scope || 'delayed' and due between one.due and p_now
+        limit 1 for no key update skip locked;
         v_more := found;
       end if;
     end if;
     v_results := v_results || json_build_array(one.due, v_done -> 0, v_more);
   end loop;
-  return array_to_json(v_results);
+  o_results := array_to_json(v_results);
 end $maintain$;
 `
 

@@ -1,0 +1,57 @@
+/**
+ * Remembers the scan positions of one table between statements. `locate-function.ts` says what a position is.
+ */
+import type { Clock } from '../../../runtime/clock.ts'
+import type { WatchHorizon } from './horizon.ts'
+
+/** The positions of one statement. */
+export interface Scan {
+  /** The argument `p_scan` of the function that locates the rows of this job name or queue. `quietMs` is the time since its last scan. */
+  argumentFor(key: string): object
+  /** Call it only after the commit, with what that function returned. */
+  remember(key: string, position: unknown): void
+}
+
+/** @returns `undefined` while no open transaction makes positions worth their cost. */
+export type BeginScan = () => Scan | undefined
+
+/**
+ * A position misses rows that appear with an old time: after a crash that lost commits, an import, or a clock that was set back.
+ * So it expires. Making a new one passes all old row versions, which gets about this share of the time.
+ */
+const lifetime = { minMs: 10_000, maxMs: 60_000, share: 0.01 } as const
+
+export function scanPositions(watch: WatchHorizon, clock: Clock): BeginScan {
+  const known = new Map<
+    string,
+    { position: unknown; usedAtMs: number; readonly expiresAtMs: number }
+  >()
+  return () => {
+    const horizon = watch()
+    if (horizon === undefined) {
+      if (known.size > 0) known.clear()
+      return undefined
+    }
+    const beganMs = clock.monotonicMs()
+    const used: typeof known = new Map()
+    return {
+      argumentFor(key) {
+        const entry = known.get(key)
+        if (entry === undefined || entry.expiresAtMs <= beganMs) return horizon
+        used.set(key, entry)
+        const quietMs = Math.round(beganMs - entry.usedAtMs)
+        entry.usedAtMs = beganMs
+        return { ...horizon, position: entry.position, quietMs }
+      },
+      remember(key, position) {
+        const entry = used.get(key)
+        if (entry !== undefined) entry.position = position
+        else {
+          const earnedMs = (clock.monotonicMs() - beganMs) / lifetime.share
+          const forMs = Math.min(lifetime.maxMs, Math.max(lifetime.minMs, earnedMs))
+          known.set(key, { position, usedAtMs: beganMs, expiresAtMs: beganMs + forMs })
+        }
+      },
+    }
+  }
+}
