@@ -28,6 +28,7 @@ import {
   roleCheck,
   tlsOf,
 } from './credentials.ts'
+import { demoteDeadWaiters } from './dead-waiters.ts'
 import { type LeaderClock, leaderClock } from './leader-clock.ts'
 import { commandBytesMax, type MemberParts, memberService } from './member-service.ts'
 import { operatorNamespace, operatorService } from './operator-service.ts'
@@ -171,6 +172,7 @@ export async function startMember(
   const real = leaderClock(runtime, host, machine, { door: host.address })
   const clock = trial.clock?.(real, host, machine) ?? real
   const parts = { runtime, host, machine, clock, readBy: options.readBy ?? 'quorum' } as const
+  demoteDeadWaiters(parts)
   const visitors = reception(runtime, services(parts, requireRole))
   visit = visitors.enter
   const stopped = host.stopped.then((reason) => {

@@ -27,6 +27,7 @@ import { leaseSweeps } from '../shared/polling/sweeps.ts'
 import { splitOnRefusal, turnBatch } from '../shared/turn-batch.ts'
 import type { PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
+import { leaseHeartbeats } from './lease-heartbeats.ts'
 import {
   evictStatement,
   freeLocksStatement,
@@ -83,6 +84,7 @@ export function postgresLeases(
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const channel = `holdfast_${random.id('postgres-leases')}`
   const wakes = leaseWakes(timers, channel, (...to) => connection.listen(...to))
+  const heartbeat = leaseHeartbeats(connection, timers, wakes, keyOf)
   /** Only what saves a question: leases of unknown origin work as well. */
   const contended = new WeakSet<Lease>()
 
@@ -133,7 +135,7 @@ export function postgresLeases(
     isContended: boolean,
   ): LeaseAnswer {
     const answer = answerOf(request, sentMs, { token: BigInt(token), ms })
-    if (!answer.lease) return answer
+    if (!answer.lease) return { askAgainInMs: heartbeat(request, answer.askAgainInMs) }
     wakes.forget(request.attemptId)
     if (isContended) contended.add(answer.lease)
     sweep(keyOf(request.name))

@@ -2,8 +2,9 @@
  * Lua for plain locks in Redis. Everything about a name is one string that lives as long as its lease: mode, token
  * in 16 digits, attempt, blank, holder. Modes: `h` held, `f` free, `R` reserved for the first in line; `H` and `F`
  * if somebody waits. A list beside it is the line: `f` (fair) or `u`, `x` (alone) or `s` (a reader), attempt,
- * blank, channel for the wake.
+ * blank, channel for the wake. A sorted set has the heartbeat deadline of each entry.
  */
+import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
 import { whenFull } from './server/when-full.ts'
 
 /** A free name is remembered for a minute, so that its tokens grow even if the clock is set back by less. */
@@ -69,10 +70,10 @@ local token = math.max(sub(mine, 1, 16) + 1, math.floor((t[1] * 1000000 + t[2]) 
 redis.call('SET', KEYS[1], mode .. string.format('%016.0f', token) .. ARGV[2], 'PX', ARGV[3])
 return mode == 'h' and token or -token`)
 
-/** For plain and shared leases: the clock, tokens, and the line. `KEYS`: the name, its line. */
+/** For plain and shared leases: the clock, tokens, and the line. `KEYS`: the name, its line, its hash, its deadlines. */
 export const lineFunctions: string = `
 local call, sub, fmt = redis.call, string.sub, string.format
-local key, line = KEYS[1], KEYS[2]
+local key, line, deadlines = KEYS[1], KEYS[2], KEYS[4]
 local clock = call('TIME')
 local nowMs = clock[1] * 1000 + math.floor(clock[2] / 1000)
 local function after(last) -- above all tokens of this name, and of any store before this one
@@ -94,8 +95,34 @@ local function stand(place, kind, attempt, channel) -- false: the line is full
   call('PEXPIRE', line, 86400000)
   return true
 end
+local function pop() call('ZREM', deadlines, call('LPOP', line)) end
+local function remove(entry)
+  if call('LREM', line, 1, entry) > 0 then call('ZREM', deadlines, entry) end
+end
 local function leave(attempt, channel)
-  for _, place in ipairs({ 'fx', 'ux', 'fs' }) do call('LREM', line, 1, place .. attempt .. ' ' .. channel) end
+  for _, place in ipairs({ 'fx', 'ux', 'fs' }) do remove(place .. attempt .. ' ' .. channel) end
+end
+-- After a refusal: notes the heartbeat, and removes overdue waiters. Gives when to ask again.
+local function heartbeat(place, kind, attempt, channel, ms)
+  local entry = place .. kind .. attempt .. ' ' .. channel
+  local fairCutoff = 0
+  if ms <= ${turnMs} then
+    local own = tonumber(call('ZSCORE', deadlines, entry))
+    if not own then fairCutoff = nowMs - ${beats.newcomerGraceMs} elseif own >= nowMs then fairCutoff = nowMs end
+  end
+  if place ~= '' then
+    ms = math.min(ms, place == 'u' and ${beats.unfairMs} or math.max(${beats.fairMs}, ${beats.perWaiterMs} * call('LLEN', line)))
+    call('ZADD', deadlines, nowMs + ms + ${beats.graceMs}, entry)
+    call('PEXPIRE', deadlines, 86400000)
+  end
+  local overdue = call('ZRANGEBYSCORE', deadlines, '-inf', nowMs, 'WITHSCORES')
+  for i = 1, #overdue, 2 do
+    if sub(overdue[i], 1, 1) == 'u' or tonumber(overdue[i + 1]) < fairCutoff then
+      call('LREM', line, 1, overdue[i])
+      call('ZREM', deadlines, overdue[i])
+    end
+  end
+  return ms
 end`
 
 const lockFunctions = `${lineFunctions}
@@ -105,7 +132,7 @@ local function free(token) call('SET', key, 'f' .. fmt('%016.0f', token), 'PX', 
 local function turn(last)
   local two = call('LRANGE', line, 0, 1)
   if not two[1] then return false end
-  call('LPOP', line)
+  pop()
   if sub(two[1], 1, 1) == 'f' then
     local mine = sub(two[1], 3, string.find(two[1], ' ', 1, true))
     call('SET', key, 'R' .. fmt('%016.0f', last) .. mine, 'PX', ${turnMs})
@@ -129,15 +156,15 @@ local function acquire(attempt, ttl, holder, place, channel)
     if held or (mode == 'R' and not mine) then
       if not stand(place, 'x', attempt, channel) then return -1, 0 end
       if mode == 'h' and place ~= '' then call('SET', key, 'H' .. sub(value, 2), 'KEEPTTL') end
-      return 0, call('PTTL', key)
+      return 0, heartbeat(place, 'x', attempt, channel, call('PTTL', key))
     end
     waits = mode ~= 'f' and call('EXISTS', line) == 1
   else -- never used, long free, ended without a release, or a turn that nobody took
     local head = call('LINDEX', line, 0)
     if head and not isOf(head, attempt) and sub(head, 1, 1) == 'f' then
       if not stand(place, 'x', attempt, channel) then return -1, 0 end
-      turn(after(0))
-      return 0, ${turnMs}
+      local ms = heartbeat(place, 'x', attempt, channel, ${turnMs})
+      if turn(after(0)) then return 0, ms end
     end
     waits = head and true
   end

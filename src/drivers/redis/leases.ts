@@ -79,9 +79,9 @@ export function redisLeases(
   const { clock, timers, random } = runtime
   const prefix = `holdfast:lease:{${scopeOf(namespace, '')}`
   const keyOf = (name: string): string => `${prefix}${name}}`
-  const keysOf = (name: string): [key: string, line: string, notes: string] => {
+  const keysOf = (name: string): [key: string, line: string, notes: string, deadlines: string] => {
     const key = keyOf(name)
-    return [key, `${key}:line`, `${key}:notes`]
+    return [key, `${key}:line`, `${key}:notes`, `${key}:deadlines`]
   }
   const channel = `holdfast:wake:${random.id('redis-leases')}`
   const wakes = leaseWakes(timers, channel, (...to) => connection.subscribe(...to))
@@ -174,7 +174,7 @@ export function redisLeases(
         if (token > 0) return answered(request, sentMs, token, ttlMs)
       }
       const values = [attemptId, ttlMs, holder, await wakes.placeFor(request), channel]
-      const answer = await connection.script(acquireLockScript, [key, `${key}:line`], values)
+      const answer = await connection.script(acquireLockScript, keysOf(name), values)
       return answered(request, sentMs, ...(answer as [number, number]), 'contended')
     },
 

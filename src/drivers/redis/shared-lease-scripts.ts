@@ -8,7 +8,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { lineFunctions, turnMs } from './lease-scripts.ts'
 import { whenFull } from './server/when-full.ts'
 
-/** `KEYS`: the name, its line, its hash. */
+/** `KEYS`: the name, its line, its hash, its deadlines. */
 const functions = `${lineFunctions}
 local notes = KEYS[3]
 for _, dead in ipairs(call('ZRANGEBYSCORE', key, '-inf', nowMs)) do
@@ -27,7 +27,7 @@ local function tell()
     call('HSET', notes, 'head', two[1], 'until', nowMs + ${turnMs})
     if call('PTTL', notes) < ${turnMs} then call('PEXPIRE', notes, 60000) end
   else
-    call('LPOP', line)
+    pop()
   end
   wake(two[1], 0)
   if two[2] then wake(two[2], ${turnMs}) end
@@ -69,7 +69,7 @@ local head = call('LINDEX', line, 0)
 while room and head and sub(head, 1, 1) == 'f' and not isOf(head, attempt) do
   local told = call('HMGET', notes, 'head', 'until')
   if told[1] == head and tonumber(told[2]) <= nowMs then -- it had its turn
-    call('LPOP', line)
+    pop()
     head = call('LINDEX', line, 0)
   else
     if told[1] ~= head then
@@ -83,7 +83,7 @@ while room and head and sub(head, 1, 1) == 'f' and not isOf(head, attempt) do
 end
 if not room then
   if not stand(place, kind, attempt, channel) then return { -1, 0 } end
-  return { 0, math.max(1, waitMs) }
+  return { 0, heartbeat(place, kind, attempt, channel, math.max(1, waitMs)) }
 end
 leave(attempt, channel)
 local token = after(tonumber(call('HGET', notes, 'last') or '0'))

@@ -24,10 +24,11 @@ export interface KeyspaceOptions {
   changed(topic: string): void
   /** It may be the turn of this attempt, whose process listens to this channel. */
   wake(channel: string, attemptId: string): void
+  turnMissed(name: string): void
 }
 
-export function keyspace({ nextNumber, changed, wake }: KeyspaceOptions): Keyspace {
-  const leases = leaseTable({ nextToken: nextNumber, wake })
+export function keyspace({ nextNumber, changed, wake, turnMissed }: KeyspaceOptions): Keyspace {
+  const leases = leaseTable({ nextToken: nextNumber, wake, turnMissed })
   const registry = registryTable({
     nextIncarnation: nextNumber,
     changed: () => changed('registry'),

@@ -53,6 +53,8 @@ export interface LeaseTableOptions {
   nextToken(): bigint
   /** It may be the turn of this attempt. */
   wake(channel: string, attemptId: string): void
+  /** A waiter has missed its turn, and all others of this name were woken. */
+  turnMissed?(name: string): void
 }
 
 export interface LeaseTable {
@@ -71,6 +73,8 @@ export interface LeaseTable {
     prefix: string,
     page: { readonly after?: string },
   ): { readonly names: readonly string[]; readonly next?: string }
+  /** The fair waiters that have not asked since then. */
+  silentSince(name: string, sinceMs: number): readonly Place[]
   /** Ends what has run out, before anything else is asked at this time. */
   expire(nowMs: number): void
   /** When `expire` has something to do next. */
@@ -88,7 +92,7 @@ const pageMax = 1_000
 /** Readers of a name at once: each one more costs a look at the others. */
 const readersMax = 10_000
 
-export function leaseTable({ nextToken, wake }: LeaseTableOptions): LeaseTable {
+export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): LeaseTable {
   const rows: OrderedMap<LeaseRow> = orderedMap()
   const ends = timeIndex()
   const rowOf = (name: string): LeaseRow => rows.get(name) ?? { name, holders: [], line: [] }
@@ -108,6 +112,10 @@ export function leaseTable({ nextToken, wake }: LeaseTableOptions): LeaseTable {
       load({ ...row, line: [{ ...first, turnEndsMs: nowMs + turnMs }, ...others] })
       wake(first.channel, first.attemptId)
     } else load(row)
+    // Unfair waiters before it, which may be dead, do not hold it up.
+    const firstFair = row.line.find(({ fair }) => fair)
+    if (firstFair && firstFair !== first && hasRoom(row, firstFair.capacity))
+      wake(firstFair.channel, firstFair.attemptId)
   }
 
   /** @returns the row as it is then, and what is answered. */
@@ -197,12 +205,17 @@ export function leaseTable({ nextToken, wake }: LeaseTableOptions): LeaseTable {
       }
       return { names }
     },
+    silentSince: (name, sinceMs) =>
+      rowOf(name).line.filter(({ fair, endsMs }) => fair && endsMs - placeTtlMs < sinceMs),
     expire(nowMs) {
       for (const name of [...ends.until(nowMs)]) {
         const row = rowOf(name)
         const holders = row.holders.filter(({ endsMs }) => endsMs > nowMs)
         const line = row.line.filter(({ endsMs, turnEndsMs = endsMs }) => turnEndsMs > nowMs)
         store({ name, holders, line }, nowMs)
+        if (line.length < 2 || line[0] === row.line[0]) continue
+        for (const { channel, attemptId } of line) wake(channel, attemptId)
+        turnMissed?.(name)
       }
     },
     firstEndMs: () => ends.firstMs(),

@@ -35,6 +35,8 @@ export interface ClusterMachine extends ReplicatedMachine {
   readonly subscribers: TopicSubscribers
   /** Told whose turn it may be in the lines of leases. @returns stops. */
   listen(namespace: string, channel: string, listener: WakeListener): () => void
+  /** Sets who is told, during a command, that a waiter of a lease has missed its turn. */
+  onTurnMissed(listener: (namespace: string, name: string) => void): void
   /** When something ends or comes due next, so that somebody must write a command to let time pass. */
   nextMomentMs(): number | undefined
   /** The state as text, for a backup. */
@@ -68,6 +70,7 @@ export function clusterMachine(): ClusterMachine {
   let wakes: { readonly channel: string; readonly attempt: string }[] = []
   const listeners = new Map<string, WakeListener>()
   const subscribers = topicSubscribers()
+  let turnMissed: ((namespace: string, name: string) => void) | undefined
   const moments = timeIndex()
   const observers = newSubscribers()
   const state: MachineState = {
@@ -93,6 +96,7 @@ export function clusterMachine(): ClusterMachine {
     return keyspace({
       nextNumber,
       changed: (topic) => void topics.add(`${namespace} ${topic}`),
+      turnMissed: (name) => turnMissed?.(namespace, name),
       wake: (channel, attemptId) =>
         void wakes.push({ channel: `${namespace} ${channel}`, attempt: `${attemptId} 0` }),
     })
@@ -234,6 +238,9 @@ export function clusterMachine(): ClusterMachine {
       }
     },
     keyspace: (namespace) => state.keyspaces.get(namespace) ?? make(namespace),
+    onTurnMissed(listener) {
+      turnMissed = listener
+    },
     nextMomentMs: () => moments.firstMs(),
     observe: observers.add,
   }

@@ -6,7 +6,7 @@ import { isHoldfastError } from '../../../errors.ts'
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
-import { beginTurns, dropDead, pendingTurn } from './lease-statements.ts'
+import { beginTurns, dropDead, pendingTurn, probeWaiters } from './lease-statements.ts'
 
 export interface LeaseLine {
   /** Hears of wakes for this attempt from now on, if it wants to stand in line. */
@@ -61,12 +61,18 @@ export function leaseLine(
     watched.delete(key)
     const nowMs = clock.monotonicMs()
     const { results } = await file.run({
-      statements: [dropDead(key, nowMs), beginTurns([[key]], nowMs), pendingTurn(key)],
+      statements: [
+        probeWaiters(key, nowMs),
+        dropDead(key, nowMs),
+        beginTurns([[key]], nowMs),
+        pendingTurn(key),
+      ],
       durability: 'relaxed',
     })
-    const turnMs = results[2]?.rows[0]?.turn_ms ?? null
+    const turnMs = results[3]?.rows[0]?.turn_ms ?? null
     if (turnMs !== null) watch(key, Number(turnMs))
-    wake(results[1])
+    wake(results[0])
+    wake(results[2])
   }
 
   function watch(key: string, turnMs: number): void {

@@ -95,12 +95,27 @@ export interface Ask extends LeaseRequest {
   readonly key: string
 }
 
-/** The last result is what `outlook` says, and the one before it who is to be woken. */
+/**
+ * After a missed turn, all other waiters get a turn at once. The living answer by asking and keep their places, and the
+ * dead lose theirs together. Gives the same as `beginTurns`.
+ */
+export function probeWaiters(key: string, nowMs: number): SqlStatement {
+  return {
+    sql: `UPDATE holdfast_lease_place SET turn_ms = ?2 + ${turnMs}
+          WHERE key = ?1 AND turn_ms IS NULL
+            AND EXISTS (SELECT 1 FROM holdfast_lease_place WHERE key = ?1 AND turn_ms <= ?2)
+          RETURNING key, attempt, turn_ms`,
+    parameters: [key, nowMs],
+  }
+}
+
+/** The last result is what `outlook` says. The first and the last but one say who is to be woken. */
 export function acquireStatements(ask: Ask, nowMs: number): readonly SqlStatement[] {
   const { key, attemptId, ttlMs, holder = '', shared, line } = ask
   const capacity = shared ? readersMax : (ask.capacity ?? 1)
   const isFair = line?.fair === true || shared !== undefined
   const statements: SqlStatement[] = [
+    probeWaiters(key, nowMs),
     {
       sql: 'DELETE FROM holdfast_lease_holder WHERE key = ?1 AND until_ms <= ?2',
       parameters: [key, nowMs],

@@ -106,10 +106,13 @@ export async function sqliteLeases(
       ...(held ? [freeLeases([[key, Number(held.token)]], now)] : []),
       ...acquireStatements({ ...request, key }, now),
     ])
+    line.wake(results[held ? 1 : 0])
     line.wake(results.at(-2))
     const { token, ms } = outlookOf(results.at(-1)?.rows[0], nowMs, request.line !== undefined)
     if (token < 0) line.leave(request.attemptId)
-    return [granted(request, sentMs, token, ms), results[0]]
+    // The process that watches a turn may exit, so a fair waiter looks for itself.
+    const polls = token === 0 && (request.line?.fair || request.shared !== undefined)
+    return [granted(request, sentMs, token, polls ? Math.min(ms, turnMs) : ms), results[0]]
   }
 
   return {

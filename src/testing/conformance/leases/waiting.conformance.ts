@@ -1,5 +1,5 @@
 /** Lease cases about the line: exclusion under contention, order, wakes, dead waiters, and what waiting costs. */
-import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
+import type { Lease, LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {
@@ -58,6 +58,21 @@ export const waitingCases: readonly LeaseCase[] = [
     shows: ['LK-6'],
     skip: withoutLine,
     run: fairLine,
+  },
+  {
+    name: 'dead waiters lose their places together, and the living keep their order',
+    shows: ['LK-6'],
+    skip: (store) => withoutLine(store) ?? withSessions(store),
+    async run(bench) {
+      const { capacityMax, shared } = bench.store.capabilities
+      const kinds = [
+        {},
+        ...(capacityMax > 1 ? [{ capacity: 2 }] : []),
+        ...(shared ? [{ shared: false }] : []),
+      ]
+      const others = await Promise.all(Array.from({ length: 20 }, () => bench.another()))
+      await Promise.all(kinds.map((kind) => deadWaiters(bench, others, kind)))
+    },
   },
   {
     name: 'a holder who dies leaves the name to the first waiter, not to a newcomer',
@@ -169,4 +184,36 @@ async function fairLine(bench: LeaseBench): Promise<void> {
   checkEqual(order, [0, 1, 2], 'the order')
   const soonMs = (ttlScope === 'session' ? 0 : turnMs) + 900
   check(tookMs < soonMs, `the line took ${tookMs} ms`)
+}
+
+async function deadWaiters(
+  bench: LeaseBench,
+  others: readonly LeaseStore[],
+  kind: Partial<LeaseRequest>,
+): Promise<void> {
+  const { store, runtime, unique } = bench
+  const name = unique('lease')
+  const request = (): LeaseRequest => requestFor(bench, name, { ...kind, ttlMs: 120_000 })
+  const held = await taken(store, request())
+  if (kind.capacity) await taken(store, request())
+  const living = [12, 13, 19]
+  const order: number[] = []
+  const waits: Promise<unknown>[] = []
+  for (const [index, one] of others.entries()) {
+    const asked = request()
+    await refused(one, { ...asked, line: { fair: true, wake() {} } })
+    if (!living.includes(index)) continue
+    waits.push(
+      waited(bench, one, asked, true).then((lease) => {
+        order.push(index)
+        return one.release(lease)
+      }),
+    )
+  }
+  const startMs = runtime.clock.monotonicMs()
+  await store.release(held)
+  await Promise.all(waits)
+  const turns = (runtime.clock.monotonicMs() - startMs) / store.capabilities.turnMs
+  checkEqual(order, living, 'the order')
+  check(turns < 12, `17 dead waiters cost ${turns} turns`)
 }

@@ -1,0 +1,75 @@
+/**
+ * Heartbeats of waiters in Postgres; `waiterHeartbeats` has the rules. Each process has one row for each name that it
+ * waits for, with its entry in `told` and its deadline in `told_until`. To everything else that row is a free lease,
+ * so the sweep removes it, and a role that cannot migrate needs no new table.
+ */
+import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
+import type { Timers } from '../../runtime/clock.ts'
+import { swept } from '../shared/connection/outages.ts'
+import type { LeaseWakes } from '../shared/lease-wakes.ts'
+import { waiterHeartbeats } from '../shared/polling/waiter-heartbeats.ts'
+import type { PostgresConnection } from './client.ts'
+import { turnMs } from './lease-tables.ts'
+
+const { fairMs, perWaiterMs, unfairMs, graceMs, newcomerGraceMs } = waiterHeartbeats
+/** A shorter wait writes no heartbeat. */
+const deferMs = 25
+
+const rowOf = (entry: string): string =>
+  `$2::text || encode(sha256(convert_to($1::text || left(${entry}, 2) || split_part(${entry}, ' ', 2), 'UTF8')), 'hex')`
+const deadlineOf = (entry: string): string =>
+  `(select told_until from holdfast_lease where name = ${rowOf(entry)} and told = ${entry})`
+const isOverdue = (entry: string): string =>
+  `${deadlineOf(entry)} < case when left(${entry}, 1) = 'u' then now_ms else fair_ms end`
+
+/** Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free. */
+const heartbeatStatement = `
+with cutoff as (
+  select now_ms, case when not $5::boolean or own_ms < now_ms then 0
+    when own_ms is null then now_ms - ${newcomerGraceMs} else now_ms end as fair_ms
+  from (select holdfast_lease_ms() as now_ms, ${deadlineOf('$3::text')} as own_ms) as times),
+beat as (
+  insert into holdfast_lease (name, token, until, told, told_until)
+  select ${rowOf('$3::text')}, 0, clock_timestamp(), $3, now_ms + $4::float8 from cutoff where $3 <> ''
+  on conflict (name) do update set until = excluded.until, told = excluded.told, told_until = excluded.told_until),
+pruned as (
+  update holdfast_lease l set line = array(
+    select entry from unnest(l.line) with ordinality as places (entry, i)
+    where entry = $3 or (${isOverdue('entry')}) is not true order by i)
+  from cutoff where l.name = $1 and ${isOverdue('l.line[1]')})
+select cardinality(line) as waiters from holdfast_lease where name = $1`
+
+/** Call the result after each refusal. It sends the heartbeat in the background, and returns when to ask again. */
+export function leaseHeartbeats(
+  connection: PostgresConnection,
+  timers: Timers,
+  wakes: LeaseWakes,
+  keyOf: (name: string) => string,
+): (request: LeaseRequest, askAgainInMs: number) => number {
+  const queueLengths = new WeakMap<PlaceInLine, number>()
+  return ({ name, attemptId, line, shared }, askAgainInMs) => {
+    const isSoonFree = askAgainInMs <= turnMs + deferMs
+    const isFair = line?.fair || shared !== undefined
+    const entry = line
+      ? `${isFair ? 'f' : 'u'}${shared ? 's' : 'x'}${attemptId} ${wakes.channel}`
+      : ''
+    const waiters = (line && queueLengths.get(line)) ?? 0
+    const pauseMs = Math.min(
+      askAgainInMs,
+      isFair ? Math.max(fairMs, perWaiterMs * waiters) : unfairMs,
+    )
+
+    async function send(): Promise<void> {
+      if (line && !wakes.isWaiting(attemptId)) return
+      const values = [keyOf(name), keyOf('waiter:'), entry, pauseMs + graceMs, isSoonFree]
+      const rows = await swept(
+        connection.outages('the heartbeats of lease waiters in Postgres'),
+        connection.query<{ waiters: number }>(heartbeatStatement, values),
+      )
+      if (line && rows?.[0]) queueLengths.set(line, rows[0].waiters)
+    }
+
+    if (line || isSoonFree) timers.schedule(deferMs, () => void send(), { background: true })
+    return line ? pauseMs : askAgainInMs
+  }
+}

@@ -1,0 +1,18 @@
+/**
+ * Heartbeats in the wait queue of a lease. Each request tells the engine when the waiter will have asked again. Overdue
+ * waiters are removed together, so they do not each cost a turn.
+ *
+ * Fair waiters are removed only while the name is free or about to be, and not by a waiter that is itself overdue,
+ * because then the engine may have stalled. Waiters of releases up to 0.3 send no heartbeats, and keep their turns.
+ */
+export const waiterHeartbeats = {
+  /** The longest pause of a fair waiter in a short queue. */
+  fairMs: 1_000,
+  /** In a long queue the pause is this much for each waiter, which bounds the requests for one name. */
+  perWaiterMs: 20,
+  unfairMs: 10_000,
+  /** How late a request may be. */
+  graceMs: 1_000,
+  /** Added when the caller has no heartbeat of its own that could reveal a stall. */
+  newcomerGraceMs: 3_000,
+} as const
