@@ -12,8 +12,8 @@ import {
   type Step,
 } from './exchange.ts'
 import { requestBody } from './request-body.ts'
-import { setNodeCookie } from './response-cookies.ts'
-import { type HeldResponse, holdBack, sendInstead } from './server-response.ts'
+import { setNodeCookie } from './response/response-cookies.ts'
+import { type HeldResponse, holdBack, sendInstead } from './response/server-response.ts'
 
 /** The part of a framework's request that is used here. */
 export interface NodeRequest extends Pick<IncomingMessage, 'method' | 'url' | 'headers'> {

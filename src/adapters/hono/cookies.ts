@@ -4,7 +4,11 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { Context } from 'hono'
-import { headerCorrections, type IssuedCookies, setNodeCookie } from '../core/response-cookies.ts'
+import {
+  headerCorrections,
+  type IssuedCookies,
+  setNodeCookie,
+} from '../core/response/response-cookies.ts'
 
 const cookies = new WeakMap<Context, string[]>()
 

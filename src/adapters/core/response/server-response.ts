@@ -3,7 +3,7 @@
  * these are replaced on the one response that is held back or already answered.
  */
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import { bodyBytesMax, type Reply, representationHeaders } from './exchange.ts'
+import { bodyBytesMax, type Reply, representationHeaders } from '../exchange.ts'
 
 export interface HeldResponse {
   readonly reply: Promise<Reply | 'too-large'>
