@@ -33,7 +33,7 @@ export interface RateAsk extends RateRule {
  * `sliding-window`: the same, with the share of the last stretch that lies less than `everyMs` back. It assumes that
  * this was spread evenly.
  *
- * Another rule under the same key goes on from what was taken.
+ * Another rule under the same key goes on from what was taken, up to its own capacity.
  */
 export interface RateRule {
   readonly algorithm: 'bucket' | 'fixed-window' | 'sliding-window'

@@ -263,6 +263,7 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
       'the migration stores/queue-arrivals',
       'the migration stores/queue-scan-positions',
       'the migration stores/lease-lookups',
+      'the migration stores/rate-changes',
     ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))

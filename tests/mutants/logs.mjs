@@ -44,8 +44,8 @@ export const logs = [
     'limits-one-by-one',
     'logs',
     'src/drivers/sqlite/rates/rates.ts',
-    'p.used + a.allowed * p.cost',
-    'p.used + (p.cost * p.every <= p.capacity * p.every - p.used) * p.cost',
+    'p.cost * a.allowed',
+    'p.cost * (p.cost * p.every <= p.capacity * p.every - p.used)',
     'of several limits, those that could give lose what the others refused',
   ),
   mutant(

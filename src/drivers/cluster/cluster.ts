@@ -20,6 +20,7 @@ import { clientRuntime, requireMembers } from './client-network.ts'
 import { clusterLink, passes } from './cluster-connection.ts'
 import type { Link } from './connection/client-connection.ts'
 import { remoteLeases } from './connection/remote-leases.ts'
+import { takeWithConversion } from './connection/remote-rates.ts'
 import { remoteRecords } from './connection/remote-records.ts'
 import { remoteRegistry } from './connection/remote-registry.ts'
 import type { ClusterCredentials } from './credentials.ts'
@@ -170,14 +171,13 @@ export function openStores(
 /** The ports over a link. */
 function storesOver(runtime: Runtime, link: Link): ClusterStores {
   const close = async (): Promise<void> => link.close()
+  const records = remoteRecords(runtime, link, recordCapabilities)
+  const take = takeWithConversion((questions) => link.call('rates.take', questions), records)
   return {
     leases: remoteLeases(runtime, link, leaseCapabilities),
     registry: remoteRegistry(runtime, link, registryCapabilities, lookEveryMs),
-    records: remoteRecords(runtime, link, recordCapabilities),
-    rates: rateStore(
-      { capabilities: rateCapabilities, take: (questions) => link.call('rates.take', questions) },
-      runtime.timers,
-    ),
+    records,
+    rates: rateStore({ capabilities: rateCapabilities, take }, runtime.timers),
     close,
     [Symbol.asyncDispose]: close,
   }

@@ -13,7 +13,7 @@ import { adminProcedures } from './queue/admin.ts'
 import { cancelProcedure } from './queue/cancel.ts'
 import { queueTables } from './queue/procedures.ts'
 import { verifiedQueueProcedures } from './queue/verified.ts'
-import { rateTables } from './rates/tables.ts'
+import { rateTables, takeAnyRule } from './rates/tables.ts'
 import { recordTables } from './record-tables.ts'
 
 const baseline = [...leaseTables, ...recordTables, ...queueTables, ...logTables, ...rateTables]
@@ -22,6 +22,7 @@ const migrations: readonly (readonly [name: string, definitions: readonly Defini
   ['queue-cancel-frees-id', [cancelProcedure]],
   ['detect-reset', [...verifiedQueueProcedures, ...verifiedLogProcedures]],
   ['queue-pause-and-discard', adminProcedures],
+  ['rate-changes', [takeAnyRule]],
 ]
 
 const schemaFor = (server: ServerKind): SqlSchema => ({

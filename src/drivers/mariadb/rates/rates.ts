@@ -11,7 +11,7 @@ import type { MariadbConnection } from '../client.ts'
 
 type Answer = [allowed: boolean, ...states: [used: number, previous: number][]]
 
-/** The connection must have `rateTables`. */
+/** The connection must have `rateTables` and `takeAnyRule`. */
 export function mariadbRates(
   connection: MariadbConnection,
   { namespace, timers }: { readonly namespace: string; readonly timers: Timers },
@@ -26,7 +26,7 @@ export function mariadbRates(
       const asked = questions.map((asks) => asks.map(rowOf))
       const keys = new Set(asked.flat().map(([key]) => key))
       const values = [JSON.stringify([...keys]), JSON.stringify(asked)]
-      const found = await connection.call('holdfast_rate_take', values)
+      const found = await connection.call('holdfast_rate_take_v2', values)
       const [[row]] = found as [[{ now_ms: number | string; answers: string }]]
       const nowMs = Number(row.now_ms)
       const answers = JSON.parse(`[${row.answers.slice(0, -1)}]`) as readonly Answer[]

@@ -26,7 +26,7 @@ const limitColumns = `n int, name ${keyText}, kind varchar(20), refill bigint, s
   at_ms bigint, used bigint, earlier bigint, every_ms bigint`
 
 /** Sets `used_now` and `earlier_now` to what still counts of the limit `one`. */
-const present = `
+const presentOfBaseline = `
       if one.kind = 'bucket' then
         set earlier_now = 0, used_now = greatest(0,
           cast(one.used as decimal(40)) * one.span div one.every_ms - greatest(0, t - one.at_ms) * one.refill);
@@ -36,20 +36,41 @@ const present = `
           earlier_now = case passed when 0 then one.earlier when 1 then one.used else 0 end;
       end if;`
 
+/** As in `shared/rates/stored-rate.ts`. */
+const perCall = `if(one.used >= one.every_ms and one.earlier = 0
+          and (one.kind = 'bucket' or one.used > one.refill or one.every_ms <> one.span), one.every_ms, 1)`
+
+/** Sets the same variables, also from a row that another rule wrote. */
+const presentOfAnyRule = `
+      if one.kind = 'bucket' then
+        set earlier_now = 0, used_now = greatest(0,
+          least(cast(one.used as decimal(40)), one.capacity * ${perCall}) * one.span div ${perCall}
+          - greatest(0, t - one.at_ms) * one.refill);
+      else
+        set passed = t div one.span - one.at_ms div one.span;
+        set used_now = least(one.refill, (one.used + ${perCall} - 1) div ${perCall});
+        set earlier_now = case passed when 0 then least(one.refill, one.earlier) when 1 then used_now else 0 end;
+        set used_now = if(passed = 0, used_now, 0);
+      end if;`
+
+/** A row that is full again by the rule that wrote it counts for no other rule. */
+const resetEnded = `used = if(ends_ms <= ${nowUs} div 1000, 0, used), earlier = if(used = 0, 0, earlier)`
+
 /** Answers the time, and for each question `[allowed, [used, earlier], …],`. It also removes some full limits. */
-const take = procedure({
-  name: 'holdfast_rate_take',
-  loops: [limitColumns, limitColumns, `name ${keyText}`],
-  parameters: `in_keys ${longText}, in_questions ${longText}`,
-  locals: `
+const take = (name: string, present: string, onDuplicate: string): Definition =>
+  procedure({
+    name,
+    loops: [limitColumns, limitColumns, `name ${keyText}`],
+    parameters: `in_keys ${longText}, in_questions ${longText}`,
+    locals: `
   declare t, passed, used_now, earlier_now bigint;
   declare swept_max int default 2 * json_length(in_keys);
   declare allowed boolean;
   declare asks, answers ${longText} default '';`,
-  body: `
+    body: `
   insert into holdfast_rate (name)
     select k.wanted from json_table(in_keys, '$[*]' columns (wanted ${keyText} path '$')) as k order by k.wanted
-    on duplicate key update used = used;
+    on duplicate key update ${onDuplicate};
   set t = ${nowUs} div 1000; -- after the wait for the locks
   for question in 0 .. json_length(in_questions) - 1 do
     set allowed = true, asks = json_extract(in_questions, concat('$[', question, ']'));
@@ -76,7 +97,12 @@ const take = procedure({
   do
     delete from holdfast_rate where name = ended.name and ends_ms <= t;
   end for;`,
-  answer: 'select t as now_ms, answers;',
-})
+    answer: 'select t as now_ms, answers;',
+  })
 
-export const rateTables: readonly Definition[] = [table, take]
+export const rateTables: readonly Definition[] = [
+  table,
+  take('holdfast_rate_take', presentOfBaseline, 'used = used'),
+]
+
+export const takeAnyRule: Definition = take('holdfast_rate_take_v2', presentOfAnyRule, resetEnded)

@@ -4,14 +4,15 @@ import { conformsLive, postgresClients } from '../../../../tests/drivers/live-co
 import { rateStoreCases } from '../../../testing/conformance/rates/rates.conformance.ts'
 import { postgresConnection } from '../client.ts'
 import { postgresRates } from './rates.ts'
-import { rateTables } from './tables.ts'
+import { rateTables, takeAnyRule } from './tables.ts'
 
 conformsLive(
   {
     engine: 'postgres',
     title: 'rates in Postgres',
     clients: postgresClients,
-    prepare: (client, { timers }) => postgresConnection(client, { timers }).migrate(rateTables),
+    prepare: (client, { timers }) =>
+      postgresConnection(client, { timers }).migrate(`${rateTables}${takeAnyRule};`),
     open(client, { timers }, namespace) {
       const connection = postgresConnection(client, { timers })
       return { store: postgresRates(connection, { namespace, timers }), close: connection.close }

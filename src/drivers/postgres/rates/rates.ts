@@ -16,14 +16,22 @@ const capabilities: RateCapabilities = {
     'a crash of the server takes back the last moments; so does a failover to an asynchronous replica',
 }
 
-const takeStatement = `select holdfast_rate_take(${withLockTimeout('$1::text::json', '$2')})::text as answer`
 const letterOf = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
+
+interface RateOptions {
+  readonly namespace: string
+  readonly timers: Timers
+  /** `false` while `rateChangeMigration` is pending. */
+  readonly isMigrated?: boolean
+}
 
 /** The tables must be there: `connection.migrate(rateTables)`. */
 export function postgresRates(
   connection: PostgresConnection,
-  { namespace, timers }: { readonly namespace: string; readonly timers: Timers },
+  { namespace, timers, isMigrated = true }: RateOptions,
 ): RateStore {
+  const take = isMigrated ? 'holdfast_rate_take_v2' : 'holdfast_rate_take'
+  const takeStatement = `select ${take}(${withLockTimeout('$1::text::json', '$2')})::text as answer`
   const rowOf = (ask: RateAsk, index: number): object => {
     const { key, algorithm, count, everyMs, cost } = ask
     const own = { n: index, k: scopeOf(namespace, key), a: letterOf[algorithm] }

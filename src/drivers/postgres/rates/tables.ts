@@ -4,40 +4,14 @@
  * All rows of a statement are made and locked first, in the order of their keys, so that nobody counts on a row that is
  * not there, and no two callers wait for each other.
  */
+import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 import { planned } from '../queue/tables.ts'
 
-export const rateTables: string = `
-create table if not exists holdfast_rate (
-  key text collate "C" primary key,
-  at_ms bigint not null default 0,
-  used bigint not null default 0,
-  previous bigint not null default 0,
-  every_ms bigint not null default 1,
-  ends timestamptz not null default clock_timestamp() + interval '1 minute' -- then the limit is full again
-) with (fillfactor = 50);
-create index if not exists holdfast_rate_ends on holdfast_rate (ends);
-
--- What is left of the row's taking. 'b': a bucket, 'f' and 's': fixed and sliding windows.
-create or replace function holdfast_rate_present(
-  r holdfast_rate, algorithm text, count bigint, every bigint, now_ms bigint, out used bigint, out previous bigint
-) language plpgsql immutable as $present$
-begin
-  used := r.used;
-  previous := 0;
-  if algorithm = 'b' then
-    if r.every_ms <> every then used := floor(used::numeric * every / r.every_ms); end if;
-    used := greatest(0, used - greatest(0, now_ms - r.at_ms) * count);
-  elsif r.at_ms / every = now_ms / every then
-    previous := r.previous;
-  elsif r.at_ms / every = now_ms / every - 1 then
-    previous := used;
-    used := 0;
-  else
-    used := 0;
-  end if;
-end $present$;
-
-create or replace function holdfast_rate_take(questions json) returns json
+/** @param convert statements that may change the row `old` before it is read. */
+const takeFunction = (
+  name: string,
+  convert: string,
+): string => `create or replace function ${name}(questions json) returns json
 language plpgsql ${planned} as $take$
 declare
   keys text[] := array(select distinct a ->> 'k' from json_array_elements(questions) q,
@@ -70,7 +44,7 @@ begin
     for ask in select * from json_to_recordset(question)
       as a (n int, k text, a text, c bigint, e bigint, m bigint, t bigint) order by a.n
     loop
-      select * into old from holdfast_rate r where r.key = ask.k;
+      select * into old from holdfast_rate r where r.key = ask.k;${convert}
       select * into left_over from holdfast_rate_present(old, ask.a, ask.c, ask.e, now_ms);
       room := ask.m * ask.e - case when ask.a = 'b' then left_over.used else left_over.used * ask.e end
         - case when ask.a = 's' then left_over.previous * (ask.e - now_ms % ask.e) else 0 end;
@@ -92,5 +66,55 @@ begin
     answers := answers || jsonb_build_array(jsonb_build_array(allowed) || states);
   end loop;
   return json_build_array(now_ms, answers);
-end $take$;
+end $take$`
+
+export const rateTables: string = `
+create table if not exists holdfast_rate (
+  key text collate "C" primary key,
+  at_ms bigint not null default 0,
+  used bigint not null default 0,
+  previous bigint not null default 0,
+  every_ms bigint not null default 1,
+  ends timestamptz not null default clock_timestamp() + interval '1 minute' -- then the limit is full again
+) with (fillfactor = 50);
+create index if not exists holdfast_rate_ends on holdfast_rate (ends);
+
+-- What is left of the row's taking. 'b': a bucket, 'f' and 's': fixed and sliding windows.
+create or replace function holdfast_rate_present(
+  r holdfast_rate, algorithm text, count bigint, every bigint, now_ms bigint, out used bigint, out previous bigint
+) language plpgsql immutable as $present$
+begin
+  used := r.used;
+  previous := 0;
+  if algorithm = 'b' then
+    if r.every_ms <> every then used := floor(used::numeric * every / r.every_ms); end if;
+    used := greatest(0, used - greatest(0, now_ms - r.at_ms) * count);
+  elsif r.at_ms / every = now_ms / every then
+    previous := r.previous;
+  elsif r.at_ms / every = now_ms / every - 1 then
+    previous := used;
+    used := 0;
+  else
+    used := 0;
+  end if;
+end $present$;
+
+${takeFunction('holdfast_rate_take', '')};
 `
+
+/** As in `shared/rates/stored-rate.ts`. */
+const convertToRule = `
+      declare
+        per_call numeric := case when old.used >= old.every_ms and old.previous = 0
+          and (ask.a = 'b' or old.used > ask.c or old.every_ms <> ask.e) then old.every_ms else 1 end;
+      begin
+        if old.ends <= statement_timestamp() then old.used := 0; old.previous := 0; end if;
+        old.used := case when ask.a = 'b' then least(ask.m * ask.e, div(old.used::numeric * ask.e, per_call))
+          else least(ask.c, ceil(old.used / per_call)) end;
+        old.previous := least(ask.c, old.previous);
+        old.every_ms := ask.e;
+      end;`
+
+export const takeAnyRule: string = takeFunction('holdfast_rate_take_v2', convertToRule)
+
+export const rateChangeMigration: SqlMigration = { name: 'rate-changes', postgres: [takeAnyRule] }

@@ -17,7 +17,7 @@ import { exchangeMigration } from '../queue/exchange-function.ts'
 import { queueTables } from '../queue/functions.ts'
 import { arrivalsMigration } from '../queue/position-functions.ts'
 import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
-import { rateTables } from '../rates/tables.ts'
+import { rateChangeMigration, rateTables } from '../rates/tables.ts'
 import { recordTables } from '../record-tables.ts'
 import { registryTables } from '../registry-tables.ts'
 import { searchTables } from '../search/tables.ts'
@@ -55,6 +55,7 @@ on conflict (is_only) do update set digest = excluded.digest`,
     arrivalsMigration,
     exchangeMigration,
     leaseLookupMigration,
+    rateChangeMigration,
   ],
 }
 

@@ -33,6 +33,7 @@ import { arrivalsMigration } from '../queue/position-functions.ts'
 import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { postgresQueues } from '../queues.ts'
 import { postgresRates } from '../rates/rates.ts'
+import { rateChangeMigration } from '../rates/tables.ts'
 import { postgresRecords } from '../records.ts'
 import { postgresRegistry } from '../registry.ts'
 import { unlessDropped } from './errors.ts'
@@ -138,7 +139,7 @@ export async function openStores(
     database,
     logs,
     jobs,
-    rates: postgresRates(connection, { timers, namespace }),
+    rates: postgresRates(connection, { ...after(rateChangeMigration), timers }),
     search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
     cache: postgresCache(connection, { runtime, namespace, ensure: () => ensure(cacheSchema) }),
     moveMark: state.moveMark,
@@ -193,6 +194,7 @@ const risksWithout = new Map([
   [arrivalsMigration.name, 'queues slow down while another transaction stays open'],
   [exchangeMigration.name, 'queues slow down while another transaction stays open'],
   [leaseLookupMigration.name, 'busy locks slow down while another transaction stays open'],
+  [rateChangeMigration.name, 'a rate limit whose options change can refuse calls for too long'],
 ])
 
 /**

@@ -15,7 +15,7 @@ const capabilities: RateCapabilities = {
 
 /**
  * KEYS: one for each limit of each question. ARGV: for each question the number of its limits, then algorithm, count,
- * everyMs, capacity and cost of each. A value is `time:used:previous:everyMs`.
+ * everyMs, capacity and cost of each. A value is `time:used:previous:everyMs`, read as in `stored-rate.ts`.
  */
 const takeScript = whenFull(`
 local call = redis.call
@@ -24,15 +24,19 @@ local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local at, place, answers = 1, 0, {}
 local function number() at = at + 1; return tonumber(ARGV[at - 1]) end
 
-local function present(key, algorithm, count, every)
+local function present(key, algorithm, count, every, capacity)
   local was, used, previous, unit = string.match(call('GET', key) or '', '^(%d+):(%d+):(%d+):(%d+)$')
   if not was then return 0, 0 end
   was, used, previous, unit = tonumber(was), tonumber(used), tonumber(previous), tonumber(unit)
+  local fromBucket = used >= unit and previous == 0 and (algorithm == 'b' or used > count or unit ~= every)
+  local perCall = fromBucket and unit or 1
   if algorithm == 'b' then
-    if unit ~= every then used = math.floor(used / unit * every) end
+    if perCall ~= every then used = math.floor(used / perCall * every) end
+    used = math.min(used, capacity * every)
     local refill = math.min(math.max(0, now - was), math.ceil(used / count)) * count
     return math.max(0, used - refill), 0
   end
+  used, previous = math.min(count, math.ceil(used / perCall)), math.min(count, previous)
   local stretch, own = math.floor(was / every), math.floor(now / every)
   if stretch == own then return used, previous end
   return 0, stretch == own - 1 and used or 0
@@ -45,7 +49,7 @@ while at <= #ARGV do
     local algorithm = ARGV[at]
     at = at + 1
     local count, every, capacity, cost = number(), number(), number(), number()
-    local used, previous = present(KEYS[place], algorithm, count, every)
+    local used, previous = present(KEYS[place], algorithm, count, every, capacity)
     local taken = algorithm == 'b' and used or used * every
     if algorithm == 's' then taken = taken + previous * (every - now % every) end
     if taken + cost * every > capacity * every then allowed = 0 end

@@ -5,23 +5,35 @@
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
-import { capacityOf } from '../../shared/rates/rate-left.ts'
+import { capacityOf, type RateState } from '../../shared/rates/rate-left.ts'
 import { type RateEngine, rateStore, type TakenRates } from '../../shared/rates/rate-store.ts'
+import { convertRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { advanced, now } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 
+/** A call that consumes nothing leaves the count as it is, because processes with another rule may rely on it. */
+const updateIfConsumed = ['at_ms', 'used', 'previous', 'every_ms', 'ends_ms']
+  .map((column) => `${column} = iif(excluded.ends_ms = 0, ${column}, excluded.${column})`)
+  .join(', ')
+
+/** Reads a row as `stateOf` does. */
 const TAKE = `
   WITH ask AS MATERIALIZED (
     SELECT value ->> 0 AS key, value ->> 1 AS kind, value ->> 2 AS count, value ->> 3 AS every,
       value ->> 4 AS capacity, value ->> 5 AS cost, ${now} AS now
     FROM json_each(?2)),
+  stored AS (
+    SELECT a.*, coalesce(r.at_ms, 0) AS at_ms, coalesce(r.used, 0) AS used, coalesce(r.previous, 0) AS previous,
+      CASE WHEN r.ends_ms - r.at_ms <> 2 * r.every_ms OR a.kind = 'b' AND r.used >= r.every_ms
+        THEN r.every_ms ELSE 1 END AS per_call
+    FROM ask a LEFT JOIN holdfast_rate r ON r.namespace = ?1 AND r.key = a.key AND r.ends_ms > a.now),
   old AS MATERIALIZED (
-    SELECT a.*, coalesce(r.previous, 0) AS previous,
-      coalesce(r.at_ms, 0) / a.every - a.now / a.every AS stretch,
-      max(0, a.now - coalesce(r.at_ms, 0)) * a.count AS refill,
-      CASE WHEN r.used IS NULL THEN 0 WHEN a.kind = 'b' AND r.every_ms <> a.every
-        THEN CAST(1.0 * r.used / r.every_ms * a.every AS INTEGER) ELSE r.used END AS used
-    FROM ask a LEFT JOIN holdfast_rate r ON r.namespace = ?1 AND r.key = a.key),
+    SELECT key, kind, count, every, capacity, cost, now, min(count, previous) AS previous,
+      at_ms / every - now / every AS stretch, max(0, now - at_ms) * count AS refill,
+      CASE WHEN kind <> 'b' THEN min(count, (used + per_call - 1) / per_call)
+        ELSE min(capacity * every, iif(per_call = every, used, CAST(1.0 * used / per_call * every AS INTEGER)))
+        END AS used
+    FROM stored),
   present AS MATERIALIZED (
     SELECT key, kind, count, every, capacity, cost, now,
       CASE WHEN kind = 'b' THEN max(0, used - refill) WHEN stretch = 0 THEN used ELSE 0 END AS used,
@@ -33,16 +45,14 @@ const TAKE = `
       - CASE WHEN kind = 's' THEN previous * (every - now % every) ELSE 0 END) AS allowed FROM present),
   taken AS MATERIALIZED (
     SELECT p.*, a.allowed,
-      p.used + a.allowed * p.cost * CASE WHEN p.kind = 'b' THEN p.every ELSE 1 END AS total
+      p.cost * a.allowed AS consumed
     FROM present p CROSS JOIN answer a)
   INSERT INTO holdfast_rate (namespace, key, at_ms, used, previous, every_ms, allowed, ends_ms)
   SELECT ?1, key, now, total, previous, every, allowed,
-    now + CASE WHEN kind = 'b' THEN total / count + 1 ELSE 2 * every END
-  FROM taken WHERE true
-  ON CONFLICT (namespace, key) DO UPDATE SET at_ms = excluded.at_ms, used = excluded.used,
-    previous = excluded.previous, every_ms = excluded.every_ms, allowed = excluded.allowed,
-    ends_ms = excluded.ends_ms
-  RETURNING key, at_ms, used, previous, allowed`
+    CASE WHEN consumed = 0 THEN 0 WHEN kind = 'b' THEN now + total / count + 1 ELSE now + 2 * every END
+  FROM (SELECT *, used + consumed * iif(kind = 'b', every, 1) AS total FROM taken) WHERE true
+  ON CONFLICT (namespace, key) DO UPDATE SET allowed = excluded.allowed, ${updateIfConsumed}
+  RETURNING key, at_ms, used, previous, every_ms, ends_ms, allowed, ${now} AS now_ms`
 
 /** Twice as many as came, so that what is over leaves faster than it comes. */
 const FORGET = `
@@ -81,9 +91,19 @@ function valuesOf(ask: RateAsk): readonly (string | number)[] {
 
 function takenOf(asks: readonly RateAsk[], result: SqlResult | undefined): TakenRates {
   const rows = new Map((result?.rows ?? []).map((row) => [row.key, row]))
-  const states = asks.map(({ key }) => {
-    const { at_ms, used, previous } = rows.get(key) ?? {}
-    return { nowMs: Number(at_ms), used: Number(used), previous: Number(previous) }
-  })
+  const states = asks.map((ask) => stateOf(ask, rows.get(ask.key) ?? {}))
   return { allowed: result?.rows[0]?.allowed === 1, states }
+}
+
+/** Earlier releases also wrote buckets with less than one call, so a window is recognized by its lifetime of two periods. */
+function stateOf(ask: RateAsk, row: SqlResult['rows'][number]): RateState {
+  const [nowMs, atMs, endsMs] = [Number(row.now_ms), Number(row.at_ms), Number(row.ends_ms)]
+  if (endsMs <= nowMs) return stateAt(nowMs, ask, undefined)
+  const [used, unitMs] = [Number(row.used), Number(row.every_ms)]
+  const fromBucket = endsMs - atMs !== 2 * unitMs || (ask.algorithm === 'bucket' && used >= unitMs)
+  return stateAt(
+    nowMs,
+    ask,
+    convertRate(ask, [atMs, used, Number(row.previous), unitMs], fromBucket),
+  )
 }

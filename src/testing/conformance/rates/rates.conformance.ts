@@ -37,6 +37,13 @@ const limitsOf: readonly (readonly [string, Partial<RateAsk>])[] = [
   ['an unknown algorithm', { algorithm: 'guess' as never }],
 ]
 
+const algorithms = ['bucket', 'fixed-window', 'sliding-window'] as const
+const algorithmPairs = algorithms.flatMap((from) => algorithms.map((to) => [from, to] as const))
+const monthMs = 2_592_000_000
+
+const monthly = (key: string, algorithm: RateAsk['algorithm'], count: number): RateAsk =>
+  bucket(key, { algorithm, count, burst: count, everyMs: monthMs })
+
 export const rateStoreCases: readonly RateCase[] = [
   {
     name: 'a bucket gives its burst, and then again when it said it would',
@@ -116,7 +123,9 @@ export const rateStoreCases: readonly RateCase[] = [
       const after = await takeMany(store, ask, 12)
       checkEqual(before, 10, 'before the border')
       check(after <= 4, `${after} just behind it`)
-      const refused = await store.take([ask])
+      // The window may have moved on far enough to allow another.
+      let refused = await store.take([ask])
+      for (let more = 0; refused.allowed && more < 10; more++) refused = await store.take([ask])
       await passMs(refused.limits[0]?.retryAfterMs ?? 0)
       checkEqual((await store.take([ask])).allowed, true, 'when it said it would')
     },
@@ -129,6 +138,52 @@ export const rateStoreCases: readonly RateCase[] = [
       await store.take([{ ...old, cost: 8 }])
       const { limits } = await store.take([{ ...old, everyMs: 2_000_000, burst: 20, cost: 0 }])
       checkEqual(limits[0]?.remaining, 12, 'what is left of the larger one')
+    },
+  },
+  {
+    name: 'a lowered limit is at worst used up, and its refusals leave the count of the old rule alone',
+    shows: ['RT-7'],
+    async run({ store, unique }) {
+      for (const algorithm of algorithms) {
+        const old = monthly(unique(algorithm), algorithm, 10_000)
+        await store.take([{ ...old, cost: 5_000 }])
+        const lowered = monthly(old.key, algorithm, 100)
+        const { allowed, limits } = await store.take([lowered])
+        const waitMs = limits[0]?.retryAfterMs ?? 0
+        const waitMaxMs = monthMs / 100 + (algorithm === 'bucket' ? 0 : monthMs)
+        check(!allowed && waitMs <= waitMaxMs, `${algorithm} waits ${waitMs} ms`)
+        await store.take([{ ...lowered, cost: 0 }])
+        checkEqual((await store.take([old])).limits[0]?.remaining, 4_999, `the old ${algorithm}`)
+      }
+    },
+  },
+  {
+    name: 'after a change of algorithm, count, burst and period, a call passes when it was told to return',
+    shows: ['RT-7'],
+    async run({ store, passMs, unique }) {
+      for (const [from, algorithm] of algorithmPairs) {
+        const old = monthly(unique(from + algorithm), from, 1_000_000)
+        await store.take([{ ...old, cost: 1_000_000 }])
+        const ask = bucket(old.key, { algorithm, count: 2, burst: 1, everyMs: 200 })
+        const { allowed, limits } = await store.take([ask])
+        const waitMs = limits[0]?.retryAfterMs ?? 0
+        check(waitMs <= 300, `${algorithm} after ${from} waits ${waitMs} ms`)
+        await passMs(waitMs + 1)
+        check(allowed || (await store.take([ask])).allowed, `${algorithm} after ${from} passes`)
+      }
+    },
+  },
+  {
+    name: 'processes with different algorithms share one count',
+    shows: ['RT-7'],
+    async run({ store, unique }) {
+      for (const pair of algorithmPairs) {
+        const key = unique(pair.join())
+        const answers: boolean[] = []
+        for (const algorithm of [...pair, ...pair, ...pair])
+          answers.push((await store.take([monthly(key, algorithm, 4)])).allowed)
+        checkEqual(answers, [true, true, true, true, false, false], pair.join(' beside '))
+      }
     },
   },
   {

@@ -1,0 +1,61 @@
+/**
+ * Rate limits in the cluster. Members of different releases must apply a command alike, so it is the client that converts
+ * a limit written under another rule. That takes one read for each key of a batch.
+ */
+import type { RateAsk } from '../../../ports/rate-store.ts'
+import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
+import { type RateState, roomOf } from '../../shared/rates/rate-left.ts'
+import type { RateEngine, TakenRates } from '../../shared/rates/rate-store.ts'
+import {
+  convertRate,
+  isFromBucket,
+  type StoredRate,
+  stateAt,
+} from '../../shared/rates/stored-rate.ts'
+import { rateSpace } from '../state-machine/rate-limits.ts'
+
+type Take = (questions: readonly (readonly RateAsk[])[]) => Promise<readonly TakenRates[]>
+
+export function takeWithConversion(take: Take, records: RecordStore): RateEngine['take'] {
+  async function takeConverted(limits: readonly Limit[]): Promise<TakenRates> {
+    const asks = limits.map(({ ask }) => ask)
+    const [look] = await take([asks.map((ask) => ({ ...ask, cost: 0 }))])
+    const nowMs = look?.states[0]?.nowMs ?? 0
+    const stateOf = ({ ask, converted }: Limit): RateState => stateAt(nowMs, ask, converted)
+    const allowed = limits.every(
+      (one) => one.ask.cost * one.ask.everyMs <= roomOf(one.ask, stateOf(one)),
+    )
+    // Only a call that consumes may write, because processes with the other rule may still rely on the value.
+    if (!allowed || asks.every(({ cost }) => cost === 0))
+      return { allowed, states: limits.map(stateOf) }
+    await Promise.all(limits.map(({ write }) => write && records.put(write)))
+    return (await take([asks]))[0] as TakenRates
+  }
+
+  return async (questions) => {
+    const keys = [...new Set(questions.flat().map(({ key }) => key))]
+    const rows = new Map(
+      await Promise.all(keys.map(async (key) => [key, await records.get(rateSpace, key)] as const)),
+    )
+    const all = questions.map((asks) => asks.map((ask) => limitOf(ask, rows.get(ask.key))))
+    const unchanged = all.filter((limits) => limits.every(({ write }) => write === undefined))
+    const answers = await take(unchanged.map((limits) => limits.map(({ ask }) => ask)))
+    return all.map((limits) => answers[unchanged.indexOf(limits)] ?? takeConverted(limits))
+  }
+}
+
+interface Limit {
+  readonly ask: RateAsk
+  readonly converted?: StoredRate
+  /** Stores `converted`. Absent if the record fits the rule as it is. */
+  readonly write?: RecordWrite
+}
+
+function limitOf(ask: RateAsk, row: StoredRecord | undefined): Limit {
+  if (row === undefined) return { ask }
+  const stored = JSON.parse(row.value) as StoredRate
+  const converted = convertRate(ask, stored, isFromBucket(ask, stored))
+  const value = JSON.stringify(converted)
+  if (value === row.value) return { ask, converted }
+  return { ask, converted, write: { space: rateSpace, key: ask.key, value, expected: row.version } }
+}

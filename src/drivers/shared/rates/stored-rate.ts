@@ -1,0 +1,45 @@
+/**
+ * Reads a stored limit under a rule that may differ from the one that wrote it. The calls that were counted carry over,
+ * up to the rule's capacity. The scripts and SQL of the engines do the same.
+ */
+import type { RateAsk } from '../../../ports/rate-store.ts'
+import { capacityOf, type RateState } from './rate-left.ts'
+
+export type StoredRate = readonly [atMs: number, used: number, previous: number, everyMs: number]
+
+/**
+ * The algorithm is not stored. A bucket writes at least `everyMs` shares, which a window reaches only with 1,000 calls a
+ * second. A value that the asking rule could have written is always taken for its own.
+ */
+export function isFromBucket(ask: RateAsk, [, used, previous, unitMs]: StoredRate): boolean {
+  if (used < unitMs || previous > 0) return false
+  return ask.algorithm === 'bucket' || used > ask.count || unitMs !== ask.everyMs
+}
+
+/** Converts the value to the units of the rule, and caps it at the rule's capacity. */
+export function convertRate(ask: RateAsk, stored: StoredRate, fromBucket: boolean): StoredRate {
+  const [atMs, used, previous, unitMs] = stored
+  const { algorithm, count, everyMs } = ask
+  const perCall = fromBucket ? unitMs : 1
+  if (algorithm !== 'bucket')
+    return [atMs, Math.min(count, Math.ceil(used / perCall)), Math.min(count, previous), everyMs]
+  const shares = perCall === everyMs ? used : Math.floor((used / perCall) * everyMs)
+  return [atMs, Math.min(capacityOf(ask) * everyMs, shares), 0, everyMs]
+}
+
+/** What still counts at `nowMs`. Cluster members of all releases must compute the same here. */
+export function stateAt(
+  nowMs: number,
+  { algorithm, count, everyMs }: RateAsk,
+  stored: StoredRate | undefined,
+): RateState {
+  if (stored === undefined) return { nowMs, used: 0, previous: 0 }
+  const [atMs, used, previous, unitMs] = stored
+  if (algorithm === 'bucket') {
+    const shares = unitMs === everyMs ? used : Math.floor((used / unitMs) * everyMs)
+    return { nowMs, used: Math.max(0, shares - Math.max(0, nowMs - atMs) * count), previous: 0 }
+  }
+  const passed = Math.floor(nowMs / everyMs) - Math.floor(atMs / everyMs)
+  if (passed === 0) return { nowMs, used, previous }
+  return { nowMs, used: 0, previous: passed === 1 ? used : 0 }
+}
