@@ -163,6 +163,8 @@ export type Settlement =
       readonly delayMs: number
       /** Whether this attempt counts. `false` if no handler ran: a shutdown, an unknown version. Default `true`. */
       readonly counts?: boolean
+      /** This consumer cannot read the message. The store may offer it to other consumers before `delayMs`. */
+      readonly isForOthers?: boolean
     }
   /** To the dead letters. */
   | {

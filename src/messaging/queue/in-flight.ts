@@ -106,7 +106,7 @@ export function inFlight(
     const { id } = delivery.message
     observer.event(unknownEventOf(payloads, delivery.message), { queue: name, id, retryMs })
     const delayMs = Math.min(delayMaxMs, retryMs)
-    settle(delivery, { outcome: 'retry', delayMs, counts: false })
+    settle(delivery, { outcome: 'retry', delayMs, counts: false, isForOthers: true })
   }
 
   function begin(deliveries: readonly Delivery[]): void {

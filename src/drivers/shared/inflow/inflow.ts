@@ -22,6 +22,7 @@ import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { requireReceive, requireSettlement } from '../queue-arguments.ts'
+import { handover } from './handover.ts'
 
 export interface ExchangeRequest {
   readonly settlements: readonly SettledDelivery[]
@@ -111,6 +112,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
   const changed = notifier(timers)
+  const others = handover(runtime, changed.notify)
   const resting = new AbortController()
   let { inFlightMax } = options
   let pending: Pending[] = []
@@ -165,7 +167,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
     const room = inFlightMax - inFlight.size + settlements.length
-    const take = isStopping ? 0 : Math.max(0, Math.min(exchangeMax, room))
+    const take = isStopping || others.isPaused() ? 0 : Math.max(0, Math.min(exchangeMax, room))
     const askedMs = clock.monotonicMs()
     if (lookAtMs <= askedMs) lookAtMs = Number.POSITIVE_INFINITY
     const known = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
@@ -219,7 +221,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   }
 
   function rest(): void {
-    if (isResting || isStopping || inFlight.size >= inFlightMax) return
+    if (isResting || isStopping || others.isPaused() || inFlight.size >= inFlightMax) return
     isResting = true
     const maxMs = Math.min(restMsMax, ttlMs)
     const woken = (): void => {
@@ -281,7 +283,8 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
         return 'lost'
       }
       return new Promise((resolve) => {
-        pending.push({ delivery: entry.delivery, how, resolve })
+        const { delivery } = entry
+        pending.push({ delivery, how: others.settlementFor(delivery.message.id, how), resolve })
         changed.notify()
       })
     },
