@@ -216,10 +216,12 @@ function cachePart<Value>(
         const decoded = entries.decode(answer.value)
         const entry = decoded instanceof Promise ? await decoded : decoded
         const leftMs = Math.min(answer.leftMs, entry.retainMs)
-        countHit(entry, leftMs)
-        if (leftMs <= entry.refreshMs) loads?.refresh(key, entry.refreshMs)
-        near?.keep(key, entry.value, answer.value, askedMs + leftMs - entry.refreshMs, askedAt)
-        return entry.value
+        if (leftMs >= entry.expiredMs) {
+          countHit(entry, leftMs)
+          if (leftMs <= entry.refreshMs) loads?.refresh(key, entry.refreshMs)
+          near?.keep(key, entry.value, answer.value, askedMs + leftMs - entry.refreshMs, askedAt)
+          return entry.value
+        }
       }
     } catch (error) {
       // The loader meets the same failure, and knows which it can go around.

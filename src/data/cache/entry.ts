@@ -36,7 +36,10 @@ export interface Encoded {
 export interface Entry<Value> {
   readonly value: Value
   readonly retainMs: number
+  /** With so much left or less it is stale. */
   readonly staleMs: number
+  /** With less left it has expired. Above 0 if it was stored with longer times than this process allows. */
+  readonly expiredMs: number
   /** With so much left or less it is loaded again: a little more than `staleMs`. */
   readonly refreshMs: number
 }
@@ -59,10 +62,20 @@ export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>):
    * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
    * the likelier one of them loads before the value ends. Never in the first three quarters of its time.
    */
-  function entryOf([, freshMs, staleMs, loadMs]: Stored, value: Value): Entry<Value> {
+  function entryOf(stored: Stored, value: Value): Entry<Value> {
+    const [, storedFreshMs, storedStaleMs, loadMs, json = null] = stored
+    const retainMs = storedFreshMs + storedStaleMs
+    // A `null` that was set, not loaded, has exactly `freshMs`.
+    const isAbsent =
+      json === null && settings.load !== undefined && storedFreshMs !== settings.freshMs
+    const freshMs = Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
+    const staleMs = retainMs - freshMs
+    // A process without `load` cannot have a `staleMs`, and follows that of the loading processes.
+    const allowedStaleMs = settings.load === undefined ? storedStaleMs : settings.staleMs
+    const expiredMs = Math.max(0, staleMs - (isAbsent ? 0 : allowedStaleMs))
     const earlyMs = loadMs === 0 ? 0 : -loadMs * Math.log(1 - random.fraction('cache-refresh'))
     const refreshMs = staleMs + Math.floor(Math.min(earlyMs, freshMs / 4))
-    return { value, retainMs: freshMs + staleMs, staleMs, refreshMs }
+    return { value, retainMs, staleMs, expiredMs, refreshMs }
   }
 
   return {

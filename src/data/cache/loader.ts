@@ -88,10 +88,9 @@ export function loader<Value>(
     return { text, endsMs: 0, currentAt: loadedAt }
   }
 
-  async function isReadable(text: string): Promise<boolean> {
+  async function isUsable(text: string, leftMs: number): Promise<boolean> {
     try {
-      await entries.decode(text)
-      return true
+      return leftMs >= (await entries.decode(text)).expiredMs
     } catch (error) {
       observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
       return false
@@ -102,17 +101,17 @@ export function loader<Value>(
     // Enough for a loader that dies and one after it, also on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
-    let unreadable: string | undefined
+    let unusable: string | undefined
     for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
       const [currentAt, askedMs] = [tick(), clock.monotonicMs()]
-      const claim = { ttlMs: timeoutMs, staleMs: unreadable === undefined ? 0 : retainMaxMs }
+      const claim = { ttlMs: timeoutMs, staleMs: unusable === undefined ? 0 : retainMaxMs }
       const answer = await shared.read(key, claim).catch(unlessInvalid)
       const { value: text, leftMs = 0, right } = answer ?? {}
-      if (text !== undefined && text !== unreadable && (await isReadable(text))) {
+      if (text !== undefined && text !== unusable && (await isUsable(text, leftMs))) {
         await release(right)
         return { text, endsMs: askedMs + leftMs, currentAt }
       }
-      unreadable = text
+      unusable = text
       if (right || !answer) {
         return loadAndFill(key, right, signal).catch(async (error: unknown) => {
           await release(right)

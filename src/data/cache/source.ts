@@ -3,14 +3,15 @@
  */
 
 import { escapedError } from '../../errors/inner-outcome.ts'
-import { isRefusal } from '../../errors.ts'
+import { isRefusal, outcomeOf } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { copyValue } from '../../ports/values/copy-value.ts'
-import type { VersionedValues } from '../../ports/versioned.ts'
+import type { StoredValue, VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import type { CacheContext, Moment } from './context.ts'
 import { AlreadyStored } from './entry.ts'
 import type { Load, SaveOptions, Settings } from './options.ts'
-import { journal } from './write-behind.ts'
+import { type Journal, journal } from './write-behind.ts'
 
 /** Gives what the user's `load` gives, or an `AlreadyStored`. */
 export type SourceLoad = Load<unknown>
@@ -19,13 +20,13 @@ export interface Source<Value> {
   readonly load: SourceLoad | undefined
   /** After it, `load` gives this value or a later one. The value is encoded at once, and written after `ready`. */
   write?(key: string, value: Value, ready: () => Promise<unknown>): Promise<void>
-  /** With write-behind: after it, no value that was set up to this moment is loaded or saved. */
+  /** After it, no value that was set up to this moment is loaded or saved. */
   discard?(key: string, upTo?: Moment): Promise<void>
 }
 
 export function sourceOf<Value>(
   context: CacheContext,
-  { load, save, saveEveryMs, timeoutMs }: Settings<Value>,
+  { load, save, saveEveryMs, timeoutMs, coherence, copies }: Settings<Value>,
   values: VersionedValues<Value, unknown>,
   drop: (keys: readonly string[]) => Promise<void>,
   beforeSaves: () => Promise<void>,
@@ -46,19 +47,20 @@ export function sourceOf<Value>(
     })
     if (isRefusal(answer)) throw answer
   }
-  if (saveEveryMs === undefined) {
-    return {
-      load,
-      async write(key, value, ready) {
-        const copying = (async () => ({ copy: copyValue(value) }))()
-        copying.catch(() => {}) // awaited below; `store` has the better error for an unreadable value
-        await values.store(value)
-        const { copy } = await copying
-        await ready()
-        await saveNow(key, copy)
-      },
+  const writeThrough =
+    (saveCopy: (key: string, value: Value) => Promise<void>) =>
+    async (key: string, value: Value, ready: () => Promise<unknown>): Promise<void> => {
+      const copying = (async () => ({ copy: copyValue(value) }))()
+      copying.catch(() => {}) // awaited below; `store` has the better error for an unreadable value
+      await values.store(value)
+      const { copy } = await copying
+      await ready()
+      await saveCopy(key, copy)
     }
-  }
+  // The search for a journal must not be what creates the default SQLite file.
+  const usesDefaultFile = !node.hasEngine('cache') && coherence !== 'mesi' && copies === undefined
+  if (saveEveryMs === undefined && !node.hasEngine('records') && !usesDefaultFile)
+    return { load, write: writeThrough(saveNow) }
   const unsaved = node.part('cache journal', name, {}, () =>
     journal(context, {
       ...{ saveEveryMs, timeoutMs, beforeSaves },
@@ -68,16 +70,59 @@ export function sourceOf<Value>(
       },
     }),
   )
+  const find = saveEveryMs === undefined ? leftoverLookup(node, unsaved, timeoutMs) : unsaved.get
+  const loadLatest: SourceLoad = async (key, options) => {
+    const stored = await find(key)
+    return stored ? new AlreadyStored(stored) : load(key, options)
+  }
+  if (saveEveryMs === undefined) {
+    return {
+      load: loadLatest,
+      async discard(key, upTo) {
+        if (await find(key)) await unsaved.discard(key, upTo)
+      },
+      write: writeThrough(async (key, value) =>
+        (await find(key)) ? unsaved.supersede(key, () => saveNow(key, value)) : saveNow(key, value),
+      ),
+    }
+  }
   return {
     discard: unsaved.discard,
-    async load(key, options) {
-      const stored = await unsaved.get(key)
-      return stored ? new AlreadyStored(stored) : load(key, options)
-    },
+    load: loadLatest,
     async write(key, value, ready) {
       const stored = await values.store(value)
       await ready()
       await unsaved.set(key, stored)
     },
+  }
+}
+
+const answerMs = 1_000
+const pauseMs = 5_000
+
+/**
+ * The journal as a write-through cache sees it. Processes with `saveEveryMs` may have left values in it, or still write
+ * them. While none is known, the cache does not depend on the node's records.
+ */
+function leftoverLookup(
+  { runtime }: HoldfastNode,
+  journal: Journal,
+  timeoutMs: number,
+): (key: string) => Promise<StoredValue | undefined> {
+  const timed = timeoutExecutor(runtime, {
+    timeoutMs: Math.min(answerMs, Math.ceil(timeoutMs / 5)),
+  })
+  let retryAtMs = 0
+  return async (key) => {
+    if (journal.hasValues()) return journal.get(key)
+    if (runtime.clock.monotonicMs() < retryAtMs) return undefined
+    try {
+      return await timed.execute(() => journal.get(key))
+    } catch (error) {
+      // The journal's polls report an outage. Records that can never work hold no journal.
+      const isPermanent = outcomeOf(error) === 'invalid'
+      retryAtMs = isPermanent ? Number.POSITIVE_INFINITY : runtime.clock.monotonicMs() + pauseMs
+      return undefined
+    }
   }
 }

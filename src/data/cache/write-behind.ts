@@ -4,15 +4,22 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
-import { CapabilityMissingError, LimitExceededError, StoreBusyError } from '../../errors.ts'
+import {
+  CapabilityMissingError,
+  LimitExceededError,
+  outcomeOf,
+  StoreBusyError,
+} from '../../errors.ts'
 import type { Part } from '../../ports/node.ts'
-import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-store.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 import { backoffMs, grownMs } from '../../runtime/backoff.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { CacheContext, Moment } from './context.ts'
 
@@ -22,10 +29,15 @@ export interface Journal extends Part {
   set(key: string, value: StoredValue): Promise<void>
   /** Waits for a save in flight, then discards the unsaved value, unless it was set after `upTo`. */
   discard(key: string, upTo?: Moment): Promise<void>
+  /** Runs the save of a newer value in place of the unsaved one, which stays if that save fails. */
+  supersede(key: string, save: () => Promise<void>): Promise<void>
+  /** Whether the last poll found unsaved values. */
+  hasValues(): boolean
 }
 
 export interface JournalOptions {
-  readonly saveEveryMs: number
+  /** `undefined` with write-through, where the journal only saves what other processes have left. */
+  readonly saveEveryMs: number | undefined
   readonly timeoutMs: number
   save(key: string, value: StoredValue, token: bigint): Promise<void>
   /** Applies committed invalidations, so that they overtake the saves that are due. */
@@ -63,20 +75,24 @@ const unsavedOf = ({ value }: StoredRecord): Unsaved => JSON.parse(value) as Uns
 
 export function journal({ node, name, moment }: CacheContext, options: JournalOptions): Journal {
   const { clock, timers, random } = node.runtime
-  const { saveEveryMs, timeoutMs, save } = options
+  const { saveEveryMs = 0, timeoutMs, save } = options
+  const isWriteBehind = options.saveEveryMs !== undefined
   const space = `cache/${name}`
   const holdMs = 2 * timeoutMs + 1_000
+  const place = { runtime: node.runtime, name, space, holdMs }
   const life = lifecycle(`the journal of the cache "${name}"`, {
-    close: (_reason, drainMs) => saving && settledWithin(timers, drainMs, saving),
+    close: (_reason, drainMs) =>
+      saving && (isWriteBehind || hasValues) ? settledWithin(timers, drainMs, saving) : undefined,
   })
   const { signal } = life
   const polls = outage(node, {
     task: `write-behind of cache "${name}"`,
     fields: { cache: name },
-    failedEvent: 'cacheSaveFailed',
+    ...(isWriteBehind && { failedEvent: 'cacheSaveFailed' }),
     signal,
   })
   const wakes = notifier(timers)
+  let hasValues = false
   let saving: Promise<void> | undefined
   let behindSinceMs = Number.POSITIVE_INFINITY
 
@@ -139,6 +155,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
     await polls.watch(options.beforeSaves())
     const taken = await polls.watch(records.take(space, { limit: batchMax, holdMs }))
     polls.recovered()
+    hasValues = taken.records.length > 0 || taken.nextInMs !== undefined
     const isBehind = taken.records.length === batchMax
     behindSinceMs = isBehind
       ? Math.min(behindSinceMs, clock.monotonicMs())
@@ -153,17 +170,19 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
     for (const one of suspects) if (!signal.aborted) await attempt(one)
     return taken.records.length > 0 ? 0 : Math.min(idleMs, taken.nextInMs ?? idleMs)
   }
-  async function saveAlways(records: RecordStore): Promise<void> {
-    const unwatch = records.watch(space, wakes.notify)
+  async function saveAlways(): Promise<void> {
     while (!signal.aborted) {
       wakes.clear()
-      const waitMs = await saveDue(records).catch((error: unknown) => {
-        polls.failed(error)
-        return afterFailure.baseMs
-      })
+      const waitMs = await open()
+        .then(saveDue)
+        .catch((error: unknown) => {
+          // Write-through does not require usable records.
+          if (!isWriteBehind && !hasValues && outcomeOf(error) === 'invalid') return parkedMs
+          polls.failed(error)
+          return afterFailure.baseMs
+        })
       await wakes.wait({ timeoutMs: waitMs, signal, background: true })
     }
-    unwatch()
   }
 
   async function set(key: string, stored: StoredValue): Promise<void> {
@@ -185,37 +204,21 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
       if ((await records.put({ space, key, value, ...how })) !== undefined) return
       await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
     }
-    throw conflicted('set')
-  }
-  const conflicted = (call: string): StoreBusyError =>
-    new StoreBusyError(
-      `${call}() of the cache "${name}" conflicted with other writers of the key ${attemptsMax} times; retry it`,
-    )
-
-  async function discard(key: string, upTo?: Moment): Promise<void> {
-    const records = await open()
-    const endMs = clock.monotonicMs() + holdMs
-    for (let attempt = 1, conflicts = 0; conflicts < attemptsMax; attempt += 1) {
-      const known = await records.get(space, key)
-      if (known === undefined) return
-      const unsaved = unsavedOf(known)
-      const [atMs, count] = unsaved.setAt ?? [0, 0]
-      if (upTo !== undefined && (atMs - upTo[0] || count - upTo[1]) > 0) return
-      if (!isBeingSaved(unsaved) || clock.monotonicMs() >= endMs) {
-        const deletion = { space, key, expected: known.version, expiresInMs: 0 }
-        if ((await records.put(deletion)) !== undefined) return
-        conflicts += 1
-      }
-      await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
-    }
-    throw conflicted('delete')
+    throw conflicted(name)
   }
 
   return {
     ...life.running,
     set,
-    discard,
-    role: 'worker',
+    async discard(key, upTo) {
+      await writeBetweenSaves({ records: await open(), key, ...place }, upTo, () => ({
+        expiresInMs: 0,
+      }))
+    },
+    supersede: (key, saveNewer) =>
+      open().then((records) => supersede({ records, key, ...place }, saveNewer)),
+    hasValues: () => hasValues,
+    role: isWriteBehind ? 'worker' : 'tool',
     async get(key) {
       const record = await (await open()).get(space, key)
       if (record === undefined) return undefined
@@ -223,8 +226,66 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
       return { version, value, ...(codec && { codec }) }
     },
     async start() {
-      const records = await open()
-      saving ??= saveAlways(records)
+      const records = isWriteBehind ? await open() : undefined
+      saving ??= saveAlways().finally(records?.watch(space, wakes.notify))
     },
   }
+}
+
+interface JournalKey {
+  readonly runtime: Runtime
+  readonly records: RecordStore
+  readonly name: string
+  readonly space: string
+  readonly key: string
+  readonly holdMs: number
+}
+
+const conflicted = (name: string): StoreBusyError =>
+  new StoreBusyError(
+    `a change of the cache "${name}" conflicted with other writers of the key ${attemptsMax} times; retry it`,
+  )
+
+/**
+ * Waits for a save in flight, then changes the record, unless it is absent or was set after `upTo`.
+ * @returns its former value with its new version.
+ */
+async function writeBetweenSaves(
+  { runtime: { clock, timers, random }, records, name, space, key, holdMs }: JournalKey,
+  upTo: Moment | undefined,
+  change: (unsaved: Unsaved) => Pick<RecordWrite, 'value' | 'dueInMs' | 'expiresInMs'>,
+): Promise<StoredRecord | undefined> {
+  const endMs = clock.monotonicMs() + holdMs
+  for (let attempt = 1, conflicts = 0; conflicts < attemptsMax; attempt += 1) {
+    const known = await records.get(space, key)
+    if (known === undefined) return undefined
+    const unsaved = unsavedOf(known)
+    const [atMs, count] = unsaved.setAt ?? [0, 0]
+    if (upTo !== undefined && (atMs - upTo[0] || count - upTo[1]) > 0) return undefined
+    if (!isBeingSaved(unsaved) || clock.monotonicMs() >= endMs) {
+      const version = await records.put({ space, key, expected: known.version, ...change(unsaved) })
+      if (version !== undefined) return { ...known, version }
+      conflicts += 1
+    }
+    await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
+  }
+  throw conflicted(name)
+}
+
+/** If the key is set meanwhile, the last write here conflicts, and that value is saved when the hold ends. */
+async function supersede(place: JournalKey, save: () => Promise<void>): Promise<void> {
+  const { records, space, key, holdMs } = place
+  const held = await writeBetweenSaves(place, undefined, (unsaved) => ({
+    value: JSON.stringify({ ...unsaved, followsSave: true }),
+    dueInMs: holdMs,
+  }))
+  if (held === undefined) return save()
+  const record = { space, key, expected: held.version }
+  await save().catch(async (error: unknown) => {
+    await records.put({ ...record, value: held.value }).catch(() => {}) // the hold ends by itself
+    throw error
+  })
+  await records.put({ ...record, expiresInMs: 0 }).catch((error: unknown) => {
+    throw withUnknownOutcome(error)
+  })
 }
