@@ -88,8 +88,7 @@ function roomOf(
   if (limits.rate === undefined)
     return { starts: free, nextInMs: Number.POSITIVE_INFINITY, after: () => undefined }
   const { rule } = limits.rate
-  const [algorithm, ...numbers] = (used.rate ?? '').split(' ')
-  const state = algorithm === rule.algorithm ? numbers.map(Number) : []
+  const state = stateFor(rule, used.rate, nowMs)
   const rate = rule.algorithm === 'bucket' ? bucket(rule, state, nowMs) : window(rule, state, nowMs)
   return {
     starts: Math.min(free, rate.starts),
@@ -98,9 +97,24 @@ function roomOf(
   }
 }
 
+/** The starts that another algorithm has counted carry over, so that old and new workers share one limit. */
+function stateFor(rule: RateRule, stored: string | undefined, nowMs: number): readonly number[] {
+  if (!stored) return []
+  const { count, everyMs, burst = count } = rule
+  const [algorithm, ...texts] = stored.split(' ')
+  const state = texts.map(Number)
+  if ((algorithm === 'bucket') === (rule.algorithm === 'bucket')) return state
+  if (algorithm === 'bucket') {
+    const [atMs = nowMs, , missing = 0] = state
+    return [atMs - (atMs % everyMs), Math.ceil(missing - 1e-9), 0]
+  }
+  const [beganMs = nowMs, used = 0, , lastMs = beganMs] = state
+  return [lastMs, Math.max(0, burst - used)]
+}
+
 type Counted = Omit<Room, 'after'> & { after(starts: number): readonly number[] }
 
-/** The state is the number of tokens at a time. */
+/** The state is a time, the tokens at that time, and how many were missing then. */
 function bucket(rule: RateRule, state: readonly number[], nowMs: number): Counted {
   const { count, everyMs, burst = count } = rule
   const [atMs = nowMs, had = burst] = state
@@ -108,11 +122,11 @@ function bucket(rule: RateRule, state: readonly number[], nowMs: number): Counte
   return {
     starts: Math.max(0, Math.floor(tokens + 1e-9)),
     nextInMs: ((1 - tokens) * everyMs) / count,
-    after: (starts) => [Math.max(atMs, nowMs), tokens - starts],
+    after: (starts) => [Math.max(atMs, nowMs), tokens - starts, burst - tokens + starts],
   }
 }
 
-/** The state is the start of a window, the starts in it, and those in the window before. */
+/** The state is the start of a window, the starts in it, those in the window before, and the time of the last. */
 function window(
   { algorithm, count, everyMs }: RateRule,
   state: readonly number[],
@@ -121,14 +135,15 @@ function window(
   const [storedMs = 0, stored = 0, storedBefore = 0] = state
   const beganMs = Math.max(storedMs, nowMs - (nowMs % everyMs))
   const used = beganMs === storedMs ? stored : 0
-  const before = beganMs === storedMs ? storedBefore : beganMs - storedMs <= everyMs ? stored : 0
-  const leftMs = beganMs + everyMs - nowMs
+  const previous = beganMs === storedMs ? storedBefore : beganMs - storedMs <= everyMs ? stored : 0
+  const before = Math.min(count, previous)
+  const leftMs = beganMs - (beganMs % everyMs) + everyMs - nowMs
   const carried =
     algorithm === 'sliding-window' ? (before * Math.min(leftMs, everyMs)) / everyMs : 0
   const excess = used + carried + 1 - count
   return {
     starts: Math.max(0, Math.floor(count - used - carried + 1e-9)),
     nextInMs: carried > 0 ? Math.min(leftMs, (excess * everyMs) / before) : leftMs,
-    after: (starts) => [beganMs, used + starts, before],
+    after: (starts) => [beganMs, used + starts, before, nowMs],
   }
 }
