@@ -2,7 +2,7 @@
  * The one way from a user's value to stored JSON text and back. Text cannot be mutated, and each `parse` gives a new copy.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
-import { InvalidArgumentError, SchemaMismatchError } from '../../errors.ts'
+import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../../errors.ts'
 import { type MisuseContext, reportMisuse } from '../options/misuse.ts'
 import type { Codec } from './codec.ts'
 import { jsonLossOf } from './json-loss.ts'
@@ -20,6 +20,11 @@ export interface StoredValues {
   encode(value: unknown): unknown
   /** For the user's code: a copy that shares nothing with `stored`. @throws {SchemaMismatchError} */
   decode(stored: unknown): unknown
+  /**
+   * For records that do not note their codec. @returns `stored`.
+   * @throws {FormatTooNewError} the lossless codec wrote it, and this process has no codec.
+   */
+  requireReadable(stored: unknown): unknown
 }
 
 /** @param subject for messages: `the payload of queue "orders"`. */
@@ -50,6 +55,12 @@ export function storedValues(context: MisuseContext, subject: string, codec?: Co
   return {
     stringify,
     parse,
+    requireReadable(stored) {
+      const isEncoded =
+        typeof Object(stored).$devalue === 'string' && Object.keys(stored as object).length === 1
+      if (codec !== undefined || !isEncoded) return stored
+      throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
+    },
     encode(value) {
       const text = stringify(value)
       return text === undefined ? undefined : JSON.parse(text)

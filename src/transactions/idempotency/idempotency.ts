@@ -280,7 +280,7 @@ function handle(
   return {
     id,
     attempt: attempt.record.attempts,
-    saved: values.decode(attempt.record.saved),
+    saved: values.decode(values.requireReadable(attempt.record.saved)),
     save: attempt.save,
     keep: <Tx extends Transaction, Response>(tx: Tx, response: Response) =>
       kept.keep(tx, id, attempt, response),

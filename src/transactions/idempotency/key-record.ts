@@ -137,7 +137,7 @@ export function keptProgress(key: string, progress: unknown, values: StoredValue
 export function openedAnswer<Response>(answer: KeptAnswer, values: StoredValues): Response {
   if (answer.kind === 'response') {
     try {
-      return values.decode(answer.response) as Response
+      return values.decode(values.requireReadable(answer.response)) as Response
     } catch (error) {
       throw withUnknownOutcome(error)
     }

@@ -87,6 +87,12 @@ async function runSteps(execution: Execution, own: SagaOwnership, isNew: boolean
   const { clock } = runtime
   if (own.outcome !== undefined) return conclude(execution, own, own.state, own.outcome.outcome)
   const input = await execution.inputs.of(own.key, own.state)
+  if (!isNew) {
+    // If this throws, no attempt is used: the lease expires, and a process with the codec takes over.
+    plan.inputValues.requireReadable(input)
+    for (const [index, { result }] of own.state.steps.entries())
+      plan.steps[index]?.resultValues.requireReadable(result)
+  }
   let state = isNew ? own.state : resumed(plan, own.state, clock.wallMs())
   let move: Move & { index: number } = { kind: 'run', index: 0 }
   for (let isNoted = isNew; ; isNoted = false) {
