@@ -158,8 +158,15 @@ async function replaceMap(set: ShardSet, own: Own, map: ShardMap, version: bigin
 /** Afterwards these databases have the broadcast tables, and get their changes. */
 async function broadcastTo(set: ShardSet, own: Own, names: Iterable<string>): Promise<void> {
   if (set.broadcast.length === 0) return
-  const from = await setMembers(set, names, () => own.save(own.state))
-  if (from !== undefined) await replicate(set, from)
+  const members = [...names]
+  const from = await setMembers(set, members, () => own.save(own.state))
+  if (from === undefined) return
+  await replicate(set, from).catch((error: unknown) => {
+    if (own.outcome === undefined || outcomeOf(error) !== 'invalid') throw error
+    // A copy that a database rejects must not keep the resharding from ending. Each started process reports it.
+    // But a handover must be complete, because the previous source is about to be retired.
+    if (!members.includes(from.name)) throw error
+  })
 }
 
 async function claimMap(set: ShardSet, own: Own): Promise<ShardMap> {
@@ -191,10 +198,7 @@ async function conclude(
       : goalOf(own.state)
     const { stuck, ...state } = own.state
     if (stuck && !moved?.leftover && String(owners) === String(map.owners)) await own.save(state)
-    // A copy that a database rejects must not keep the resharding from ending. Each started process reports it.
-    await broadcastTo(set, own, owners).catch((error: unknown) => {
-      if (outcomeOf(error) !== 'invalid') throw error
-    })
+    await broadcastTo(set, own, owners)
     await replaceMap(set, own, { ...map, owners, resharding: undefined }, version)
   } else if (map.resharding === undefined) {
     // The new version refuses the claim of an earlier owner that is still on its way.

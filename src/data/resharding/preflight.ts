@@ -2,7 +2,7 @@
  * Preflight of a resharding: finds what would lose or damage rows, before any row moves.
  */
 import { ConfigurationError } from '../../errors.ts'
-import { requireSameShapes } from '../sharding/broadcast/membership.ts'
+import { requireSameShapes, requireSuccessor } from '../sharding/broadcast/membership.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../sharding/catalog.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../sharding/ownership.ts'
 import type { Shard } from '../sharding/shard.ts'
@@ -29,6 +29,7 @@ export async function preflight(
   }
   requireMovable(sides)
   await requireSameShapes(set, shards)
+  await requireSuccessor(set, goal)
   for (const side of sides) await requireNoCrossing(side, { tables: set.tables, kinds: map.kinds })
   for (const [at, shard] of shards.entries()) {
     if (map.owners.includes(shard.name)) continue

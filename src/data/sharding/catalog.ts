@@ -43,6 +43,13 @@ export function* findColumns(shard: Shard, table: string): Steps<Column[]> {
   }))
 }
 
+/** The names of the columns that all of these tables have. */
+export function* readCommonColumns(shard: Shard, tables: readonly string[]): Steps<string[]> {
+  const each = tables.map(() => `SELECT name FROM (${columnsOf[shard.dialect.name]}) AS own`)
+  const text = `SELECT name FROM (${each.join(' UNION ALL ')}) AS listed GROUP BY name HAVING count(*) = ${tables.length}`
+  return (yield shard.sql(text, ...tables)).rows.map(({ name }) => String(name))
+}
+
 export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
   const catalog = new Map<string, Column[]>()
   for (const table of tables.keys()) {

@@ -3,6 +3,7 @@ import { it, vi } from 'vitest'
 import { onEachEngine } from '../fixture.ts'
 import { broadcastCases } from './broadcast-cases.ts'
 import { expectTableShardsEqual } from './equivalence.ts'
+import { alterCases, postgresHandoverCases } from './migration-cases.ts'
 import { pitfallCases } from './pitfall-cases.ts'
 import { tableCases } from './table-cases.ts'
 
@@ -13,6 +14,8 @@ onEachEngine((fixture) => {
     tableCases(fixture)
     broadcastCases(fixture)
   }
+  if (fixture.engine === 'postgres') postgresHandoverCases(fixture)
+  alterCases(fixture)
   pitfallCases(fixture)
   it.each(fixture.engine === 'sqlite' ? [1, 5] : [1])(
     'SH-6: queries over schema %i equal one database, through a resharding',

@@ -10,9 +10,11 @@ const gapMin = 10_000_000n
 /** Other sessions draw ids meanwhile, and `setval` must not put the sequence behind them. */
 const spareIds = 1_000n
 
+/** It skips a sequence that the role may not use. A resharding rejects those beforehand. */
 export function* advanceSequences({ shard, schema }: Side): Steps<void> {
   const { quoted } = shard.dialect
-  for (const { name, table, column, increment, max } of schema.sequences) {
+  for (const { name, table, column, increment, max, maySet, mayDraw } of schema.sequences) {
+    if (!mayDraw) continue
     if ((yield* ask(`SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue
     const sequence = `'${name.replaceAll("'", "''")}'`
     const [drawn] = yield* ask(`SELECT nextval(${sequence})::text AS id`)
@@ -28,6 +30,10 @@ export function* advanceSequences({ shard, schema }: Side): Steps<void> {
     if (highest === position) continue
     const wanted = position + ((highest - position) / increment + spareIds) * increment
     const value = wanted <= max ? wanted : position + ((max - position) / increment) * increment
-    yield* ask(`SELECT setval(${sequence}, ${value}) WHERE nextval(${sequence}) < ${value}`)
+    yield* ask(
+      maySet
+        ? `SELECT setval(${sequence}, ${value}) WHERE nextval(${sequence}) < ${value}`
+        : `SELECT count(nextval(${sequence})) FROM generate_series(1, ${(value - position) / increment})`,
+    )
   }
 }

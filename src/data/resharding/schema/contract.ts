@@ -20,6 +20,10 @@ export interface Sequence {
   readonly column: string
   readonly increment: bigint
   readonly max: bigint
+  /** May the role call `setval`? */
+  readonly maySet: boolean
+  /** May the role call `nextval`? */
+  readonly mayDraw: boolean
 }
 
 export interface EngineSchema {

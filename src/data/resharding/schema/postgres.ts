@@ -78,7 +78,8 @@ const obstacles = `SELECT name || ' is a view or a foreign table; expected a tab
 
 /** Those that a column owns, and those that its default calls. */
 const sequences = `SELECT DISTINCT name AS "table", attname::text AS "column", seqrelid::regclass::text AS name,
-    seqincrement::text AS increment, seqmax::text AS max, has_sequence_privilege(seqrelid, 'UPDATE')::int AS allowed
+    seqincrement::text AS increment, seqmax::text AS max, has_sequence_privilege(seqrelid, 'UPDATE')::int AS allowed,
+    has_sequence_privilege(seqrelid, 'USAGE, UPDATE')::int AS usable
   FROM sharded JOIN pg_attribute ON attrelid = id JOIN pg_sequence ON seqincrement > 0 AND seqrelid IN (
     SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND refobjid = id AND refobjsubid = attnum
     UNION ALL SELECT refobjid FROM pg_attrdef d JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = d.oid
@@ -177,6 +178,8 @@ function* readSchema(
       column: String(row.column),
       increment: BigInt(String(row.increment)),
       max: BigInt(String(row.max)),
+      maySet: Number(row.allowed) > 0,
+      mayDraw: Number(row.usable) > 0,
     })),
   }
 }

@@ -3,7 +3,8 @@
  */
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
 import { advanceSequences } from '../../resharding/beside/sequences.ts'
-import { readSide } from '../../resharding/schema/schema.ts'
+import { moverShard } from '../../resharding/mover-shards.ts'
+import { readSide, type Side } from '../../resharding/schema/schema.ts'
 import type { Shard, Steps } from '../shard.ts'
 import {
   openMap,
@@ -40,12 +41,31 @@ function changeState(
   return shard.write(withSettings(shard, steps()))
 }
 
-/** A source draws the ids, and on Postgres a copied row does not advance the sequence. */
-async function prepareSource(set: ShardSet, name: string): Promise<void> {
-  const shard = shardNamed(set, name)
-  if (shard.dialect.name !== 'postgres') return
-  const side = await readSide(shard, new Map(set.broadcast.map((table) => [table, []])))
-  await shard.write(advanceSequences(side))
+/** A source draws the ids, and on Postgres a copied row does not advance the sequence. `undefined`: another engine. */
+async function readSequences(set: ShardSet, shard: Shard): Promise<Side | undefined> {
+  if (shard.dialect.name !== 'postgres') return undefined
+  return readSide(shard, new Map(set.broadcast.map((table) => [table, []])))
+}
+
+async function prepareSource(side: Side | undefined): Promise<void> {
+  await side?.shard.write(advanceSequences(side))
+}
+
+/** @throws {ConfigurationError} the mover cannot advance a sequence in this database. */
+async function readSuccessor(set: ShardSet, name: string): Promise<Side | undefined> {
+  const side = await readSequences(set, await moverShard(set, name))
+  const denied = side?.schema.sequences.find(({ mayDraw }) => !mayDraw)
+  if (denied === undefined) return side
+  throw new ConfigurationError(
+    `the sequence ${denied.name} in "${name}" must be advanced past the ids of the broadcast table ${denied.table}; grant USAGE on it, or set moverDatabases`,
+  )
+}
+
+/** @throws {ConfigurationError} the source is not among these databases, and could not hand its role to the first. */
+export async function requireSuccessor(set: ShardSet, names: readonly string[]): Promise<void> {
+  const source = set.broadcast.length > 0 ? await findSource(set) : undefined
+  if (source !== undefined && !names.includes(source.shard.name))
+    await readSuccessor(set, [...names].sort()[0] ?? '')
 }
 
 /** @throws {ConfigurationError} */
@@ -110,7 +130,7 @@ export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
       const shard = shardNamed(set, members[0])
       await shard.write(lockState(shard, { version: 0, source: shard.name, members, tables: [] }))
     } else if (await adoptTables(set, source)) {
-      await prepareSource(set, source.shard.name)
+      await prepareSource(await readSequences(set, source.shard))
       await replicate(set, source.shard)
       const tables = [...map.tables, ...added.map((table) => [table, []] as const)]
       await writeMap(set, { ...map, tables }, version)
@@ -137,7 +157,7 @@ export async function setMembers(
     const source = members.includes(shard.name) ? shard.name : (members[0] ?? '')
     if (source !== shard.name && attempt === 0) {
       await replicate(set, shard)
-      await prepareSource(set, source)
+      await prepareSource(await readSuccessor(set, source))
     }
     await proveOwnership()
     if (await changeState(holder, { members, source })) return shard

@@ -10,6 +10,7 @@ import { outcomeOf } from '../../../errors.ts'
 import type { Router } from '../router.ts'
 import { canonicalKey } from '../shard-key.ts'
 import { type TableShards, tableIndex } from '../table-shards.ts'
+import type { QueryCatalog } from './names.ts'
 import { equates, keysOf, type Route, type Source } from './route.ts'
 import { identifier, type Node, raw, reference } from './tree.ts'
 
@@ -27,7 +28,9 @@ interface Pruned extends Source {
 export type Rewrite = (query: SelectQueryNode) => SelectQueryNode
 
 export interface PhysicalPlan {
-  readonly union: Rewrite
+  /** Does a source have several tables? Only then does `union` need the catalog. */
+  readonly hasUnion: boolean
+  union(catalog: QueryCatalog | undefined): Rewrite
   /** `undefined`: the union is as good. */
   readonly branches: readonly Rewrite[] | undefined
   /** Do all joined rows of one shard key come from one branch? */
@@ -36,7 +39,8 @@ export interface PhysicalPlan {
 
 const branchesMax = 256
 const unchanged: PhysicalPlan = {
-  union: (query) => query,
+  hasUnion: false,
+  union: () => (query) => query,
   branches: undefined,
   keepsKeysTogether: true,
 }
@@ -49,10 +53,11 @@ export function physicalPlan(route: Route, router: Router, isPostgres: boolean):
     return [{ ...own, at, shards, indexes: indexesOf(route, own, shards, router) }]
   })
   if (pruned.length === 0) return unchanged
-  const union: Rewrite = (query) =>
-    pruned.reduce((made, source) => withTables(made, source, source.indexes), query)
+  const union: PhysicalPlan['union'] = (catalog) => (query) =>
+    pruned.reduce((made, source) => withTable(made, source, unionOf(source, catalog)), query)
   const hasUnion = pruned.some(({ indexes }) => indexes.length > 1)
   return {
+    hasUnion,
     union,
     branches: isPostgres || !hasUnion ? undefined : branchesOf(route, pruned),
     keepsKeysTogether: pruned.every(
@@ -116,7 +121,7 @@ function branchesOf(route: Route, pruned: readonly Pruned[]): Rewrite[] | undefi
   return choices.map((choice) => (query) => {
     let made = query
     for (const [source, index] of choice) {
-      made = withTables(made, source, [index])
+      made = withTable(made, source, aliased(source, index))
       if (free.has(source) && isOuter(query, source)) made = unmatchedOnce(made, source, index)
     }
     return made
@@ -131,7 +136,7 @@ function unmatchedOnce(query: SelectQueryNode, source: Pruned, index: number): S
   if (index !== first) return andWhere(query, isMatched)
   const on = joinOf(query, source)?.on?.on ?? '1 = 1'
   const absent = others.map(
-    (other) => raw`not exists (select 1 from ${aliased(source, [other])} where ${on})`,
+    (other) => raw`not exists (select 1 from ${aliased(source, other)} where ${on})`,
   )
   return andWhere(query, raw`${isMatched} or ${separated(absent, ' and ')}`)
 }
@@ -144,19 +149,22 @@ export function andWhere(query: SelectQueryNode, condition: Node): SelectQueryNo
 export const separated = (nodes: readonly Node[], separator: string): Node =>
   raw(['', ...nodes.slice(1).map(() => separator), ''], ...nodes)
 
-function aliased({ alias, shards }: Pruned, indexes: readonly number[]): Node {
-  const tables = indexes.map((index) => identifier(shards.names[index] ?? ''))
-  const selects = tables.map((table) => raw`select * from ${table}`)
-  const rows = tables.length > 1 ? raw`(${separated(selects, ' union all ')})` : (tables[0] as Node)
-  return raw`${rows} as ${identifier(alias)}`
+const aliased = ({ alias, shards }: Pruned, index: number): Node =>
+  raw`${identifier(shards.names[index] ?? '')} as ${identifier(alias)}`
+
+/** A union matches columns by position, and tables that were altered one by one can differ in that. So it names them. */
+function unionOf(source: Pruned, catalog: QueryCatalog | undefined): Node {
+  const { table, alias, indexes } = source
+  if (indexes.length === 1) return aliased(source, indexes[0] as number)
+  const columns = (catalog?.tables.get(table) ?? [])
+    .filter(({ name }) => !catalog?.invisible.has(`${table}.${name}`))
+    .map(({ name }) => reference(alias, name))
+  const list = separated(columns, ', ')
+  const selects = indexes.map((index) => raw`select ${list} from ${aliased(source, index)}`)
+  return raw`(${separated(selects, ' union all ')}) as ${identifier(alias)}`
 }
 
-function withTables(
-  query: SelectQueryNode,
-  source: Pruned,
-  indexes: readonly number[],
-): SelectQueryNode {
-  const table = aliased(source, indexes)
+function withTable(query: SelectQueryNode, source: Pruned, table: Node): SelectQueryNode {
   if (source.at === 0) return { ...query, from: { kind: 'FromNode', froms: [table] } }
   const joins = (query.joins ?? []).map((join, at) =>
     at === source.at - 1 ? { ...join, table } : join,

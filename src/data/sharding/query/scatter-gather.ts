@@ -5,8 +5,6 @@
 import type { SelectQueryNode, ValueNode } from 'kysely'
 import { DeadlineExceededError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/contract.ts'
-import { type Column, readCatalog, readPrimaryKey } from '../catalog.ts'
-import type { Definition } from '../definition.ts'
 import type { Answer, Row, Statement } from '../dialects.ts'
 import { headOf } from '../ownership.ts'
 import type { Router, View } from '../router.ts'
@@ -16,6 +14,7 @@ import type { Builder } from './builder.ts'
 import { requireMergeable } from './mergeable.ts'
 import { type QueryCatalog, resolveNames } from './names.ts'
 import { andWhere, type PhysicalPlan, physicalPlan, type Rewrite } from './physical.ts'
+import { commonCatalog, hasSameColumns, readQueryCatalog } from './query-catalog.ts'
 import { type Route, routeOf } from './route.ts'
 import { type Split, splitQuery } from './split.ts'
 import { type Node, raw } from './tree.ts'
@@ -31,6 +30,8 @@ interface Attempt {
   readonly plan: PhysicalPlan
   readonly signal: AbortSignal | undefined
   readonly isRepeat: boolean
+  /** Set when the attempt first needs it. */
+  catalog?: QueryCatalog
 }
 
 /** A new column shows in `selectAll()` after at most so long. */
@@ -44,9 +45,15 @@ export function scatterGather(router: Router, builder: Builder): Query {
   const bucketOf = (key: unknown): number => router.bucketOf(canonicalKey(key, router.kinds))
   let cached: { readonly catalog: QueryCatalog; readonly untilMs: number } | undefined
 
-  async function catalogOf(shard: Shard, signal?: AbortSignal): Promise<QueryCatalog> {
-    if (cached !== undefined && clock.monotonicMs() < cached.untilMs) return cached.catalog
-    const catalog = await shard.read(readQueryCatalog(shard, router.set), signal)
+  async function catalogOf(shard: Shard, attempt: Attempt): Promise<QueryCatalog> {
+    attempt.catalog ??=
+      cached !== undefined && clock.monotonicMs() < cached.untilMs
+        ? cached.catalog
+        : remember(await shard.read(readQueryCatalog(shard, router.set), attempt.signal))
+    return attempt.catalog
+  }
+
+  function remember(catalog: QueryCatalog): QueryCatalog {
     cached = { catalog, untilMs: clock.monotonicMs() + catalogFreshMs }
     return catalog
   }
@@ -94,7 +101,7 @@ export function scatterGather(router: Router, builder: Builder): Query {
       Math.floor(node.runtime.random.fraction('shards') * views.length)
     ] as View
     const { dialect } = shard
-    const catalog = await catalogOf(shard, signal)
+    const catalog = await catalogOf(shard, attempt)
     const outer = route.keys?.length || views.length === 1 ? undefined : outerAnchor(route)
     const split = splitQuery(
       { ...route, query: (branches[0] as Rewrite)(route.query) },
@@ -132,9 +139,27 @@ export function scatterGather(router: Router, builder: Builder): Query {
     } catch (error) {
       if (!isBeyondMerge(error)) throw error
     }
-    if (views.length > 1) return gather(views, [plan.union], attempt)
     const view = views[0] as View
-    return (await ask(view, [plan.union(heldBy(view, route))], attempt))?.[0]?.rows
+    const union = plan.union(plan.hasUnion ? await catalogOf(view.shard, attempt) : undefined)
+    if (views.length > 1) return gather(views, [union], attempt)
+    return (await ask(view, [union(heldBy(view, route))], attempt))?.[0]?.rows
+  }
+
+  /** A rejected query runs again if the tables have other columns than it assumed. */
+  async function executeWithCurrentColumns(
+    views: readonly View[],
+    attempt: Attempt,
+  ): Promise<readonly Row[] | undefined> {
+    try {
+      return await execute(views, attempt)
+    } catch (error) {
+      const { route, signal, catalog: assumed } = attempt
+      if (!assumed || !isHoldfastError(error) || error.code !== 'invalid-argument') throw error
+      const asked = views.map(({ shard }) => shard)
+      const catalog = remember(await commonCatalog(asked, router.set, route, signal))
+      if (hasSameColumns(assumed, catalog)) throw error
+      return executeWithCurrentColumns(views, { ...attempt, catalog })
+    }
   }
 
   function bucketsOf({ anchor, keys }: Route): readonly number[] {
@@ -151,7 +176,7 @@ export function scatterGather(router: Router, builder: Builder): Query {
       const buckets = bucketsOf(route)
       try {
         const views = (!isRepeat && router.known(buckets)) || (await router.locate(buckets, signal))
-        const rows = await execute(views, { route, plan, signal, isRepeat })
+        const rows = await executeWithCurrentColumns(views, { route, plan, signal, isRepeat })
         if (rows !== undefined) return rows
       } catch (error) {
         const mayBeRetired =
@@ -177,27 +202,6 @@ const isBeyondMerge = (error: unknown): boolean =>
   isHoldfastError(error) &&
   error.cause === undefined &&
   ['invalid-argument', 'limit-exceeded'].includes(error.code)
-
-function* readQueryCatalog(shard: Shard, definition: Definition): Steps<QueryCatalog> {
-  const { logicalTables, tableShards, broadcast } = definition
-  const tables = new Map<string, readonly Column[]>()
-  const logicalNames = new Map<string, string>()
-  for (const table of [...logicalTables.keys(), ...broadcast]) {
-    const first = tableShards.get(table)?.names[0] ?? table
-    logicalNames.set(first, table)
-    tables.set(table, (yield* readCatalog(shard, new Map([[first, []]]))).get(first) ?? [])
-  }
-  const primaryKeys = new Map<string, readonly string[]>()
-  for (const table of broadcast) primaryKeys.set(table, yield* readPrimaryKey(shard, table))
-  const catalog = { tables, primaryKeys, invisible: new Set<string>() }
-  if (shard.dialect.name !== 'mysql') return catalog
-  const text = `SELECT table_name AS owner, column_name AS name FROM information_schema.columns
-    WHERE table_schema = DATABASE() AND table_name IN (?) AND extra LIKE '%INVISIBLE%'`
-  const { rows } = yield shard.sql(text, [...logicalNames.keys()])
-  for (const { owner, name } of rows)
-    catalog.invisible.add(`${logicalNames.get(String(owner))}.${name}`)
-  return catalog
-}
 
 /** It stops after the statement that exceeds `rowsMax`. */
 function* atVersion(
