@@ -83,6 +83,13 @@ describe('DS-2: retries by status', () => {
     await until(async () => (await post()).status === 421)
   })
 
+  it('ejects an endpoint that answers 421, so that uploads too large for a retry avoid it', async () => {
+    const { url } = await front([(await answering(421)).address, await backend(echo)])
+    for (let turn = 0; turn < 10; turn++) await ask(url, 'soap')
+    const uploads = await Promise.all([0, 1].map(() => ask(url, 'x'.repeat(100_000))))
+    expect(uploads.map(({ status }) => status)).toEqual([200, 200])
+  })
+
   it('sends an idempotent request with its body to the next endpoint, and never a POST', async () => {
     const both = [(await answering(503)).address, await backend(echo)]
     const statusesOf = async (route: Partial<Route>, method: string, body = 'soap') => {

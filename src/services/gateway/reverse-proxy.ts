@@ -282,5 +282,5 @@ class ProxiedRequest implements Deadline {
 }
 
 function resultOfStatus(status: number): CallResult {
-  return status >= 502 && status <= 504 ? 'failed' : 'succeeded'
+  return status === misdirected || (status >= 502 && status <= 504) ? 'failed' : 'succeeded'
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { sleep } from '../../runtime/sleep.ts'
 import { withNode } from '../../testing/with-node.ts'
-import { client, procedure, roundRobin, serve, service, streamOf } from '../index.ts'
+import { client, procedure, registration, roundRobin, serve, service, streamOf } from '../index.ts'
 
 const ordered = () => procedure({ ordered: true })
 const account = service('account', {
@@ -85,6 +85,35 @@ describe('ordered calls', () => {
       await wait(1_000)
       const names = await Promise.all(Array.from({ length: 10 }, () => calls.add({}, key)))
       expect(new Set(names).size).toBe(1)
+    }),
+  )
+
+  it(
+    'are retried on the server that is up, if the server of their key is listed but down',
+    withServers(async ({ node, host, caller }) => {
+      const add = procedure({ ordered: true, idempotent: true })
+      const definition = service('account', { procedures: { ...account.procedures, add } })
+      const seen = new Set()
+      function handler(_, { key }) {
+        if (seen.has(key)) return 'done'
+        seen.add(key)
+        throw new Error('a deadlock')
+      }
+      await host('one', { definition, handler })
+      registration(node, 'account', { address: '127.0.0.1:1' })
+      await node.start()
+      for (const key of 'abcdefgh')
+        expect(await caller({}, definition).add({}, { key })).toBe('done')
+    }),
+  )
+
+  it(
+    'say so when they time out waiting for their key',
+    withServers(async ({ host, caller }) => {
+      await host('one')
+      const calls = caller({ timeoutMs: 500 })
+      await expect(calls.add({ ms: 2_000 }, key)).rejects.toThrow(/before the deadline$/)
+      await expect(calls.add({}, key)).rejects.toThrow(/waiting for its key/)
     }),
   )
 

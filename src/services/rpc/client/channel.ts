@@ -69,11 +69,12 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   const expiring = deadlines(clock, timers, { areFixed: true })
 
   function reached(this: PendingCall): void {
+    const wasWaiting = this.isUnconfirmed && this.outgoing?.state === 'left'
     const neverLeft = abandon(this)
     this.reject(
       new DeadlineExceededError(
         neverLeft ? 'not-applied' : 'unknown',
-        `no answer from ${endpoint.address} before the deadline`,
+        `no answer from ${endpoint.address} before the deadline${wasWaiting ? '; the call was still waiting for its key' : ''}`,
       ),
     )
   }

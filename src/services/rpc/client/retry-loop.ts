@@ -63,6 +63,15 @@ interface Tried {
   }
 }
 
+/** The next endpoint of an attempt that could not connect to others. */
+interface Failover {
+  readonly choice: Choice
+  readonly unreachable: readonly string[]
+}
+
+/** Bounds the work of one attempt when all endpoints are down. */
+const unreachableMax = 8
+
 export function retryLoop(
   runtime: Runtime,
   channels: Channels,
@@ -70,8 +79,34 @@ export function retryLoop(
 ): RetryLoop {
   const { clock, timers, random } = runtime
 
-  async function once(plan: CallPlan, attempt: number, tried: Tried): Promise<Answer> {
-    const choice = channels.pick(tried.ids, plan.key, tried.lacking?.ids)
+  /** It prefers an endpoint that the call has not tried. `undefined`: no other is left. */
+  function failoverFrom(
+    unreachable: readonly string[],
+    plan: CallPlan,
+    tried: Tried,
+  ): Failover | undefined {
+    if (unreachable.length >= unreachableMax) return undefined
+    const useless = new Set([...unreachable, ...(tried.lacking?.ids ?? [])])
+    for (const exclude of [tried.ids, useless]) {
+      const choice = channels.pick(exclude, plan.key, tried.lacking?.ids)
+      if (choice !== undefined && !useless.has(choice.endpoint.id)) return { choice, unreachable }
+      choice?.finish('cancelled', 0)
+    }
+    return undefined
+  }
+
+  function mayGoOn(plan: CallPlan): boolean {
+    if (retry === undefined || aborted(plan) || plan.streams?.inputBegun) return false
+    return clock.monotonicMs() < plan.deadlineMs
+  }
+
+  async function once(
+    plan: CallPlan,
+    attempt: number,
+    tried: Tried,
+    failover?: Failover,
+  ): Promise<Answer> {
+    const choice = failover?.choice ?? channels.pick(tried.ids, plan.key, tried.lacking?.ids)
     if (choice !== undefined && tried.lacking?.ids.has(choice.endpoint.id)) {
       choice.finish('cancelled', 0)
       // Endpoints that failed for another reason get another attempt before the call gives up.
@@ -104,6 +139,14 @@ export function retryLoop(
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
       if (outcomeOf(error) === 'unknown')
         tried.mayHaveRun = isAtMostOnce(choice.endpoint, plan) ? 'at-most-once' : 'idempotent'
+      if (error instanceof EndpointUnreachableError && mayGoOn(plan)) {
+        const next = failoverFrom(
+          [...(failover?.unreachable ?? []), choice.endpoint.id],
+          plan,
+          tried,
+        )
+        if (next !== undefined) return once(plan, attempt, tried, next)
+      }
       if (!isLacking) throw error
       // A procedure that only the canary has is no fault of the present release.
       if (choice.release?.isCanary) choice.release.blame()
@@ -111,8 +154,7 @@ export function retryLoop(
       tried.lacking.ids.add(choice.endpoint.id)
       tried.lacking.releases.push(choice.release)
       // Nothing ran, so this is no attempt.
-      const goesOn = retry !== undefined && !aborted(plan) && !plan.streams?.inputBegun
-      if (goesOn && clock.monotonicMs() < plan.deadlineMs) return once(plan, attempt, tried)
+      if (mayGoOn(plan)) return once(plan, attempt, tried)
       throw error
     }
   }
