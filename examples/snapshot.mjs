@@ -15,13 +15,15 @@ const accounts = members.map((process, index) => {
       balance += 1
     },
   })
-  return { node, money }
+  return { node, money, balance: () => balance }
 })
 await Promise.all(accounts.map(({ node }) => node.start()))
 
 const [{ money }] = accounts
 console.log('300 cents circulate between three accounts, while snapshots are taken.')
 money.send('bob', 300)
+const counted = accounts.reduce((sum, { balance }) => sum + balance(), 0)
+console.log('Adding up the balances alone, while the first transfer is in flight:', counted)
 const totals = new Set()
 let cut
 do {

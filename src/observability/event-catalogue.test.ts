@@ -29,6 +29,15 @@ describe('the catalogue', () => {
     expect(missing).toEqual([])
   })
 
+  it('repeats neither the unit of a duration nor a reason', () => {
+    for (const section of Object.values(eventSections)) {
+      for (const [name, { sentence }] of Object.entries(section)) {
+        expect(sentence).not.toMatch(/Ms\} ms/)
+        expect(eventSentence(name, { reason: '<why>' })).not.toMatch(/<why>.*<why>/)
+      }
+    }
+  })
+
   it('has each event once', () => {
     const names = Object.values(eventSections).flatMap((section) => Object.keys(section))
     expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([])

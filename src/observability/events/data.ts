@@ -12,7 +12,7 @@ export const eventSourcing: Section = {
     '{projection}: command {id} of {key} failed[: {error}]; later events are blocked',
   ),
   crashLoopPaused: error(
-    '{task}: {crashes} processes crashed at the same position[, in {suspect}]; nothing is skipped, and the next attempt is in {pauseMs} ms',
+    '{task}: {crashes} processes crashed at the same position[, in {suspect}]; nothing is skipped, and the next attempt is in {pauseMs}',
   ),
   projectionVersionDiffered: warn(
     '{projection}: the read model has version {stored}, so this process of version {version} applies no events; call rebuild() in a process of the version that you want',
@@ -69,7 +69,7 @@ export const replicas: Section = {
   serverLost: warn('{name}: {server} fails its health check[: {error}]; the checks continue'),
   serverFound: recovery('{name}: {server} passes its health check again'),
   replicaCaughtUp: recovery('{name}: {server} has caught up, and gets reads again'),
-  replicaLagged: warn('{name}: {server} lags by more than {lagMaxMs} ms; it gets no reads'),
+  replicaLagged: warn('{name}: {server} lags by more than {lagMaxMs}; it gets no reads'),
 }
 
 export const caches: Section = {

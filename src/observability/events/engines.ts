@@ -25,7 +25,7 @@ export const engines: Section = {
   ),
   serverSettingUnsafe: warn('{driver}[ at {server}]: {setting} is {found}[: {breaks}][; {change}]'),
   notificationsUnavailable: info(
-    '{driver}: notifications do not arrive, as behind a pooler in transaction mode; polling every {pollMs} ms',
+    '{driver}: notifications do not arrive, as behind a pooler in transaction mode; polling every {pollMs}',
   ),
   migrationApplied: info('migration {migration} was applied'),
   migrationDelayed: warn('migration {migration} has not finished[: {error}][; {next}]'),

@@ -65,7 +65,7 @@ export const jobs: Section = {
     'job {name}: a worker thread is in a native call and cannot be terminated; it ends when that call returns',
   ),
   scheduleReplaceTimedOut: warn(
-    'schedules {name}: {id} did not stop within {waitedMs} ms and is cancelled; its handler may overlap the next job of {key}',
+    'schedules {name}: {id} did not stop within {waitedMs} and is cancelled; its handler may overlap the next job of {key}',
   ),
   scheduleUnreadable: warn('schedules {name}: {key} is left out of a list[: {error}]'),
   scheduleBlocked: warn(

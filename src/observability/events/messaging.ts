@@ -101,7 +101,7 @@ export const notifications: Section = {
   ),
   halfMessageRolledBack: info('{name}: message {id} was rolled back with its transaction'),
   halfMessageParked: error(
-    '{name}: message {id} is parked[: {reason}][: {error}]; `redrive` tries again',
+    '{name}: message {id} is parked[: {to} permanently rejected it][: {error}]; `redrive` tries again',
   ),
   halfMessageUndecided: info(
     '{name}: check {attempt} of message {id} answered "unknown"[; {next}]',
@@ -110,7 +110,7 @@ export const notifications: Section = {
     '{name}: check {attempt} of message {id} failed, and counts as "unknown"[: {error}][; {next}]',
   ),
   halfMessageOverdue: warn(
-    '{name}: the work of message {id} is still running after {timeoutMs} ms, so its signal was aborted',
+    '{name}: the work of message {id} is still running after {timeoutMs}, so its signal was aborted',
   ),
   halfMessageContradicted: error(
     '{name}: the decision for message {id} was {decided}, but its work then {work}; the message is sent. Let `checkBack` answer "unknown" while the work can still run',

@@ -55,7 +55,7 @@ export const node: Section = {
     '[{policy}: ]the fallback failed, too[: {error}]; the caller gets the error of the call',
   ),
   circuitOpened: warn(
-    '[{policy}: ]the circuit opened, because too many calls failed or were slow; calls are refused for {openMs} ms',
+    '[{policy}: ]the circuit opened, because too many calls failed or were slow; calls are refused for {openMs}',
   ),
   circuitClosed: recovery('[{policy}: ]the circuit closed; calls are made again'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
