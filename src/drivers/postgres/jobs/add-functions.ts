@@ -4,9 +4,11 @@
  */
 import { lockTimeouts, nowMs, planned } from './tables.ts'
 
+const plainColumns =
+  'scope text, id text, input text, meta text, grp text, priority int, delay bigint, child boolean, tags text, at bigint'
 const givenJobs = `json_to_recordset(p_jobs) as (
-  scope text, id text, input text, meta text, grp text, priority int, delay bigint, child boolean, debounce text, latest bigint,
-  value text, name text, tags text, at bigint, unique_key text, until text, holds boolean)`
+  ${plainColumns},
+  debounce text, latest bigint, value text, name text, unique_key text, until text, holds boolean)`
 const stateOf = (job: string): string =>
   `case when ${job}.due = v_now then 'waiting' else 'delayed' end`
 
@@ -155,4 +157,22 @@ begin
 end $add$;
 `
 
-export const addFunctions: string = findHolderFunction + insertFunction + addBatchFunction
+/** For jobs without a key or an entry. It expects their ids to be new, which saves the search for conflicts, and starts over if not. */
+const addNewFunction = `
+create or replace function holdfast_job_add_new(p_jobs json) returns text
+language plpgsql set lock_timeout = ${lockTimeouts.row} set plan_cache_mode = force_generic_plan as $add_new$
+declare
+  v_now bigint := ${nowMs};
+begin
+  insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input, tags)
+  select nextval('holdfast_job_seq'), v_now, v_now, due, priority, child, scope || id, scope, id, grp,
+    ${stateOf('given')}, ${stateOf('given')}, meta, input, tags
+  from (select *, greatest(v_now, coalesce(at, v_now + delay)) as due from json_to_recordset(p_jobs) as (${plainColumns})) given;
+  return '[]';
+exception when unique_violation or lock_not_available or deadlock_detected then
+  return holdfast_job_add_batch(p_jobs, false);
+end $add_new$;
+`
+
+export const addFunctions: string =
+  findHolderFunction + insertFunction + addBatchFunction + addNewFunction

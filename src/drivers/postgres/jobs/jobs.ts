@@ -12,6 +12,7 @@ import type {
   JobListing,
   JobPage,
   JobStore,
+  NamedJob,
 } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
@@ -53,9 +54,11 @@ const ADVANCE_SEQUENCE = `
 const NAMES =
   'select name, kind, paused from holdfast_job_name where namespace = $1::text order by name'
 const ADD = 'select holdfast_job_add_batch($1::text::json, $2::boolean) as result'
+const ADD_NEW = 'select holdfast_job_add_new($1::text::json) as result'
 const ADD_IN = `
   select array_to_json(holdfast_job_insert(?::text::json))::text as result, txid_current()::text as transaction`
 const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
+const ADD_NEW_AND_NOTIFY = `${ADD_NEW}, ${notifyAtCommit('$2::text::text[]', 'own')}`
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
 const EXCHANGE = `
   select holdfast_job_exchange_batch(
@@ -77,6 +80,10 @@ const LIST_TAGGED = `
 
 /** A table or a function is missing. */
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
+
+const isPlain = ({ job }: NamedJob): boolean => !job.debounce && !job.unique && !job.entry
+/** A repeated id doubles the cost of a call that expects new ones, so this many calls after it expect repeats. */
+const addsAfterConflict = 50
 
 const wakesWorkers = (hints: ReadonlySet<JobHint>): boolean =>
   hints.has('ready') || hints.has('interrupted')
@@ -178,13 +185,17 @@ export function postgresJobs(
     observer.event('jobSequenceAdvanced', { namespace })
   }
 
+  let cautiousAdds = 0
   const batch: JobBatchStore = {
     async add(jobs, { waitsForLocks = false } = {}) {
-      const values = [jobsArgument(scope, jobs), waitsForLocks]
+      const expectsNew = --cautiousAdds < 0 && !waitsForLocks && jobs.every(isPlain)
+      const values = [jobsArgument(scope, jobs), ...(expectsNew ? [] : [waitsForLocks])]
+      const [silent, notifying] = expectsNew ? [ADD_NEW, ADD_NEW_AND_NOTIFY] : [ADD, ADD_AND_NOTIFY]
       const scopes = [...new Set(jobs.map(({ name }) => name))].map(scope)
       const [row] = await (hints.sender.isBusy
-        ? ask(ADD, values)
-        : ask(ADD_AND_NOTIFY, [...values, scopes.map((one) => hints.payloadOf(one, 'ready'))]))
+        ? ask(silent, values)
+        : ask(notifying, [...values, scopes.map((one) => hints.payloadOf(one, 'ready'))]))
+      if (expectsNew && row?.result !== '[]') cautiousAdds = addsAfterConflict
       if (row?.notified != null) hints.sender.count()
       else await hints.ensure(scopes.map((one) => [one, 'ready']))
       return addResultsOf(jobs, row?.result)

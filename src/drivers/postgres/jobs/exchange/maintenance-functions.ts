@@ -9,9 +9,13 @@ import { readJobColumns } from '../read-functions.ts'
 import { lockTimeouts, nowMs } from '../tables.ts'
 import { dueFloor } from './position-functions.ts'
 
-const firstDue = (state: string): string =>
-  `(select due from holdfast_job where scope || state = name.scope || '${state}'
-        and due between ${dueFloor('p_positions -> name.scope', `'${state}'`)} and name.until order by due limit 1)`
+const states = "array['reporting', 'delayed', 'running', 'ended']"
+
+/** The earliest due time in each of the `states`. */
+const firstDues = `array(
+      select (select due from holdfast_job where scope || state = name.scope || each.wanted
+        and due between ${dueFloor('p_positions -> name.scope', 'each.wanted')} and name.until order by due limit 1)
+      from (select unnest(${states}) as wanted) each)`
 
 /**
  * A lease that has ended leaves an index entry in the future. While those are kept, the search for the next due time of a busy name
@@ -35,7 +39,7 @@ const lingerOf = (scope: string): string =>
 
 /** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
 const maintainOneFunction = `
-create or replace function holdfast_job_maintain_one(p_scope text, p_now bigint, p_position jsonb, p_until bigint) returns json
+create or replace function holdfast_job_maintain_one(p_scope text, p_now bigint, p_dues bigint[], p_until bigint) returns json
 language plpgsql as $maintain_one$
 declare
   v_unreported json;
@@ -44,10 +48,9 @@ declare
   v_state text;
   v_linger bigint := 0;
 begin
-  foreach v_state in array array['reporting', 'delayed', 'running', 'ended'] loop
-    v_due := ${dueFloor('p_position', 'v_state')};
-    select due into v_due from holdfast_job where scope || state = p_scope || v_state and due between v_due and greatest(v_next, p_now)
-      order by due limit 1;
+  for place in 1..4 loop
+    v_state := (${states})[place];
+    v_due := p_dues[place];
     if v_state = 'ended' and v_due <= p_now then v_linger := ${lingerOf('p_scope')}; end if;
     if v_due + v_linger <= p_now then
       if v_state = 'reporting' then
@@ -67,9 +70,6 @@ begin
     end if;
     v_next := least(v_next, v_due + v_linger);
   end loop;
-  delete from holdfast_job_rate where name = any(array(
-    select name from holdfast_job_rate where scope = p_scope and expires <= p_now
-    order by expires limit ${tendedMax} for update skip locked));
   return json_build_array(v_unreported, v_next);
 end $maintain_one$;
 `
@@ -85,33 +85,40 @@ declare
   v_results json[] := '{}';
   v_done json;
   v_more boolean;
+  v_due bigint;
   one record;
 begin
   for one in
-    select name.scope, name.until, least(name.until, ${['delayed', 'running', 'reporting', 'ended'].map(firstDue).join(',\n      ')}) as due,
+    select name.scope, name.until, ${firstDues} as dues,
       (select expires from holdfast_job_rate r where r.scope = name.scope order by expires limit 1) as expires
     from (select scope, ${searchedUntil} as until from unnest(p_scopes) as given (scope) offset 0) name
   loop
     v_done := null;
+    v_due := least(one.until, one.dues[1], one.dues[2], one.dues[3], one.dues[4]);
     v_more := false;
-    if least(one.due, one.expires) <= p_now then
+    if least(v_due, one.expires) <= p_now then
       if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
         begin
-          v_done := holdfast_job_maintain_one(one.scope, p_now, p_positions -> one.scope, one.until);
-          one.due := v_done ->> 1;
+          if one.expires <= p_now then
+            delete from holdfast_job_rate where name = any(array(
+              select name from holdfast_job_rate where scope = one.scope and expires <= p_now
+              order by expires limit ${tendedMax} for update skip locked));
+          end if;
+          v_done := holdfast_job_maintain_one(one.scope, p_now, one.dues, one.until);
+          v_due := v_done ->> 1;
         exception when lock_not_available or deadlock_detected then null;
         end;
       end if;
       if p_scans is not null then
         p_positions := p_positions || holdfast_job_locate_all(jsonb_build_object(one.scope, p_scans -> one.scope), p_positions);
       end if;
-      if one.due <= p_now then
-        perform from holdfast_job where scope || state = one.scope || 'delayed' and due between one.due and p_now
+      if v_due <= p_now then
+        perform from holdfast_job where scope || state = one.scope || 'delayed' and due between v_due and p_now
         limit 1 for no key update skip locked;
         v_more := found;
       end if;
     end if;
-    v_results := v_results || json_build_array(one.due, v_done -> 0, v_more);
+    v_results := v_results || json_build_array(v_due, v_done -> 0, v_more);
   end loop;
   o_results := array_to_json(v_results);
 end $maintain$;
