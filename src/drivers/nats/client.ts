@@ -1,48 +1,25 @@
 /**
- * NATS client: the part of the user's connection that the driver needs. Each request has a deadline, and fails at once
+ * NATS client: requests over the user's connection. Each request has a deadline, and fails at once
  * while the connection is down.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
-import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
+import {
+  answerWithinMs,
+  type NatsConnection,
+  type NatsMessage,
+  type WireHeaders,
+} from './connection.ts'
 import { permissionError, requestError } from './refusals.ts'
-
-export interface NatsMessage {
-  readonly data: Uint8Array
-  readonly reply?: string | undefined
-  readonly headers?: { readonly code: number; get(name: string): string } | undefined
-}
-
-export interface NatsSubscription {
-  unsubscribe(): void
-  /** Unsubscribes, and resolves when all that was under way has arrived. */
-  drain(): Promise<void>
-}
-
-/** The part of a connection of `@nats-io/transport-node` 3 or `nats` 2 that is used here. */
-export interface NatsConnection {
-  readonly info?: { readonly cluster?: string | undefined } | undefined
-  publish(subject: string, data: string, options?: { reply: string }): void
-  request(
-    subject: string,
-    data: string | Uint8Array,
-    options: { timeout: number },
-  ): Promise<NatsMessage>
-  subscribe(
-    subject: string,
-    options: { callback(error: Error | null, message: NatsMessage): undefined },
-  ): NatsSubscription
-  status(): AsyncIterable<{ readonly type: string }>
-  isClosed(): boolean
-  closed(): Promise<unknown>
-}
+import { natsReplies } from './replies.ts'
 
 export interface RequestOptions {
-  readonly headers?: { encode(): Uint8Array } | undefined
+  readonly headers?: WireHeaders | undefined
   /** `false`: the request only reads or prepares, so the user's operation has not happened if it fails. Default `true`. */
   readonly isWrite?: boolean
 }
@@ -55,6 +32,11 @@ export interface NatsClient {
     data: string | Uint8Array,
     options?: RequestOptions,
   ): Promise<NatsMessage>
+  /**
+   * Resolves for all callers of this turn of the event loop together, in their order. What they then send is one write to
+   * the socket; otherwise the client makes a system call for each.
+   */
+  nextTurn(): Promise<void>
   /** A subject for answers. */
   inbox(): string
   /** Calls back when the connection breaks and when it is back. @returns unsubscribes. */
@@ -62,16 +44,17 @@ export interface NatsClient {
   /** Calls back when the server refuses a `publish` to the subject, which has no answer to fail. @returns unsubscribes. */
   onRefusal(subject: string, callback: (error: Error) => void): () => void
   readonly outages: Outages
+  /** Waits briefly for the replies that are due, and leaves the connection open. */
+  close(): Promise<void>
 }
-
-export const answerWithinMs = 5_000
 
 interface ConnectionState {
   isDown: boolean
   /** The server's last objection to the login, for messages. */
   why: string
   readonly changes: Subscribers
-  readonly refusals: Set<{ readonly subject: string; callback(error: Error): void }>
+  readonly closed: Subscribers
+  readonly refusals: Subscribers<{ readonly subject: string; readonly error: Error }>
 }
 
 interface Violation {
@@ -96,11 +79,12 @@ function noteError(state: ConnectionState, { error, data, permissionContext }: S
   const { operation, subject } = permissionContext ?? error ?? {}
   const text = errorMessage(error ?? data)
   if (operation === undefined && loginRefused.test(text)) state.why = ` (${text})`
-  if (operation !== 'publish') return
-  for (const one of state.refusals) {
-    if (one.subject !== subject) continue
-    one.callback(permissionError(`Permissions Violation for Publish to "${subject}"`, error))
-  }
+  if (operation !== 'publish' || subject === undefined) return
+  const violation = `Permissions Violation for Publish to "${subject}"`
+  state.refusals.notify({
+    subject,
+    error: permissionError(violation, error ?? new Error(violation)),
+  })
 }
 
 function stateOf(connection: NatsConnection): ConnectionState {
@@ -110,7 +94,8 @@ function stateOf(connection: NatsConnection): ConnectionState {
     isDown: false,
     why: '',
     changes: subscribers(),
-    refusals: new Set(),
+    closed: subscribers(),
+    refusals: subscribers(),
   }
   states.set(connection, state)
   async function follow(): Promise<void> {
@@ -124,6 +109,7 @@ function stateOf(connection: NatsConnection): ConnectionState {
     }
   }
   follow().catch(() => {}) // the connection is closed, which each request finds out
+  void connection.closed().then(() => state.closed.notify())
   return state
 }
 
@@ -136,38 +122,61 @@ async function closedError(connection: NatsConnection): Promise<Error> {
 
 export function natsClient(
   connection: NatsConnection,
-  { random }: Runtime,
+  runtime: Runtime,
   outages: Outages = unreported,
 ): NatsClient {
   const state = stateOf(connection)
   // Permissions often allow each user only the answers under a prefix of its own.
   const { options } = connection as { readonly options?: { readonly inboxPrefix?: string } }
-  const inbox = `${options?.inboxPrefix || '_INBOX'}.${random.id('nats-inbox')}`
+  const inbox = `${options?.inboxPrefix || '_INBOX'}.${runtime.random.id('nats-inbox')}`
   let inboxes = 0
+  // It has as many tokens as the client's own inbox, for permissions with `*`.
+  const replies = natsReplies(connection, runtime, `${inbox}r`)
+  const broke = 'the connection to NATS broke before the answer'
+  const stops = [
+    state.changes.add(() => replies.fail(new Error(broke))),
+    state.closed.add(() => replies.fail(new Error('the connection was closed'))),
+    state.refusals.add(({ subject, error }) => replies.refused(subject, error)),
+  ]
+  let isClosed = false
+  let turn: Promise<void> | undefined
+  function nextTurn(): Promise<void> {
+    turn ??= new Promise((resolve) =>
+      runtime.timers.defer(() => {
+        turn = undefined
+        resolve()
+      }),
+    )
+    return turn
+  }
   return {
     connection,
     outages,
-    async request(subject, data, { headers, isWrite = true } = {}) {
-      if (connection.isClosed()) throw await closedError(connection)
-      if (state.isDown) throw new UnavailableError(`the connection to NATS is down${state.why}`)
+    nextTurn,
+    request(subject, data, { headers, isWrite = true } = {}) {
+      if (connection.isClosed())
+        return closedError(connection).then((error) => Promise.reject(error))
+      if (state.isDown)
+        return Promise.reject(new UnavailableError(`the connection to NATS is down${state.why}`))
+      if (isWrite && isClosed) return Promise.reject(new ClosedError('the NATS driver was closed'))
+      if (isWrite) return replies.request(subject, data, headers)
       return new Promise((resolve, reject) => {
-        const Failure = isWrite ? OutcomeUnknownError : UnavailableError
-        const unsubscribe = state.changes.add(() =>
-          reject(new Failure('the connection to NATS broke before the answer')),
-        )
-        const options = { timeout: answerWithinMs, ...(headers && { headers }) }
+        const unsubscribe = state.changes.add(() => reject(new UnavailableError(broke)))
         connection
-          .request(subject, data, options)
-          .then(resolve, (cause: unknown) => reject(requestError(subject, cause, isWrite)))
+          .request(subject, data, { timeout: answerWithinMs })
+          .then(resolve, (cause: unknown) => reject(requestError(subject, cause, false)))
           .finally(unsubscribe)
       })
     },
     inbox: () => `${inbox}.${inboxes++}`,
     onChange: state.changes.add,
-    onRefusal(subject, callback) {
-      const one = { subject, callback }
-      state.refusals.add(one)
-      return () => void state.refusals.delete(one)
+    onRefusal: (subject, callback) =>
+      state.refusals.add((one) => one.subject === subject && callback(one.error)),
+    async close() {
+      await turn
+      isClosed = true
+      await replies.close()
+      for (const stop of stops) stop()
     },
   }
 }

@@ -5,7 +5,8 @@
 import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
-import { type NatsConnection, natsClient, reportConnection } from './client.ts'
+import { natsClient, reportConnection } from './client.ts'
+import type { NatsConnection } from './connection.ts'
 import { destination } from './existing/destination.ts'
 import { logsWithExisting } from './existing/groups.ts'
 import { natsLogs } from './logs.ts'
@@ -53,7 +54,7 @@ export function nats(
       async function close(): Promise<void> {
         endReports()
         unwatch()
-        await Promise.all([queues.close(), logs.close()]).finally(disconnect)
+        await Promise.all([queues.close(), logs.close()]).finally(client.close).finally(disconnect)
       }
       return { queues, logs, close }
     },

@@ -1,3 +1,3 @@
-export type { NatsConnection } from './client.ts'
+export type { NatsConnection } from './connection.ts'
 export { nats } from './driver.ts'
 export type { NatsExisting, NatsOptions } from './options.ts'

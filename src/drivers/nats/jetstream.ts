@@ -3,32 +3,41 @@
  * adapter with the three members that it uses for requests. Its version is pinned for that reason.
  */
 import {
-  type JetStreamClient,
+  JetStreamApiError,
   type JetStreamManager,
-  jetstream,
   jetstreamManager,
+  type PubAck,
 } from '@nats-io/jetstream'
 import { ConfigurationError } from '../../errors.ts'
-import type { NatsClient, RequestOptions } from './client.ts'
+import type { NatsClient } from './client.ts'
+import type { NatsMessage, WireHeaders } from './connection.ts'
 import { isNoResponders } from './refusals.ts'
 
 export interface JetStream {
-  readonly publisher: JetStreamClient
+  publish(
+    subject: string,
+    data: string | Uint8Array,
+    headers: WireHeaders | undefined,
+  ): Promise<PubAck>
   manager(domain: string | undefined): Promise<JetStreamManager>
 }
 
 export const apiPrefixOf = (domain: string | undefined): string =>
   domain === undefined ? '$JS.API' : `$JS.${domain}.API`
 
-function adapter(request: NatsClient['request']): Parameters<typeof jetstream>[0] {
+function adapter(request: NatsClient['request']): Parameters<typeof jetstreamManager>[0] {
   // The server refuses what it is too old for.
   const features = { get: () => ({ ok: true }) }
-  return { options: {}, features, request } as unknown as Parameters<typeof jetstream>[0]
+  return { options: {}, features, request } as unknown as Parameters<typeof jetstreamManager>[0]
 }
 
-/** The library gives every message headers, even an empty set. */
-function withContent(headers: RequestOptions['headers']): RequestOptions['headers'] {
-  return (headers as { size?(): number } | undefined)?.size?.() === 0 ? undefined : headers
+const decoder = new TextDecoder()
+
+function ackOf({ data }: NatsMessage): PubAck {
+  const ack = JSON.parse(decoder.decode(data))
+  if (ack.error) throw new JetStreamApiError(ack.error)
+  if (!ack.stream) throw new Error('the reply is no acknowledgement of a stream')
+  return ack
 }
 
 export function jetStreamOf(client: NatsClient): JetStream {
@@ -47,11 +56,10 @@ export function jetStreamOf(client: NatsClient): JetStream {
   }
 
   return {
-    publisher: jetstream(
-      adapter((subject, data, options?: RequestOptions) =>
-        client.request(subject, data, { headers: withContent(options?.headers) }),
-      ),
-    ),
+    async publish(subject, data, headers) {
+      await client.nextTurn()
+      return ackOf(await client.request(subject, data, { headers }))
+    },
     manager(domain) {
       const known = managers.get(domain)
       if (known !== undefined) return known

@@ -3,7 +3,6 @@
  */
 import type {
   JetStreamManager,
-  JetStreamPublishOptions,
   PubAck,
   StoredMsg,
   StreamConfig,
@@ -70,7 +69,7 @@ export interface NatsStreams {
   ensure(stream: Stream, config: StreamSettings): Promise<StreamInfo>
   /** Changes what differs, and keeps what an operator has set. */
   update(stream: Stream, found: StreamInfo, wanted: StreamSettings): Promise<void>
-  /** Sends within the call, so messages keep their order. */
+  /** Messages keep the order of the calls. */
   publish(stream: Stream, message: WireMessage): Promise<PubAck>
   /** Asks the leader for the first message from this sequence on, or for the last of all. */
   message(stream: Stream, from: number | 'last'): Promise<StreamMessage | undefined>
@@ -146,7 +145,7 @@ export function natsStreams(
   { namespace, observer }: DriverContext,
   { replicas, domain, streamSizeBytesMax }: NatsOptions,
 ): NatsStreams {
-  const { publisher, manager } = jetStreamOf(client)
+  const { publish, manager } = jetStreamOf(client)
   let isSizeReported = false
 
   const call: NatsStreams['call'] = (stream, action, ask) =>
@@ -206,9 +205,7 @@ export function natsStreams(
       await call(stream, 'update', ({ streams }) => streams.update(stream.name, wanted))
     },
     publish({ name, subject }, { data, headers }) {
-      const options =
-        headers && ({ headers: wireHeaders(headers) } as unknown as JetStreamPublishOptions)
-      return publisher.publish(subject, data, options).catch((error: unknown) => {
+      return publish(subject, data, headers && wireHeaders(headers)).catch((error: unknown) => {
         throw jetStreamError(`store a message in stream ${name}`, error, true)
       })
     },

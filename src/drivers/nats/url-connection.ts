@@ -8,7 +8,7 @@ import type { Timer, Timers } from '../../runtime/clock.ts'
 import { exportsOf, missingPackage } from '../shared/connection/client-package.ts'
 import { unref } from '../shared/connection/process-hold.ts'
 import { addressesOf, connectionUrl } from '../shared/connection/url.ts'
-import { answerWithinMs, type NatsConnection } from './client.ts'
+import { answerWithinMs, type NatsConnection } from './connection.ts'
 
 export interface OwnedConnection {
   readonly connection: NatsConnection

@@ -4,27 +4,16 @@
  * JetStream takes a late acknowledgement for that of the newest delivery. So each message has a local deadline, counted
  * from before it was asked for, after which nothing is sent about it.
  */
-import { outcomeOf } from '../../../errors.ts'
 import type { ReceiveOptions } from '../../../ports/queue-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import type { PullSource } from '../durables.ts'
-import { nanosPerMs, type Stream } from '../streams.ts'
+import type { Stream } from '../streams.ts'
+import { acknowledgements, type Ending, type InFlight } from './acknowledgements.ts'
 import { type PulledMessage, pull } from './pull.ts'
-
-export type Ending =
-  /** The stream keeps the message and delivers it again. */
-  | { readonly againInMs: number }
-  /** The stream drops the message, but only after `copy` has stored it elsewhere. */
-  | {
-      readonly copy?: () => Promise<unknown>
-      /** If the copy can never be stored, the stream keeps the message and delivers it again after this time. */
-      readonly otherwiseInMs?: number
-    }
 
 /** `side` is polled between the pulls from `main`, so that the two share the capacity. */
 export type Sources = { readonly main: PullSource; readonly side?: PullSource | undefined }
@@ -48,13 +37,6 @@ export interface StreamConsumer {
   close(): Promise<void>
 }
 
-interface InFlight {
-  readonly message: PulledMessage
-  /** Local monotonic time before which the server's lease did not begin. */
-  leasedAtMs: number
-  state: 'held' | 'lost' | 'ending'
-}
-
 const pullMax = 1_000
 const pullMsMax = 5_000
 /** The consumer gives up at this share of its lease. */
@@ -62,7 +44,6 @@ const sureShare = 0.95
 /** Two consumers that raise the lease at once can leave the shorter one, so each looks again. */
 const prepareEveryMs = 30_000
 const sidePollMs = 250
-const refusedCopyMs = 30_000
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
@@ -75,26 +56,34 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   const name = random.id('nats-consumer')
   const pulling = client.outages(`the consumer of the NATS stream ${stream.name}`)
   const renewing = client.outages(`the heartbeat for messages of the NATS stream ${stream.name}`)
-  const settling = client.outages(`acknowledging messages of the NATS stream ${stream.name}`)
-  const copying = client.outages(
-    `copying retries and dead letters of the NATS stream ${stream.name}`,
-  )
   /** Shorter than asked for if the server's lease is. */
   let ttlMs = options.ttlMs
   let renewEveryMs = Math.floor(ttlMs / 4)
   let isKeeping = false
   let receipts = 0
   let isClosed = false
+  /** Messages whose acknowledgement is not yet confirmed. The next pull travels with them. */
+  let unconfirmed = 0
+  const capacity = (): number => inFlightMax - inFlight.size + Math.min(unconfirmed, inFlightMax)
 
   const leftMs = ({ leasedAtMs }: InFlight): number =>
     leasedAtMs + ttlMs * sureShare - clock.monotonicMs()
   const pauseMs = (failures: number): number =>
     backoffMs(backoff, random, 'nats-consumer', failures)
 
+  const { acknowledge, confirm } = acknowledgements({
+    client,
+    timers,
+    stream,
+    leftMs,
+    pauseMs,
+    isClosed: () => isClosed,
+  })
+
   function accept(message: PulledMessage, leasedAtMs: number): void {
     const entry: InFlight = { message, leasedAtMs, state: 'held' }
     if (leftMs(entry) <= renewEveryMs) return // the process stood still: the message is redelivered
-    const isWanted = !stopping.signal.aborted && inFlight.size < inFlightMax
+    const isWanted = !stopping.signal.aborted && capacity() > 0
     const receipt = `${name}:${receipts++}`
     inFlight.set(receipt, entry)
     options.delivered(receipt, message, isWanted)
@@ -112,9 +101,9 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   /** @returns how many messages came; `undefined`: there was no capacity. */
   async function pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
     const { signal } = stopping
-    await new Promise<void>((resolve) => timers.defer(resolve)) // one pull for the capacity freed in a turn
+    await client.nextTurn() // one pull for the capacity freed in a turn
     changed.clear()
-    const count = Math.min(pullMax, inFlightMax - inFlight.size)
+    const count = Math.min(pullMax, capacity())
     const askedMs = clock.monotonicMs()
     const arrived = (message: PulledMessage): void => accept(message, askedMs)
     if (signal.aborted) return undefined
@@ -188,53 +177,20 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     }
   }
 
-  /** Repeats the step while the message is ours. `refused`: repeating cannot help. */
-  async function whileHeld(
-    entry: InFlight,
-    outage: Outage,
-    step: () => Promise<unknown>,
-  ): Promise<'done' | 'refused' | 'lost'> {
-    for (let failures = 1; leftMs(entry) > 0; failures++) {
-      try {
-        await outage.track(step())
-        return 'done'
-      } catch (error) {
-        // `track` has reported it.
-        if (outcomeOf(error) === 'invalid') return 'refused'
-        if (isClosed) break
-        await sleep(timers, pauseMs(failures))
-      }
-    }
-    return 'lost'
-  }
-
-  async function giveBack(entry: InFlight, delayMs: number): Promise<boolean> {
-    const word = delayMs > 0 ? `-NAK {"delay":${delayMs * nanosPerMs}}` : '-NAK'
-    const step = () =>
-      client.request(entry.message.reply, word).catch((error) => {
-        // A repeat could take the message from its next consumer. At worst it waits for the end of its lease.
-        if (outcomeOf(error) !== 'unknown') throw error
-      })
-    return (await whileHeld(entry, settling, step)) === 'done'
-  }
-
-  async function acknowledge(entry: InFlight, ending: Ending): Promise<boolean> {
-    if ('againInMs' in ending) return giveBack(entry, ending.againInMs)
-    const { copy, otherwiseInMs } = ending
-    const copied = copy === undefined ? 'done' : await whileHeld(entry, copying, copy)
-    if (copied === 'refused') {
-      return (await giveBack(entry, otherwiseInMs ?? refusedCopyMs)) && otherwiseInMs !== undefined
-    }
-    const step = () => client.request(entry.message.reply, '+ACK')
-    return copied === 'done' && (await whileHeld(entry, settling, step)) === 'done'
-  }
-
   const end: StreamConsumer['end'] = async (receipt, how) => {
     const entry = inFlight.get(receipt)
     if (entry === undefined || entry.state === 'ending') return 'lost'
     const isHeld = entry.state === 'held'
     entry.state = 'ending'
-    const isSettled = isHeld && (await acknowledge(entry, how(entry.message)))
+    const ending = isHeld ? how(entry.message) : undefined
+    const isDone = ending !== undefined && !('againInMs' in ending) && ending.copy === undefined
+    if (isDone) {
+      unconfirmed += 1
+      changed.notify()
+    }
+    const isSettled =
+      ending !== undefined && (await (isDone ? confirm(entry) : acknowledge(entry, ending)))
+    if (isDone) unconfirmed -= 1
     inFlight.delete(receipt)
     changed.notify()
     return isSettled ? 'settled' : 'lost'

@@ -13,7 +13,8 @@ import { ensureDurable, ownDurable, type PullSource, sourceOf } from '../durable
 import { decodeEnvelope, decodeWithSubject, type Envelope } from '../envelope.ts'
 import type { Destination } from '../existing/destination.ts'
 import type { NatsStreams, Stream } from '../streams.ts'
-import { type Ending, type Sources, type StreamConsumer, streamConsumer } from './consumer.ts'
+import type { Ending } from './acknowledgements.ts'
+import { type Sources, type StreamConsumer, streamConsumer } from './consumer.ts'
 import type { PulledMessage } from './pull.ts'
 import type { QueueStreams } from './queue-streams.ts'
 

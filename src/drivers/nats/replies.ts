@@ -1,0 +1,132 @@
+/**
+ * Request and reply for publishes and acknowledgements. The client's own `request` makes a random token, a timer, several
+ * promises and by default two stack traces for each call. Here all calls share one subscription and one timer.
+ */
+import type { Timer } from '../../runtime/clock.ts'
+import { notifier } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import {
+  answerWithinMs,
+  type NatsConnection,
+  type NatsMessage,
+  type NatsSubscription,
+  type WireHeaders,
+} from './connection.ts'
+import { requestError } from './refusals.ts'
+
+export interface Replies {
+  /** Sends within the call. */
+  request(
+    subject: string,
+    data: string | Uint8Array,
+    headers: WireHeaders | undefined,
+  ): Promise<NatsMessage>
+  /** The server has refused one message to this subject. */
+  refused(subject: string, error: Error): void
+  /** No reply will come for the requests that were sent. */
+  fail(cause: unknown): void
+  close(): Promise<void>
+}
+
+interface Pending {
+  readonly subject: string
+  readonly deadlineMs: number
+  resolve(reply: NatsMessage): void
+  reject(error: Error): void
+}
+
+const noResponders = 503
+const closeWithinMs = 1_000
+
+export function natsReplies(
+  connection: NatsConnection,
+  { clock, timers }: Runtime,
+  inbox: string,
+): Replies {
+  /** In the order of their deadlines. */
+  const pending = new Map<number, Pending>()
+  const idle = notifier(timers)
+  let tokens = 0
+  let subscription: NatsSubscription | undefined
+  let timer: Timer | undefined
+
+  function take(token: number): Pending | undefined {
+    const found = pending.get(token)
+    pending.delete(token)
+    if (pending.size === 0) {
+      timer?.cancel()
+      timer = undefined
+      idle.notify()
+    }
+    return found
+  }
+
+  function reject(token: number, cause: unknown): void {
+    const found = take(token)
+    found?.reject(requestError(found.subject, cause, true))
+  }
+
+  function fail(cause: unknown): void {
+    for (const token of pending.keys()) reject(token, cause)
+  }
+
+  function expire(): void {
+    for (const [token, { deadlineMs }] of pending) {
+      const leftMs = deadlineMs - clock.monotonicMs()
+      if (leftMs > 0) {
+        timer = timers.schedule(leftMs, expire)
+        return
+      }
+      reject(token, new Error('timeout'))
+    }
+  }
+
+  function unsubscribe(cause: unknown): void {
+    subscription?.unsubscribe()
+    subscription = undefined
+    fail(cause)
+  }
+
+  function callback(error: Error | null, reply: NatsMessage): undefined {
+    if (error) return void unsubscribe(error)
+    const token = Number(
+      (reply as NatsMessage & { subject: string }).subject.slice(inbox.length + 1),
+    )
+    if (reply.headers?.code === noResponders) reject(token, new Error('no responders'))
+    else take(token)?.resolve(reply)
+  }
+
+  return {
+    fail,
+    async close() {
+      idle.clear()
+      if (pending.size > 0) await idle.wait({ timeoutMs: closeWithinMs })
+      unsubscribe(new Error('the driver was closed'))
+    },
+    refused(subject, error) {
+      for (const [token, one] of pending) {
+        if (one.subject === subject) return take(token)?.reject(error)
+      }
+    },
+    request: (subject, data, headers) =>
+      new Promise((resolve, failed) => {
+        const token = tokens++
+        pending.set(token, {
+          subject,
+          deadlineMs: clock.monotonicMs() + answerWithinMs,
+          resolve,
+          reject: failed,
+        })
+        timer ??= timers.schedule(answerWithinMs, expire)
+        try {
+          subscription ??= connection.subscribe(`${inbox}.*`, { callback })
+          // Every client takes bytes here too. `Buffer.from` uses a pool, where the client would allocate.
+          const bytes = typeof data === 'string' ? Buffer.from(data) : data
+          const options = { reply: `${inbox}.${token}`, headers }
+          connection.publish(subject, bytes as unknown as string, options)
+        } catch (cause) {
+          reject(token, cause)
+        }
+      }),
+  }
+}
