@@ -3,9 +3,13 @@
 // The peer is the FTS5 of SQLite on the main thread, with a row for each line and a commit every 512 KiB; it follows no
 // rotation and keeps no checkpoint. The floor parses the lines and copies them with as many syncs, without an index.
 // Ingestion is bound by the processor: hashing words, and escaping each chunk as JSON on its way to the SQLite thread.
-// A lookup decodes and filters a whole chunk of 64 KiB where the peer reads four rows.
+// A lookup passes to the SQLite thread and back, so that it never blocks the event loop, and reads a chunk of 64 KiB where
+// the peer reads four rows. `fts5-thread` is the peer behind such a thread, with nothing else. `fts5-chunks` also stores such
+// chunks, and cuts the lines out of them without parsing them.
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
 import fs from 'node:fs'
+import { Worker } from 'node:worker_threads'
 import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
@@ -48,6 +52,8 @@ async function ours(path) {
   return { find, close: () => node.stop() }
 }
 
+const findSql = 'SELECT raw FROM line WHERE line MATCH ? ORDER BY rowid DESC'
+
 async function rows(path) {
   const db = new DatabaseSync(path)
   db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -61,8 +67,54 @@ async function rows(path) {
     }
     db.exec('COMMIT')
   }
-  const select = db.prepare('SELECT raw FROM line WHERE line MATCH ? ORDER BY rowid DESC')
+  const select = db.prepare(findSql)
   return { find: (trace) => select.all(trace), close: () => db.close() }
+}
+
+async function rowsInThread(path) {
+  const { close } = await rows(path)
+  close()
+  return inThread(path)
+}
+
+async function chunksInThread(path) {
+  const db = new DatabaseSync(path)
+  db.exec('PRAGMA journal_mode = WAL; CREATE VIRTUAL TABLE line USING fts5 (raw, detail = none)')
+  const insert = db.prepare('INSERT INTO line VALUES (?)')
+  const linesPerChunk = Math.ceil((65_536 * LINES) / (megabytes * 1e6))
+  for await (const lines of batches()) {
+    db.exec('BEGIN')
+    while (lines.length > 0) insert.run(`${lines.splice(0, linesPerChunk).join('\n')}\n`)
+    db.exec('COMMIT')
+  }
+  db.close()
+  const { find, close } = inThread(path)
+  async function findLines(trace) {
+    const lines = []
+    for (const { raw } of await find(trace)) {
+      for (let at = raw.indexOf(trace); at >= 0; at = raw.indexOf(trace, at + 1))
+        lines.push(raw.slice(raw.lastIndexOf('\n', at) + 1, raw.indexOf('\n', at)))
+    }
+    return lines
+  }
+  return { find: findLines, close }
+}
+
+function inThread(path) {
+  const source = `
+    const { parentPort, workerData } = require('node:worker_threads')
+    import(workerData.library).then(({ DatabaseSync }) => {
+      const db = new DatabaseSync(workerData.path)
+      const select = db.prepare(workerData.findSql)
+      parentPort.on('message', (trace) => db.isOpen && parentPort.postMessage(select.all(trace)))
+    })`
+  const workerData = { path, findSql, library: import.meta.resolve('@photostructure/sqlite') }
+  const worker = new Worker(source, { eval: true, workerData })
+  async function find(trace) {
+    worker.postMessage(trace)
+    return (await once(worker, 'message'))[0]
+  }
+  return { find, close: () => worker.terminate() }
 }
 
 async function copy(path) {
@@ -88,10 +140,18 @@ async function ingestion({ ingest }) {
   }
 }
 
-const lookup = ({ find }, ms) =>
-  load(ms, 1, async (_, turn) => {
-    check((await find(traceOf((turn * 7_919) % LINES))).length === 4, 'a trace has four lines')
+async function lookup({ find }, ms) {
+  const before = process.cpuUsage()
+  let searches = 0
+  const sample = await load(ms, 1, async () => {
+    check(
+      (await find(traceOf((searches++ * 7_919) % LINES))).length === 4,
+      'a trace has four lines',
+    )
   })
+  const { user, system } = process.cpuUsage(before)
+  return { ...sample, cpuMicrosecondsPerSearch: (user + system) / searches }
+}
 
 await bench({
   subject: 'logs',
@@ -99,10 +159,12 @@ await bench({
   contestants: [
     { name: 'holdfast', version: version('holdfast'), open: opening(ours) },
     { name: 'fts5-rows', version: 'built-in', open: opening(rows) },
+    { name: 'fts5-thread', version: 'built-in', skip: ['ingest'], open: opening(rowsInThread) },
+    { name: 'fts5-chunks', version: 'built-in', skip: ['ingest'], open: opening(chunksInThread) },
     { name: 'parse-and-copy', floor: true, skip: ['find-trace'], open: opening(copy) },
   ],
   measures: [
     { metric: 'ingest', unit: 'MB/s', better: 'higher', warmMs: 0, run: ingestion },
-    { metric: 'find-trace', unit: 'searches/s', better: 'higher', run: lookup },
+    { metric: 'find-trace', unit: 'searches/s', better: 'higher', warmMs: 2_000, run: lookup },
   ],
 })

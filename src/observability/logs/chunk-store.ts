@@ -3,12 +3,11 @@
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
-import { UnavailableError } from '../../errors.ts'
+import { CancelledError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SearchConditions, SearchShard } from '../../ports/search/search-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { sleep } from '../../runtime/sleep.ts'
 import type { Batch } from './batch-reader.ts'
 import {
   type ChunkSummary,
@@ -25,6 +24,8 @@ export interface ChunkQuery extends Pick<SearchConditions, 'equal'> {
   readonly sinceMs: number
   readonly untilMs: number
   readonly signal: AbortSignal | undefined
+  /** Few chunks are expected to match, as for a trace. */
+  readonly isSelective?: boolean
 }
 
 export interface ChunkStore {
@@ -57,15 +58,30 @@ export function inTime<Answer>(
   work: Promise<Answer>,
   lastFailure?: () => unknown,
 ): Promise<Answer> {
-  const over = new AbortController()
-  const either = signal ? AbortSignal.any([signal, over.signal]) : over.signal
-  const late = sleep(timers, timeoutMs, { signal: either }).then(() => {
-    const message = `the store of the logs "${name}" needs more than ${timeoutMs} ms`
-    const cause = lastFailure?.()
-    if (cause === undefined) throw new UnavailableError(message)
-    throw new UnavailableError(`${message}; last failure: ${errorMessage(cause)}`, { cause })
+  return new Promise((resolve, reject) => {
+    function end(): void {
+      timer.cancel()
+      signal?.removeEventListener('abort', abort)
+    }
+    function fail(error: unknown): void {
+      end()
+      reject(error)
+    }
+    const abort = (): void =>
+      fail(new CancelledError('the wait was aborted', { cause: signal?.reason }))
+    const timer = timers.schedule(timeoutMs, () => {
+      const message = `the store of the logs "${name}" needs more than ${timeoutMs} ms`
+      const cause = lastFailure?.()
+      if (cause === undefined) fail(new UnavailableError(message))
+      else fail(new UnavailableError(`${message}; last failure: ${errorMessage(cause)}`, { cause }))
+    })
+    if (signal?.aborted) abort()
+    else signal?.addEventListener('abort', abort)
+    work.then((answer) => {
+      end()
+      resolve(answer)
+    }, fail)
   })
-  return Promise.race([late, work]).finally(() => over.abort())
 }
 
 export function chunkStore(node: HoldfastNode, name: string, machine: string): ChunkStore {
@@ -92,12 +108,22 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
     work: (shard: SearchShard) => Promise<Answer>,
   ) => inTime(timers, name, { signal, timeoutMs: readTimeoutMs }, ask(work))
 
-  /** An engine sorts all matches. So this asks for one hour, and only after finding nothing for a day, and then for all. */
-  async function* list({ equal, sinceMs, untilMs, signal }: ChunkQuery) {
+  /** An engine sorts all matches. So this asks for one hour, and only after finding nothing for a day, and then for all. A selective query asks for all at once. */
+  async function* list({ equal, sinceMs, untilMs, signal, isSelective }: ChunkQuery) {
+    const few =
+      isSelective && (await read(signal, async (shard) => shard.lookup?.(equal, groupLength)))
+    if (few && few.length < groupLength) {
+      const wanted = few
+        .map(summaryOf)
+        .filter(({ lastMs }) => lastMs >= sinceMs && lastMs <= untilMs)
+      if (wanted.length > 0) yield wanted.sort((one, other) => (one.id < other.id ? -1 : 1))
+      return
+    }
+    const spansMs = isSelective ? [] : [hourMs, hourMs, dayMs]
     let cursor = { lastMs: untilMs, id: descending(untilMs) }
     for (let misses = 0; cursor.lastMs >= sinceMs; ) {
       const { lastMs, id } = cursor
-      const spanMs = lastMs - sinceMs < hourMs ? hourMs : [hourMs, hourMs, dayMs][misses]
+      const spanMs = lastMs - sinceMs < hourMs ? hourMs : spansMs[misses]
       const period = spanMs ? [['period', periodOf(lastMs, spanMs)] as const] : []
       const query = { ...unranked, equal: [...equal, ...period], after: { id, score: 0 } }
       const { hits, shardsMissing } = await read(signal, (shard) => shard.query(query))
@@ -117,7 +143,8 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
       await ask((shard) => Promise.all(chunksOf(batch, machine).map((one) => shard.apply(one))))
     },
     async fetch(chunks, signal) {
-      if (chunks.length === 0) return new Map()
+      if (chunks.every(({ body }) => body !== undefined))
+        return new Map(chunks.map(({ id, body = '' }) => [id, body]))
       const found = await read(signal, (shard) => shard.fetch(chunks.map(({ id }) => id)))
       return new Map(found.map(({ id, body }) => [id, body]))
     },

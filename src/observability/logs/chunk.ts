@@ -27,11 +27,15 @@ export interface ChunkSummary {
   readonly lastMs: number
   /** In the order of `levels`. */
   readonly counts: readonly number[]
+  /** If it came with the listing. */
+  readonly body?: string | undefined
 }
 
 /** Time and position are distances from the line before. */
 type Row = [laterMs: number, furtherBytes: number, level: number, length: number]
 type Header = [machine: string, file: string, stream: string, rows: Row[]]
+/** The three strings at the start of a header. */
+const headerNames = /^\[(?:"(?:[^"\\]|\\.)*",){3}/
 
 export const minuteMs = 60_000
 export const hourMs = 3_600_000
@@ -89,24 +93,50 @@ function chunkOf({ lines, stream, file, atMs }: Batch, machine: string): Indexed
   }
 }
 
-export function summaryOf({ id, version }: Pick<ChunkSummary, 'id' | 'version'>): ChunkSummary {
+export function summaryOf({
+  id,
+  version,
+  body,
+}: Pick<ChunkSummary, 'id' | 'version' | 'body'>): ChunkSummary {
   const [lastLineId = '', ...numbers] = id.split('.')
   const [firstMs = 0, ...counts] = numbers.map(Number)
-  return { id, version, lastLineId, firstMs, lastMs: timeOfId(id), counts }
+  return { id, version, lastLineId, firstMs, lastMs: timeOfId(id), counts, body }
 }
 
-/** The oldest first. */
-export function linesOfChunk(body: string): StoredLine[] {
+/** Reads the rows of a header one number at a time, which is several times as fast as `JSON.parse`. */
+function numbersOf(body: string, start: number): () => number {
+  let at = start
+  return () => {
+    let code = body.charCodeAt(at)
+    while (code < 48 || code > 57) code = body.charCodeAt(++at)
+    const sign = body.charCodeAt(at - 1) === 45 ? -1 : 1
+    let value = 0
+    for (; code >= 48 && code <= 57; code = body.charCodeAt(++at)) value = value * 10 + (code - 48)
+    return sign * value
+  }
+}
+
+/** The oldest first. @param trace in lower case. Lines that do not contain it are left out. */
+export function linesOfChunk(body: string, trace = ''): StoredLine[] {
   let end = body.indexOf('\n')
-  const [machine, file, stream, rows]: Header = JSON.parse(body.slice(0, end))
+  const [names = ''] = headerNames.exec(body) ?? []
+  const [machine, file, stream]: Header = JSON.parse(`${names}[]]`)
+  const next = numbersOf(body, names.length)
+  // U+0130 is the one letter whose lower case is longer.
+  const folded = trace === '' ? body : body.replaceAll('\u0130', 'i').toLowerCase()
+  const lines: StoredLine[] = []
   let orderMs = 0
   let position = 0
-  return rows.map(([laterMs, furtherBytes, index, length]) => {
-    orderMs += laterMs
-    position += furtherBytes
-    end += 1 + length
+  for (let found = folded.indexOf(trace, end); found >= 0 && end < body.length; ) {
+    orderMs += next()
+    position += next()
+    const level = levels[next()] as LogLevel
+    const start = end + 1
+    end = start + next()
+    if (found >= end) continue
     const id = lineId(orderMs, stream, position)
-    const level = levels[index] as LogLevel
-    return { id, orderMs, level, raw: body.slice(end - length, end), machine, file, position }
-  })
+    lines.push({ id, orderMs, level, raw: body.slice(start, end), machine, file, position })
+    found = folded.indexOf(trace, end)
+  }
+  return lines
 }

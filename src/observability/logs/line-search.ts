@@ -9,6 +9,8 @@ import { termOf, wordFilter } from './terms.ts'
 
 export interface LineQuery extends Omit<ChunkQuery, 'equal'> {
   readonly words: readonly string[]
+  /** One of the words. */
+  readonly trace: string | undefined
   readonly level: LogLevel | undefined
   readonly process: string | undefined
 }
@@ -19,7 +21,8 @@ function chunkQueryOf(query: LineQuery): ChunkQuery {
   const equal = query.words.map((word): [string, string] => ['w', termOf(word)])
   if (query.level !== undefined) equal.push(['level', query.level])
   if (query.process !== undefined) equal.push(['process', termOf(query.process)])
-  return { ...query, equal }
+  const { sinceMs, untilMs, signal, trace } = query
+  return { equal, sinceMs, untilMs, signal, isSelective: trace !== undefined }
 }
 
 /** A chunk without a body has expired since it was listed. */
@@ -30,7 +33,7 @@ function lineFilter(query: LineQuery): (body: string | undefined) => StoredLine[
     level === (query.level ?? level) &&
     (query.process === undefined || query.process === processOf(file)) &&
     hasWords(raw)
-  return (body) => (body === undefined ? [] : linesOfChunk(body).filter(matches))
+  return (body) => (body === undefined ? [] : linesOfChunk(body, query.trace).filter(matches))
 }
 
 /** The newest first. Holds one chunk for each stream that was written at the same time. @param after the id of a line. */

@@ -255,3 +255,27 @@ describe('to OTLP', () => {
     }, options),
   )
 })
+
+it.each([3, 20])('finds, counts and pages the lines of a trace in %i chunks', (chunks) =>
+  withLogs(async ({ app, write, clock }) => {
+    const nowMs = Math.floor(clock.wallMs())
+    for (let hours = chunks; hours > 0; hours--) {
+      const time = nowMs - hours * 3_600_000
+      const ids = [trace, `${trace}0`, 'İ'.repeat(200), trace.toUpperCase()]
+      const lines = ids.map((id, index) => JSON.stringify({ time, msg: `${hours}.${index}`, id }))
+      await write(`${lines.join('\n')}\n`, '/a",[[1.log')
+    }
+    await app.flush()
+    async function found(text: string, options = {}) {
+      const lines = []
+      for await (const line of app.find(text, options)) lines.push(line)
+      return lines
+    }
+    const all = await found(trace)
+    expect(all).toHaveLength(2 * chunks)
+    expect(await found('', { trace: trace.toUpperCase() })).toEqual(all)
+    expect(await found('', { trace, after: all[2]?.id, limit: 2 })).toEqual(all.slice(3, 5))
+    expect(await app.count('', { trace, since: new Date(nowMs - 7_200_000) })).toBe(4)
+    expect(await app.count('absent', { trace })).toBe(0)
+  })(),
+)

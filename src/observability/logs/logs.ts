@@ -168,7 +168,15 @@ function checkedQuery(text: string, filter: LogFilter, nowMs: number, retainMs: 
   const words = [...new Set(wordsOf(`${text} ${trace ?? ''}`))]
   if (words.length > 32) refuse('text', text, 'at most 32 words')
   const sinceMs = Math.max(0, +since, nowMs - retainMs)
-  return { words, level, process, sinceMs, untilMs: nowMs + clockSkewMaxMs, signal }
+  return {
+    words,
+    trace: trace?.toLowerCase(),
+    level,
+    process,
+    sinceMs,
+    untilMs: nowMs + clockSkewMaxMs,
+    signal,
+  }
 }
 
 async function* limited(groups: AsyncIterable<StoredLine[]>, limit = Number.POSITIVE_INFINITY) {

@@ -52,16 +52,25 @@ export function termsOf(lines: readonly string[]): string[] {
   return Array.from(hashes, (hash) => hash.toString(36))
 }
 
-/** Has a line all of these words? @param words from the analyzer, so they hold no sign of a regular expression. */
+/** @param text ASCII in lower case. */
+function hasWord(text: string, word: string): boolean {
+  const isInWord = (at: number): boolean => isAlphanumeric[text.charCodeAt(at) || 0] === 1
+  for (let at = text.indexOf(word); at >= 0; at = text.indexOf(word, at + 1)) {
+    if (!isInWord(at - 1) && (word.length >= wordLengthMax || !isInWord(at + word.length)))
+      return true
+  }
+  return false
+}
+
+/** Has a line all of these words? @param words from the analyzer. */
 export function wordFilter(words: readonly string[]): (raw: string) => boolean {
   if (words.length === 0) return () => true
-  const patterns = words.map(
-    (word) =>
-      new RegExp(`(?<![a-z\\d])${word}${word.length < wordLengthMax ? '(?![a-z\\d])' : ''}`, 'i'),
-  )
   return (raw) => {
     const text = unescaped(raw)
-    if (!/[\u0080-\uffff]/.test(text)) return patterns.every((pattern) => pattern.test(text))
+    if (!/[\u0080-\uffff]/.test(text)) {
+      const folded = text.toLowerCase()
+      return words.every((word) => hasWord(folded, word))
+    }
     const found = wordsOf(text)
     return words.every((word) => found.includes(word))
   }

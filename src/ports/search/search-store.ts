@@ -49,6 +49,8 @@ export interface SearchShard {
   query(query: ShardQuery): Promise<ShardAnswer>
   /** In any order, without those that are absent or deleted. */
   fetch(ids: readonly string[]): Promise<readonly StoredDocument[]>
+  /** Any `limit` of the documents that have all these values, unranked. It saves the round trip between `query` and `fetch`. */
+  lookup?(equal: SearchConditions['equal'], limit: number): Promise<readonly StoredDocument[]>
   readonly replication?: ShardReplication
 }
 

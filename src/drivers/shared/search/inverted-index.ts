@@ -23,7 +23,9 @@ const anyTerm = '_'
 export const lowerCaseName = (name: string): string =>
   escapedName(name).replace(/[A-Z-]/g, (sign) => `_${sign.charCodeAt(0).toString(16)}`)
 
-const valueTerm = (field: string, value: FieldValue): string => lowerCaseName(`${field}=${value}`)
+/** `field=value`, escaped. */
+const valueTerm = (field: string, value: FieldValue): string =>
+  `${lowerCaseName(field)}_3d${lowerCaseName(String(value))}`
 
 /** A match must have all terms of one of these lists. */
 export function queryTerms(conditions: SearchConditions): readonly (readonly string[])[] {
@@ -99,7 +101,7 @@ export function postingsOf(
     count.documents += 1
   }
   for (const [field, all] of Object.entries(values)) {
-    // Escaping `=` is the costly part, and a field can have thousands of values.
+    // A field can have thousands of values.
     const start = valueTerm(field, '')
     for (const value of all) terms.push(start + lowerCaseName(String(value)))
   }

@@ -4,6 +4,7 @@
 import type {
   FieldValue,
   IndexedDocument,
+  SearchConditions,
   SearchShard,
   SearchStore,
   ShardDefinition,
@@ -94,6 +95,9 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       (SELECT documents FROM ${table}_word WHERE word = value), 0)) FROM json_each(?1))) AS json FROM ${ownRow}`
   const fetchSql = `
     SELECT d.id, version, body FROM json_each(?1) CROSS JOIN ${table} d ON d.id = value WHERE body <> ''`
+  const lookupSql = `
+    SELECT id, version, body FROM ${table}_fts f CROSS JOIN ${table} ON position = f.rowid
+    WHERE ${table}_fts MATCH ?1 LIMIT ?2 + 0`
   const writeStatements = shardWrites(id)
   async function write(documents: readonly IndexedDocument[]): Promise<Map<string, number>> {
     const { results } = await file.run({ statements: writeStatements(documents), durability })
@@ -121,6 +125,8 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       }
     },
     fetch: (ids) => read<StoredDocument>(fetchSql, JSON.stringify(ids)),
+    lookup: (equal, limit) =>
+      read<StoredDocument>(lookupSql, matchOf({ words: [], equal, ranges: [] }), limit),
     replication: {
       id,
       async changes(after, limit) {
@@ -148,11 +154,14 @@ function composed(compose: (bind: Bind) => string): SqlStatement {
   return { sql: compose((value) => `?${parameters.push(value)}`), parameters }
 }
 
-/** The hits, their total, and one for each facet. `+ 0` keeps SQLite from preparing again for each limit. */
-function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
-  const terms = queryTerms(query)
+const matchOf = (conditions: SearchConditions): string =>
+  queryTerms(conditions)
     .map((all) => `(${all.map((term) => `"${term}"`).join(' ')})`)
     .join(' OR ')
+
+/** The hits, their total, and one for each facet. `+ 0` keeps SQLite from preparing again for each limit. */
+function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
+  const terms = matchOf(query)
   const words = `(SELECT ' ' || words || ' ' FROM ${table} WHERE position = f.rowid)`
   const fields = `(SELECT fields FROM ${table} WHERE position = f.rowid)`
   function matches(bind: Bind): string {

@@ -33,6 +33,8 @@ const knownLengthMax = 10_000
 const shortLengthMax = 60
 /** Results with more text than this are copied, which is then the cheaper way. */
 const resultLengthMax = 65_536
+/** So are results with a longer string, because escaping it costs many times as much as a copy. */
+const stringLengthMax = 8_192
 /** In one text, so that its length stays far below what a string can have. */
 const bundleMax = 256
 
@@ -221,13 +223,13 @@ function fitsParameter(value: SqlValue): boolean {
   return value === null || typeof value === 'string'
 }
 
-/** How long the rows are as text, roughly; endless with a value that JSON cannot hold. */
+/** How long the rows are as text, roughly; endless with a value that must be copied. */
 function lengthOf(rows: readonly SqlRow[]): number {
   let length = 0
   for (const row of rows) {
     for (const column in row) {
       const value = row[column]
-      if (typeof value === 'string') length += value.length
+      if (typeof value === 'string' && value.length <= stringLengthMax) length += value.length
       else if (value !== null && !(typeof value === 'number' && isPlainNumber(value))) {
         return Number.POSITIVE_INFINITY
       }
