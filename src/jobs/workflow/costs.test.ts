@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { refuse } from '../../errors.ts'
 import { withWorkflows } from '../../testing/scenarios/workflow/fixture.sim.ts'
 import { workflow } from './workflow.ts'
@@ -20,6 +20,17 @@ it(
     })
     await made.run(null)
     expect(calls).toEqual(['step', 'step', 'step', 'end'])
+  }),
+)
+
+it(
+  'does not read the runs that a worker of this process takes at once',
+  withWorkflows(async ({ node, pass }) => {
+    const made = workflow(node, 'w', {}, (_, flow) => flow.step('a', () => 1))
+    await made.run(null)
+    const get = vi.spyOn(await node.port('jobs'), 'get')
+    for (let count = 0; count < 10; count++) await pass(50).then(() => made.run(null))
+    expect(get).not.toHaveBeenCalled()
   }),
 )
 

@@ -3,7 +3,7 @@
  * this process, and polls in case a hint is lost. A job that ends in this process needs no read.
  */
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
@@ -17,6 +17,8 @@ export type Seen = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'r
 export interface Observation {
   /** `false` while the job is being added: it is notified only of what happens in this process. */
   isStored: boolean
+  /** Monotonic: the job is not read before this. */
+  readFromMs?: number
   /** `undefined`: there is no such job. Must not throw. */
   seen(job: Seen | undefined): void
 }
@@ -24,6 +26,8 @@ export interface Observation {
 export interface Waiters {
   /** @returns stops. */
   observe(store: JobStore, id: string, observation: Observation): () => void
+  /** This process has just added the observed job. */
+  onAdded(observation: Observation): void
   /** Reads the observed jobs soon. */
   pollSoon(): void
   /** A worker of this process holds the job, and will publish its changes. @returns ends that. */
@@ -32,6 +36,8 @@ export interface Waiters {
 }
 
 const pollMaxMs = 500
+/** The time that a worker of this process gets to take a new job, which then needs no read. */
+const localTakeMs = 3
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
 export function waitersOf(
@@ -51,15 +57,22 @@ export function waitersOf(
   const size = pageSize(500)
   let isLooping = false
   let isWatching = false
+  /** Whether a worker of this process ended the last observed job, and so will probably take the next. */
+  let wasEndedHere = false
 
   const deliver = (id: string, job: Seen | undefined, among = byId.get(id) ?? []): void => {
     for (const one of [...among]) if (byId.get(id)?.has(one)) one.seen(job)
   }
 
   async function readAll(store: JobStore): Promise<void> {
-    const wanted = [...byId]
-      .map(([id, all]) => [id, new Set([...all].filter(({ isStored }) => isStored))] as const)
-      .filter(([id, stored]) => stored.size > 0 && !held.has(id))
+    const nowMs = clock.monotonicMs()
+    const wanted: (readonly [string, Set<Observation>])[] = []
+    for (const [id, all] of byId) {
+      const stored = held.has(id) ? [] : [...all].filter(({ isStored }) => isStored)
+      if (stored.some(({ readFromMs = nowMs }) => readFromMs <= nowMs))
+        wanted.push([id, new Set(stored)])
+      else if (stored.length > 0) wake.notify()
+    }
     while (wanted.length > 0) {
       const page = wanted.splice(0, size.current)
       const published = new Set<string>()
@@ -68,6 +81,8 @@ export function waitersOf(
       const jobs = await size.read(store.get(name, ids), lengthsOfJobs).finally(() => {
         overtaken = undefined
       })
+      if (jobs.some(({ id, status }) => hasEnded(status) && !published.has(id)))
+        wasEndedHere = false
       const found = new Map(jobs.map((job) => [job.id, job]))
       for (const [id, stored] of page)
         if (!held.has(id) && !published.has(id)) deliver(id, found.get(id), stored)
@@ -110,6 +125,11 @@ export function waitersOf(
         if (byId.size === 0) wake.notify() // so that the poll does not keep the process alive
       }
     },
+    onAdded(observation) {
+      observation.isStored = true
+      if (wasEndedHere) observation.readFromMs = clock.monotonicMs() + localTakeMs
+      wake.notify()
+    },
     pollSoon: wake.notify,
     hold(id) {
       held.set(id, (held.get(id) ?? 0) + 1)
@@ -125,6 +145,7 @@ export function waitersOf(
     },
     publish(job) {
       if (!byId.has(job.id)) return
+      wasEndedHere ||= hasEnded(job.status)
       overtaken?.add(job.id)
       deliver(job.id, job)
     },

@@ -177,8 +177,7 @@ export async function run(
         progress: undefined,
         result: undefined,
       })
-      own.observation.isStored = true
-      plan.waiters.pollSoon()
+      plan.waiters.onAdded(own.observation)
     }
     const ending = isNew ? endOf(plan, own) : wait(plan, id, options, plan.getExpired)
     return await ending.catch((error: unknown) => {
