@@ -49,7 +49,7 @@ export interface Call {
   readonly key: string
   readonly kind: CallKind
   readonly name: string
-  readonly plan: CallPlan
+  plan: CallPlan
   /** `settled`: the function has got its result or error. */
   state: 'pending' | 'settled' | 'aborted'
   /** Enters the async context in which the function made the call. Only for calls that run user code. */
@@ -57,6 +57,18 @@ export interface Call {
   resolve(value: unknown): void
   reject(error: unknown): void
   unlisten: (() => void) | undefined
+}
+
+const noPlan: CallPlan = {}
+const ignore = (): void => {}
+
+/** Gives the function its result. The call lasts as long as the execution, so it lets go of the result and of code that will not run again. */
+export function resolveCall(call: Call, result: unknown): void {
+  call.resolve(result)
+  call.resolve = call.reject = ignore
+  if (call.kind !== 'step' || call.plan.compensate !== undefined || call.plan.isPivot) return
+  call.plan = noPlan
+  call.inContext = undefined
 }
 
 export type FunctionEnd =

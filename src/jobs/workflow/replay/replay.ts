@@ -14,7 +14,7 @@ import {
 import { continuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
 import { jobErrorOf } from '../../core/values.ts'
-import type { Call, CallPlan, FunctionEnd } from './call.ts'
+import { type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import { Completions } from './completions.ts'
 import {
@@ -326,7 +326,7 @@ export class Replay {
     this.lastFailed = undefined
     if (record.end !== 'failed' && record.end !== 'cancelled') {
       const { resultOf } = call.plan
-      call.resolve(resultOf === undefined ? this.history.resultOf(record) : resultOf(record))
+      resolveCall(call, resultOf === undefined ? this.history.resultOf(record) : resultOf(record))
       return
     }
     const error = record.error === undefined ? cancelledError(call.key) : thrownOf(record.error)

@@ -1,5 +1,5 @@
 /**
- * A workflow function in memory, with what it waits for. It can outlive one lease: a worker keeps a few long ones, so that a run
+ * A workflow function in memory, with what it waits for. It can outlive one lease: a worker keeps long ones, so that a run
  * which wakes often is not replayed from its beginning each time.
  */
 import { errorFields } from '../../../errors/describe-error.ts'

@@ -105,9 +105,13 @@ export class Journal {
   async read(): Promise<void> {
     const { core, about } = this.#context
     const history = this.#history
-    const entries = await persistently(this.#context, () => core.journal(about.id, history.length))
+    this.append(await persistently(this.#context, () => core.journal(about.id, history.length)))
+  }
+
+  /** @param entries read from the store, from the end of the history on. */
+  append(entries: readonly JournalEntry[]): void {
     try {
-      for (const stored of entries) history.append(stored)
+      for (const stored of entries) this.#history.append(stored)
     } catch (cause) {
       throw new UnreadableRun('its journal cannot be read', { cause })
     }

@@ -1,85 +1,118 @@
 /**
- * Keeps the executions of a few long runs in memory after their suspension. A parent of 10,000 children wakes many times, and
- * replaying it each time would be quadratic. A kept execution holds no lease: it reads what has been stored since, like any replay.
+ * Caches the executions of long runs after their suspension. A parent of 10,000 children wakes many times, and replaying it each
+ * time would be quadratic. A kept execution holds no lease: it reads what has been stored since, like any replay.
  */
-import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { JobCore } from '../../core/core-contract.ts'
 import type { Execution } from './execution.ts'
+import { persistently, type RunContext } from './run-context.ts'
+
+export interface Resumed {
+  readonly execution: Execution
+  /** The stored entries that its history lacks. */
+  readonly later: readonly JournalEntry[]
+}
 
 export interface KeptExecutions {
   has(id: string): boolean
   /** Removes it, and returns it if its history is still the beginning of the stored journal. */
-  take(job: StoredJob): Promise<Execution | undefined>
+  take(context: RunContext): Promise<Resumed | undefined>
   keep(job: StoredJob, execution: Execution): void
   clear(): void
 }
 
-/** A shorter journal is replayed in a few milliseconds. */
-const entriesMin = 200
-/** Of all kept executions of one workflow. */
-const entriesMax = 250_000
-const lengthMax = 64_000_000
-const countMax = 32
+/** A shorter journal is replayed in about the time of a round trip. */
+const entriesMin = 32
 const keepMs = 60_000
+/** Of all workflows of a node. The count limits what their functions hold in variables, which cannot be measured. */
+const limits = { sizeBytes: 128 * 2 ** 20, count: 2_000 } as const
+/** Heap in use, as `bench/jobs/long-runs.mjs` shows it. */
+const bytesPer = { execution: 16_000, entry: 600, character: 2 } as const
 
 interface Kept {
   readonly execution: Execution
-  readonly createdAtMs: number
-  readonly entries: number
-  readonly length: number
+  readonly job: Pick<StoredJob, 'createdAtMs' | 'input' | 'meta'>
+  readonly sizeBytes: number
   readonly timer: Timer
+  readonly evict: () => unknown
 }
+
+interface Budget {
+  readonly all: Set<Kept>
+  sizeBytes: number
+}
+
+const budgets = new WeakMap<HoldfastNode, Budget>()
 
 export function keptExecutions(core: JobCore): KeptExecutions {
   const { node, name } = core.options
-  /** Oldest first. */
-  const all = new Map<string, Kept>()
-  let entries = 0
-  let length = 0
+  const { timers, random } = node.runtime
+  const byId = new Map<string, Kept>()
+  const budget = budgets.get(node) ?? { all: new Set(), sizeBytes: 0 }
+  budgets.set(node, budget)
 
   function remove(id: string): Kept | undefined {
-    const kept = all.get(id)
+    const kept = byId.get(id)
     if (kept === undefined) return undefined
-    all.delete(id)
+    byId.delete(id)
     kept.timer.cancel()
-    entries -= kept.entries
-    length -= kept.length
+    budget.all.delete(kept)
+    budget.sizeBytes -= kept.sizeBytes
     return kept
   }
 
+  /** At random: of runs that wake in turn, the least recently used is the one that is needed next. */
+  function makeRoom(sizeBytes: number): void {
+    const { all } = budget
+    while (all.size >= limits.count || budget.sizeBytes + sizeBytes > limits.sizeBytes) {
+      const index = Math.floor(random.fraction('workflow-eviction') * all.size)
+      Array.from(all)[index]?.evict()
+    }
+  }
+
   return {
-    has: (id) => all.has(id),
-    async take(job) {
+    has: (id) => byId.has(id),
+    async take(context) {
+      const { job } = context.claim
       const kept = remove(job.id)
-      if (kept?.createdAtMs !== job.createdAtMs || job.attempt > 1) return undefined
-      const { history, halted } = kept.execution.replay
+      if (kept === undefined || !isSameRun(kept.job, job) || job.attempt > 1) return undefined
+      const { execution } = kept
+      const { history, halted } = execution.replay
       if (halted !== undefined || job.entries < history.length) return undefined
-      // `continueAsNew` in another process replaces the first entry.
-      const [first] = await (await core.open()).journal(name, job.id, 0, 1)
-      return first?.value === history.stored[0]?.value ? kept.execution : undefined
+      // `continueAsNew` in another process replaces the first entry, and a failover can lose the last ones.
+      const [[first], [last, ...later]] = await persistently(context, async () =>
+        Promise.all([
+          (await core.open()).journal(name, job.id, 0, 1),
+          core.journal(job.id, history.length - 1),
+        ]),
+      )
+      const { stored } = history
+      const isPrefix = first?.value === stored[0]?.value && last?.value === stored.at(-1)?.value
+      return isPrefix ? { execution, later } : undefined
     },
-    keep({ id, createdAtMs }, execution) {
+    keep({ id, createdAtMs, input, meta }, execution) {
       const { history } = execution.replay
-      if (history.length < entriesMin) return
+      const sizeBytes =
+        bytesPer.execution +
+        bytesPer.entry * history.length +
+        bytesPer.character * (history.textLength + input.length)
+      if (history.length < entriesMin || sizeBytes > limits.sizeBytes) return
       remove(id)
-      const timer = node.runtime.timers.schedule(keepMs, () => remove(id), { background: true })
-      all.set(id, {
-        execution,
-        createdAtMs,
-        entries: history.length,
-        length: history.textLength,
-        timer,
-      })
-      entries += history.length
-      length += history.textLength
-      for (const oldest of all.keys()) {
-        if (all.size <= countMax && entries <= entriesMax && length <= lengthMax) break
-        remove(oldest)
-      }
+      makeRoom(sizeBytes)
+      const evict = (): unknown => remove(id)
+      const timer = timers.schedule(keepMs, evict, { background: true })
+      const kept = { execution, job: { createdAtMs, input, meta }, sizeBytes, timer, evict }
+      byId.set(id, kept)
+      budget.all.add(kept)
+      budget.sizeBytes += sizeBytes
     },
     clear() {
-      for (const id of all.keys()) remove(id)
+      for (const id of byId.keys()) remove(id)
     },
   }
 }
+
+const isSameRun = (one: Kept['job'], other: Kept['job']): boolean =>
+  one.createdAtMs === other.createdAtMs && one.meta === other.meta && one.input === other.input

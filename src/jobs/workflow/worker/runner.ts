@@ -65,9 +65,11 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
 
   async function execute(context: RunContext): Promise<void> {
     const { claim } = context
-    const resumed = kept.has(claim.job.id) ? await kept.take(claim.job) : undefined
+    const found = kept.has(claim.job.id) ? await kept.take(context) : undefined
+    const resumed = found?.execution
     const history = resumed?.replay.history ?? new History(claim.job.id, core.values)
     const journal = new Journal(context, history)
+    if (found !== undefined) journal.append(found.later)
     if (claim.entries > history.length) await journal.read()
     const blockedKey = (): string => `${claim.job.id}@${claim.job.createdAtMs}:${history.revision}`
     if (await staysParked(context, history, journal, () => blocked.has(blockedKey()))) return
