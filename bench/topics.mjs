@@ -1,6 +1,7 @@
 /**
  * Events sent and handled at once through `topic()` on each engine, beside what people write on Redis themselves: a stream
- * with a consumer group. 16 senders and one group in one process, 100 bytes, median of alternating rounds.
+ * with a consumer group. On Postgres also beside `queue()` without keys.
+ * 16 senders and one group in one process, 100 bytes, median of alternating rounds.
  *
  *   npm run build && node bench/topics.mjs [rounds] [ms each] [senders]
  */
@@ -12,10 +13,11 @@ import { holdfast } from 'holdfast'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { topic } from 'holdfast/messaging'
+import { queue, topic } from 'holdfast/messaging'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
 import pg from 'pg'
+import { record } from './headline/results.mjs'
 
 const [rounds = 3, roundMs = 1_500, senders = 16] = process.argv.slice(2).map(Number)
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
@@ -32,6 +34,15 @@ async function ours(driver, handled) {
   await node.start()
   nodes.push(node)
   return (id) => events.send({ id, body }, { key: String(id % 100) })
+}
+
+async function ourQueue(driver, handled) {
+  const node = holdfast({ namespace: 'bench', otherwise: driver })
+  const tasks = queue(node, 'tasks')
+  tasks.consume(({ id }) => handled(id), { concurrency: 16 })
+  await node.start()
+  nodes.push(node)
+  return (id) => tasks.send({ id, body })
 }
 
 async function stream(url, handled) {
@@ -64,6 +75,7 @@ const contestants = {
   'holdfast on Redis': await ours(redis(new Redis(servers.redis.url)), handled),
   'holdfast on SQLite': await ours(sqlite(join(folder, 'topic.db')), handled),
   'holdfast on Postgres': await ours(postgres(pool), handled),
+  'holdfast queue on Postgres': await ourQueue(postgres(pool), handled),
 }
 
 const rates = Object.fromEntries(Object.keys(contestants).map((name) => [name, []]))
@@ -90,8 +102,11 @@ for (let round = 0; round <= rounds; round += 1) {
 const median = (all) => all.toSorted((one, two) => one - two)[Math.floor(all.length / 2)]
 const floor = median(rates['Redis stream by hand'])
 for (const [name, all] of Object.entries(rates)) {
+  record({ metric: 'Events sent and handled', contestant: name, value: median(all) })
   console.log(`${name}: ${Math.round(median(all))} events/s (${(median(all) / floor).toFixed(2)})`)
 }
+const ratio = median(rates['holdfast on Postgres']) / median(rates['holdfast queue on Postgres'])
+console.log(`A topic beside a queue on Postgres: ${ratio.toFixed(2)}×`)
 await Promise.all(nodes.map((node) => node.stop()))
 await Promise.all(Object.values(servers).map((server) => server.stop()))
 rmSync(folder, { recursive: true, force: true })

@@ -264,6 +264,7 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
       'the migration stores/queue-scan-positions',
       'the migration stores/lease-lookups',
       'the migration stores/rate-changes',
+      'the migration stores/topic-reads',
     ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))

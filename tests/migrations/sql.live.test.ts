@@ -11,6 +11,9 @@ import { appTables, project, runProgram, runSql } from '../golden/stores.mjs'
 import { becomeLaterRelease, sampleNames } from './sample.ts'
 import { databasesOn, driverAt, holdfastCommand, sqlEngines } from './servers.ts'
 
+const outboxMigrations = (engine) =>
+  engine === 'postgres' ? ['outbox/baseline', 'outbox/commit-trigger'] : ['outbox/baseline']
+
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
 /** Starts a node that uses the stores and two joined tables. */
@@ -83,7 +86,7 @@ for (const engine of sqlEngines) {
       }
       await migrate(driver)
       await database.sql('DROP TABLE holdfast_outbox')
-      expect(await migrate(driver)).toEqual(['outbox/baseline', 'outbox/sample-column'])
+      expect(await migrate(driver)).toEqual([...outboxMigrations(engine), 'outbox/sample-column'])
       await database.sql('SELECT sample FROM holdfast_outbox')
     })
 
@@ -179,9 +182,11 @@ for (const engine of sqlEngines) {
     test('the command checks, applies and prints, and never shows the password', async () => {
       const database = await newDatabase()
       const some = ['--tables', 'outbox,fence', '--no-stores']
+      const listed = (state) =>
+        ['fence/baseline', ...outboxMigrations(engine)].map((name) => `${state} ${name}\n`).join('')
       expect(holdfastCommand(['migrate', database.url, '--check', ...some])).toMatchObject({
         status: 1,
-        stdout: 'pending fence/baseline\npending outbox/baseline\n',
+        stdout: listed('pending'),
       })
       const refused = holdfastCommand(['migrate', database.service.url])
       expect(refused).toMatchObject({
@@ -193,7 +198,7 @@ for (const engine of sqlEngines) {
         holdfastCommand(['migrate', ...some], { HOLDFAST_MIGRATE_URL: database.url }),
       ).toMatchObject({
         status: 0,
-        stdout: 'applied fence/baseline\napplied outbox/baseline\n',
+        stdout: listed('applied'),
       })
       const rest = holdfastCommand(['migrate', database.url, '--print', '--no-delimiter']).stdout
       expect(rest).not.toContain('outbox/baseline')

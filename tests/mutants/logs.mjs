@@ -28,7 +28,7 @@ export const logs = [
     'page-taken-for-the-end',
     'logs',
     `${shared}/log-reader.ts`,
-    '    if (page.entries.length > 0) return page\n    const nowMs',
+    '    if (page.entries.length > 0 && !page.isLast) return page\n    const nowMs',
     '    const nowMs',
     'a full page is taken for the last one, and the next waits',
   ),

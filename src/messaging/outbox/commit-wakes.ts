@@ -2,9 +2,17 @@
  * Wake-ups after a commit that nobody reports: a joined part hears when it has written, not when the transaction ends.
  * Unless the database can tell, the relay is woken a few times with growing pauses; what commits later is found by its own slow poll.
  */
+
+import { errorMessage } from '../../errors/describe-error.ts'
+import { reportFindings } from '../../ports/data/server-findings.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { runMigrations } from '../../runtime/migrations/migrator.ts'
+import { sqlTarget } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { commitTriggerMigration } from './commit-trigger.ts'
+import { outboxSchema } from './outbox-table.ts'
 
 /** Most transactions end within the first. */
 const pausesMs = [5, 20, 100, 500, 2_000]
@@ -42,6 +50,24 @@ export function commitWakes(timers: Timers, wake: () => void): CommitWakes {
       timer?.cancel()
       pause = pausesMs.length
     },
+  }
+}
+
+/** Tries once: neither missing DDL rights nor an open transaction on the table may keep the relay from starting. */
+export async function installCommitTrigger(
+  { runtime, observer }: HoldfastNode,
+  database: DatabaseStore,
+): Promise<void> {
+  if (database.dialect !== 'postgres') return
+  const context = { runtime, observer, waitMs: 0 }
+  try {
+    await runMigrations(sqlTarget(context, database, outboxSchema), context, database.migrate)
+  } catch (error) {
+    const setting = `the migration outbox/${commitTriggerMigration.name}`
+    const breaks = 'the relay notices the commit of a long transaction late'
+    reportFindings(observer, 'postgres', [
+      { setting, found: 'pending', severity: 'warning', breaks, change: errorMessage(error) },
+    ])
   }
 }
 

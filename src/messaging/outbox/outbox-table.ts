@@ -9,6 +9,7 @@
 import type { PartStatement, PartTables } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
+import { commitTriggerMigration } from './commit-trigger.ts'
 
 /** One row that tells databases apart: see `database-identity.ts`. */
 export const identityTable: string = `
@@ -67,7 +68,11 @@ CREATE TABLE IF NOT EXISTS holdfast_outbox (
   ],
 }
 
-export const outboxSchema: SqlSchema = { name: 'outbox', baseline: outboxTables, migrations: [] }
+export const outboxSchema: SqlSchema = {
+  name: 'outbox',
+  baseline: outboxTables,
+  migrations: [commitTriggerMigration],
+}
 
 export interface OutboxRow {
   readonly seq: SqlValue
@@ -92,12 +97,6 @@ export function insertRow(
     values: [...values, identity],
   }
 }
-
-/** On Postgres. */
-export const withTransactionId = ({ text, values }: PartStatement): PartStatement => ({
-  text: `${text} RETURNING CAST(txid_current() AS text) AS transaction`,
-  values,
-})
 
 /** The oldest, but for those to `paused` targets. */
 export function oldestRows(

@@ -42,17 +42,11 @@ import { checkPage } from '../queue/dead-letters.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { inBatch, storeOfBatches } from './batch-database.ts'
-import { relayWakes } from './commit-wakes.ts'
+import { withWakeUp } from './commit-trigger.ts'
+import { installCommitTrigger, relayWakes } from './commit-wakes.ts'
 import { type DatabaseIdentity, databaseIdentity } from './database-identity.ts'
 import { addressOf, type Destination, type SentLater } from './destination.ts'
-import {
-  deadRows,
-  insertRow,
-  moveRow,
-  outboxSchema,
-  rowOf,
-  withTransactionId,
-} from './outbox-table.ts'
+import { deadRows, insertRow, moveRow, outboxSchema, rowOf } from './outbox-table.ts'
 import { relayLoop } from './relay-loop.ts'
 import { checkLaterOptions, prepareMessage } from './stored-message.ts'
 
@@ -233,7 +227,8 @@ function outboxPart(
       function* write(dialect: SqlDialect): TransactionPart<void> {
         const known = identity
         const insert = insertRow(path, row, known?.id)
-        const { changed, rows } = yield dialect === 'postgres' ? withTransactionId(insert) : insert
+        const notifies = dialect === 'postgres' && stream === undefined
+        const { changed, rows } = yield notifies ? withWakeUp(insert) : insert
         if (known !== undefined && changed === 0) {
           throw known.mismatch(`so the outbox "${name}" would never send this message`)
         }
@@ -290,6 +285,7 @@ function outboxPart(
     ...life.running,
     async start() {
       const database = await open()
+      if (stream === undefined) await installCommitTrigger(node, database)
       await stream?.prepare(runtime, String(identity?.id), node.databaseSchema)
       leases ??= leaseHolder(runtime, await node.port('leases'), {
         ttlMs,

@@ -28,6 +28,8 @@ export interface SqlSchema {
 export interface SqlMigration {
   /** Stored. Lower-case letters, digits and `-`. */
   readonly name: string
+  /** The schema works without it, so `ensureSchema` leaves it to `holdfast migrate` and to the feature that gains from it. */
+  readonly isOptional?: boolean
   /** Statements, which run in one transaction; or an index on an existing table, which is built without blocking writes. */
   readonly postgres?: readonly string[] | OnlineIndex
   readonly mysql?: readonly string[]

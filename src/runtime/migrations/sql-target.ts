@@ -58,7 +58,10 @@ export function ensureSchema(
   database: MigratedDatabase,
   schema: SqlSchema,
 ): Promise<readonly string[]> {
-  return runMigrations(sqlTarget(context, database, schema), context, database.migrate)
+  const migrations = schema.migrations.filter(({ isOptional }) => !isOptional)
+  const { pending } = sqlTarget(context, database, { ...schema, migrations })
+  const target = { ...sqlTarget(context, database, schema), pending }
+  return runMigrations(target, context, database.migrate)
 }
 
 /** Reads the catalog, for a caller that must not create the table. */

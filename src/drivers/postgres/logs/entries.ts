@@ -8,13 +8,9 @@ import { keptSubscription } from '../../shared/kept-subscription.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
 import { announcements } from '../../shared/logs/log-notifications.ts'
 import type { PostgresConnection } from '../client.ts'
-import { pollPrefix } from '../connection/deferred-notifications.ts'
-import { wakeUpGuard } from '../connection/wake-up-guard.ts'
+import { appendNotifier } from './append-notifier.ts'
 import type { PostgresLogNames } from './names.ts'
 import type { LogStatements } from './statements.ts'
-
-const NOTIFY = 'select pg_notify($1, $2)::text as told'
-const REQUEST_POLLS = `select count(pg_notify(channel, '${pollPrefix}e'))::int from unnest($1::text::text[]) as channel`
 
 export function postgresLogEntries(
   connection: PostgresConnection,
@@ -22,9 +18,7 @@ export function postgresLogEntries(
   names: PostgresLogNames,
   statements: LogStatements,
 ): LogEntries {
-  const guard = wakeUpGuard<string>(runtime, (channels) =>
-    connection.query(REQUEST_POLLS, [channels]),
-  )
+  const notify = appendNotifier(connection, runtime)
 
   async function place(log: string, text: string, values: readonly number[]): Promise<Position> {
     const [row] = await names.query<PlaceRow>(log, text, values)
@@ -42,11 +36,8 @@ export function postgresLogEntries(
         return { n: index, p: partition, i: name, k: key, h: head, b: body }
       })
       const stored = await names.query<PlaceRow>(log, statements.append, [JSON.stringify(rows)])
-      // After the commit: a notification inside would make all commits of the database wait for each other.
-      const touched = [...new Set(entries.map(({ partition }) => partition))].join()
-      const channel = await names.channel(log)
-      const atOnce = () => connection.query(NOTIFY, [channel, `e ${touched}`]).catch(() => {}) // readers poll, too
-      await guard.wake([channel], { atOnce, inBackground: atOnce })
+      const partitions = entries.map(({ partition }) => partition)
+      await notify(await names.channel(log), partitions)
       // Numbers are given in the order of the rows.
       return stored.map(positionOf).sort()
     },
@@ -55,14 +46,17 @@ export function postgresLogEntries(
         return { n: index, p: partition, ...placeOf(after), l: limit }
       })
       const rows = await names.query<EntryRow>(log, statements.read, [JSON.stringify(asked)])
-      return questions.map(({ after }, index) => {
+      return questions.map(({ after, limit }, index) => {
         const own = rows.filter(({ question }) => question === index)
         const entries = own.filter(({ xid }) => xid !== null).map(entryOf)
+        entries.sort((one, other) => (one.position < other.position ? -1 : 1))
+        const isHeldBack = own.some((row) => row.is_held_back)
         return {
           entries,
           next: entries.at(-1)?.position ?? after,
           missed: own[0]?.missed ?? false,
-          isHeldBack: own[0]?.is_held_back ?? false,
+          isHeldBack,
+          isLast: entries.length < limit && !isHeldBack,
         }
       })
     },

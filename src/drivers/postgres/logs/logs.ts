@@ -17,7 +17,8 @@ import { postgresLogEntries } from './entries.ts'
 import { groupTables } from './group-tables.ts'
 import { postgresLogGroups } from './groups.ts'
 import { postgresLogNames } from './names.ts'
-import { memberMark } from './position-tables.ts'
+import { memberMark, positionMigration } from './position-tables.ts'
+import { readMigration } from './read-function.ts'
 import { logStatements } from './statements.ts'
 import { entryTables } from './tables.ts'
 
@@ -29,8 +30,8 @@ export interface PostgresLogsOptions {
   readonly namespace: string
   /** Called when the row of a log is gone. */
   readonly emptied?: () => void
-  /** `false`: the migration of `position-tables.ts` is pending. Default: `true`. */
-  readonly hasOffsets?: boolean
+  /** The migrations that the tables lack. Default: none. */
+  readonly pending?: readonly string[]
 }
 
 const capabilities: LogCapabilities = {
@@ -42,9 +43,10 @@ const capabilities: LogCapabilities = {
 /** The tables must be there: `postgresStoreSchema`. */
 export function postgresLogs(
   connection: PostgresConnection,
-  { runtime, namespace, emptied, hasOffsets = true }: PostgresLogsOptions,
+  { runtime, namespace, emptied, pending = [] }: PostgresLogsOptions,
 ): ClosableLogStore {
-  const statements = logStatements(hasOffsets)
+  const hasOffsets = !pending.includes(positionMigration.name)
+  const statements = logStatements(hasOffsets, pending.includes(readMigration.name) ? 2 : 3)
   const names = postgresLogNames(connection, namespace, emptied)
   const entries = postgresLogEntries(connection, runtime, names, statements)
   const groups = postgresLogGroups(names, statements, hasOffsets ? memberMark : '')

@@ -18,6 +18,7 @@ import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import { type PostgresConnection, postgresConnection } from '../client.ts'
 import { postgres } from '../driver.ts'
 import { postgresLogs } from './logs.ts'
+import { logStatements } from './statements.ts'
 
 engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', () => {
   const runtime = nodeRuntime()
@@ -48,6 +49,27 @@ engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', 
       select id, 0, $2, '""' from holdfast_log where name = $1`
     await client.query(text, [`test:${log}`, id])
   }
+
+  it('visits only the entries of a page, also in a log that the statistics do not know', async () => {
+    await store.declare('long', { partitions: 1 })
+    const client = await pool.connect()
+    const { rows } = await client.query(`insert into holdfast_log_entry (log, partition, id, body)
+      select id, 0, n, '""' from holdfast_log, generate_series(1, 2000) n where name = 'test:long' returning log`)
+    const visited = async () =>
+      (
+        await client.query(`select (seq_tup_read + idx_tup_fetch)::int as count from pg_stat_xact_user_tables
+        where relid = 'holdfast_log_entry'::regclass`)
+      ).rows[0].count
+    await client.query('begin')
+    const before = await visited()
+    const question = JSON.stringify([{ n: 0, p: 0, x: '0', m: '0', l: 10 }])
+    await client.query(logStatements(true, 3).read, [rows[0].log, question, 'test:long'])
+    const after = await visited()
+    await client.query('commit')
+    client.release()
+    expect(after - before).toBeGreaterThanOrEqual(10)
+    expect(after - before).toBeLessThan(20)
+  })
 
   it('OB-2: what an older transaction commits late comes first, and is not passed over', async () => {
     await store.declare('late', { partitions: 1 })

@@ -7,18 +7,18 @@ import { horizon, shifted } from './position-tables.ts'
 export type LogStatements = Readonly<Record<keyof ReturnType<typeof uncheckedStatements>, string>>
 
 /** @param hasOffsets `false`: with the functions of release 0.2. */
-export function logStatements(hasOffsets: boolean): LogStatements {
-  const entries = Object.entries(uncheckedStatements(hasOffsets))
+export function logStatements(hasOffsets: boolean, readVersion: 2 | 3): LogStatements {
+  const entries = Object.entries(uncheckedStatements(hasOffsets, readVersion))
   const checked = entries.map(([name, text]) => [name, checkingId('holdfast_log', text)])
   return Object.fromEntries(checked) as LogStatements
 }
 
 export const channelPrefix = 'holdfast_log_'
 
-function uncheckedStatements(hasOffsets: boolean) {
+function uncheckedStatements(hasOffsets: boolean, readVersion: number) {
   const offset = hasOffsets ? 'holdfast_log_offset($1::int)' : '0 * $1::int'
-  const call = (name: string, values: string): string =>
-    hasOffsets ? `${name}_v2($1::int${values}, ${offset})` : `${name}($1::int${values})`
+  const call = (name: string, values: string, version = 2): string =>
+    hasOffsets ? `${name}_v${version}($1::int${values}, ${offset})` : `${name}($1::int${values})`
   const channel = `'${channelPrefix}' || $1::int`
   const attendance = `, $2, $3, $4::float8, $5::boolean, $6::text::json, $7::text::json, ${channel}`
   return {
@@ -30,7 +30,7 @@ insert into holdfast_log_entry (log, partition, xid, horizon, id, key, headers, 
 select $1::int, e.p, own.xid, own.horizon, e.i, e.k, e.h, e.b
 from own, json_to_recordset($2::text::json) as e (n int, p int, i text, k text, h text, b text) order by e.n
 returning xid::text, number::text`,
-    read: `select * from ${call('holdfast_log_read', ', $2::text::json')}`,
+    read: `select * from ${call('holdfast_log_read', ', $2::text::json', readVersion)}`,
     newest: `select ${horizon(offset)}::text as xid, '0' as number`,
     at: `select * from ${call('holdfast_log_at', ', $2::int, $3::float8')}`,
     sweep: `select ${call('holdfast_log_sweep', '')}::text as swept`,

@@ -12,6 +12,7 @@ import { cacheTables } from '../cache/tables.ts'
 import { leaseTables } from '../lease-tables.ts'
 import { logTables } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
+import { readMigration } from '../logs/read-function.ts'
 import { leaseLookupMigration } from '../positions/lease-functions.ts'
 import { exchangeMigration } from '../queue/exchange-function.ts'
 import { queueTables } from '../queue/functions.ts'
@@ -56,6 +57,7 @@ on conflict (is_only) do update set digest = excluded.digest`,
     exchangeMigration,
     leaseLookupMigration,
     rateChangeMigration,
+    readMigration,
   ],
 }
 

@@ -27,6 +27,7 @@ import { postgresJobs } from '../jobs/jobs.ts'
 import { postgresLeases } from '../leases.ts'
 import { postgresLogs } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
+import { readMigration } from '../logs/read-function.ts'
 import { leaseLookupMigration } from '../positions/lease-functions.ts'
 import { exchangeMigration } from '../queue/exchange-function.ts'
 import { arrivalsMigration } from '../queue/position-functions.ts'
@@ -112,14 +113,13 @@ export async function openStores(
     throw error
   }
   const emptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
-  const hasOffsets = !pending.includes(positionMigration.name)
   const after = ({ name }: SqlMigration) => ({
     runtime,
     namespace,
     isMigrated: !pending.includes(name),
   })
   const queues = postgresQueues(connection, { ...after(exchangeMigration), emptied })
-  const logs = postgresLogs(connection, { runtime, namespace, emptied, hasOffsets })
+  const logs = postgresLogs(connection, { runtime, namespace, emptied, pending })
   const jobs = postgresJobs(connection, database, context, state)
   offerStoredValues({ queues, logs, jobs }, database, namespace)
   const withdraw = publishPool(observer, 'postgres', () => {
@@ -195,6 +195,7 @@ const risksWithout = new Map([
   [exchangeMigration.name, 'queues slow down while another transaction stays open'],
   [leaseLookupMigration.name, 'busy locks slow down while another transaction stays open'],
   [rateChangeMigration.name, 'a rate limit whose options change can refuse calls for too long'],
+  [readMigration.name, 'consumers of topics can slow down as their partitions grow'],
 ])
 
 /**

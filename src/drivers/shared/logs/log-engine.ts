@@ -82,6 +82,8 @@ export interface PageQuestion {
 export interface PageAnswer extends LogPage {
   /** There are entries that cannot be shown yet, because an older transaction is open. Nobody notifies of its end. */
   readonly isHeldBack?: boolean
+  /** Nothing follows this page yet, so a reader can wait for a notification without reading an empty one. */
+  readonly isLast?: boolean
 }
 
 /** One partition in the hands of one member. The epoch grows with every holder. */

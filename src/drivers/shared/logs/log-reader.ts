@@ -64,7 +64,7 @@ export function logReader(options: {
     const { partition } = question
     const heard = notifications.heard(partition)
     const page = await ask(question)
-    if (page.entries.length > 0) return page
+    if (page.entries.length > 0 && !page.isLast) return page
     const nowMs = clock.monotonicMs()
     const isHeldBack = page.isHeldBack === true
     const heldBackMs = Math.min(heldBackMsMin * 2 ** looks, heldBackMsMax)
