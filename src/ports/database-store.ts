@@ -82,6 +82,8 @@ export interface BranchStore<Tx> extends BranchNotes {
 
 export interface Branch<Tx> {
   readonly tx: Tx
+  /** Whether the work has ended the transaction itself, so that a rollback cannot undo it. */
+  hasEnded?(): boolean
   prepare(): Promise<void>
   /** Ends it and returns the connection. Only a prepared branch commits. */
   finish(outcome: BranchOutcome): Promise<void>

@@ -307,6 +307,22 @@ function databaseCases(given): void {
     expect(await given.units(id)).toEqual([undefined])
   })
 
+  test('a refusal after a commit of the work has an unknown outcome', async () => {
+    const { orm, name, dialect } = given
+    // The guide names what these two cannot detect.
+    const hidesClient = /Prisma|Kysely|MikroORM 7/.test(name)
+    const canChain = dialect === 'mysql' || (dialect === 'postgres' && !hidesClient)
+    for (const text of canChain ? ['COMMIT', 'COMMIT AND CHAIN'] : ['COMMIT']) {
+      const refused = ormDatabase(orm.root).transaction(async (tx) => {
+        await join(tx, function* () {
+          yield { text, values: [] }
+        })
+        return refuse('too late')
+      })
+      await expect(refused).rejects.toMatchObject({ outcome: 'unknown' })
+    }
+  })
+
   test('an aborted transaction commits nothing, not even what its work writes later', async () => {
     const { orm } = given
     const abort = new AbortController()

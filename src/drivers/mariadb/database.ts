@@ -54,7 +54,7 @@ export function mariadbTransactions(
     error: (cause) =>
       errnoOf(cause) === noSavepoint
         ? new InvalidArgumentError(
-            'the work caught a deadlock, or committed by itself as DDL does; expected it to leave the transaction open',
+            'the work caught a deadlock, which rolled its transaction back; expected it to throw',
             { cause },
           )
         : mariadbError(cause, 'sent', product),
@@ -65,6 +65,11 @@ export function mariadbTransactions(
       return () => kill(pool, Number(own?.id), String(own?.server))
     },
     beforeCommit: (ask) => ask('RELEASE SAVEPOINT holdfast').then(() => undefined),
+    isSameTransaction: (ask) =>
+      ask('RELEASE SAVEPOINT holdfast').then(
+        () => true,
+        (cause: unknown) => (errnoOf(cause) === noSavepoint ? false : Promise.reject(cause)),
+      ),
     isRolledBack: (cause) => errnoOf(cause) === deadlock,
     async reset(ask, hasFailed) {
       await ask('SET autocommit = @holdfast_autocommit')

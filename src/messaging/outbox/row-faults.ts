@@ -2,9 +2,10 @@
  * Decides whether a failed send is the fault of its row. Only then is the row parked: a dead letter needs an operator,
  * and lets later messages of its key pass it. A fault of the engine blocks the destination until it is repaired.
  */
+
+import { hasErrorCode } from '../../errors/client-error.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type HoldfastError, isHoldfastError, isRefusal } from '../../errors.ts'
-import { hasErrorCode } from '../../primitives/join/client-error.ts'
 import type { OutboxRow } from './outbox-table.ts'
 
 export interface RowFaults {

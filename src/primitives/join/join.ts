@@ -7,6 +7,8 @@
  * whole transaction must run again. On SQLite begin with BEGIN IMMEDIATE, or a transaction that has read may fail with
  * SQLITE_BUSY when it first writes.
  */
+
+import { messagesOf } from '../../errors/client-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type {
   Joined,
@@ -16,7 +18,6 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
-import { messagesOf } from './client-error.ts'
 import type { AsyncRunner, StatementRunner } from './contract.ts'
 import { statementRunner } from './statement-runner.ts'
 

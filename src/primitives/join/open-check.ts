@@ -2,9 +2,10 @@
  * For clients that do not know whether their transaction is open: asks the database, so that a statement never commits
  * by itself.
  */
+
+import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'
 import type { PartAnswer, PartStatement, SqlDialect } from '../../ports/transaction.ts'
 import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
-import { hasErrorCode, messagesOf } from './client-error.ts'
 import type { Run } from './contract.ts'
 
 export interface OpenCheck {

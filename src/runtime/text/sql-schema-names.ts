@@ -3,10 +3,9 @@
  * the session, which a pooler shares, and to the user's transactions, which Holdfast joins.
  */
 import { InvalidArgumentError } from '../../errors.ts'
+import { sqlTokens } from './sql-lexer.ts'
 
-/** In this order, so that nothing inside a comment, a literal or a quoted name is taken for a name. */
-const token =
-  /--[^\n]*|'(?:[^']|'')*'|"[^"]*"|\bpg_(?:table|function)_is_visible\(oid\)|(?<![\w.$])holdfast_[a-z]\w*/g
+const reference = /\bpg_(?:table|function)_is_visible\(oid\)|(?<![\w.$])holdfast_[a-z]\w*/g
 
 /** These are followed by a name that belongs to no schema, or to that of its table. */
 const unqualified =
@@ -19,20 +18,24 @@ const takesName = /\b(?:nextval|setval|to_regclass|to_regproc|pg_get_serial_sequ
  */
 export function inSchema(text: string, schema: string | undefined): string {
   if (schema === undefined) return text
-  return text.replaceAll(token, (found: string, at: number) => {
-    const before = text.slice(Math.max(0, at - 60), at)
-    if (found.startsWith('holdfast_')) {
-      return unqualified.test(before) ? found : `"${schema}".${found}`
-    }
-    if (found.startsWith('pg_')) {
-      const column = found.startsWith('pg_table') ? 'relnamespace' : 'pronamespace'
-      return `${column} = (SELECT oid FROM pg_namespace WHERE nspname = '${schema}')`
-    }
+  const before = (at: number): string => text.slice(Math.max(0, at - 60), at)
+  function qualified(found: string, at: number): string {
+    if (found.startsWith('holdfast_'))
+      return unqualified.test(before(at)) ? found : `"${schema}".${found}`
+    const column = found.startsWith('pg_table') ? 'relnamespace' : 'pronamespace'
+    return `${column} = (SELECT oid FROM pg_namespace WHERE nspname = '${schema}')`
+  }
+  const parts = sqlTokens(text, 'postgres').map(({ kind, text: part, start }) => {
+    if (kind === 'code')
+      return part.replaceAll(reference, (found, at: number) => qualified(found, start + at))
+    const [, tag, body] = /^(\$[^$]*\$)(.*)\1$/s.exec(part) ?? []
+    if (body !== undefined) return `${tag}${inSchema(body, schema)}${tag}`
     const isName =
-      found.startsWith("'holdfast_") &&
-      (takesName.test(before) || text.startsWith('::regclass', at + found.length))
-    return isName ? `'"${schema}".${found.slice(1)}` : found
+      part.startsWith("'holdfast_") &&
+      (takesName.test(before(start)) || text.startsWith('::regclass', start + part.length))
+    return isName ? `'"${schema}".${part.slice(1)}` : part
   })
+  return parts.join('')
 }
 
 /** The name stands in the text of statements. @throws {InvalidArgumentError} */

@@ -4,9 +4,7 @@
  * a second statement in silence), so it is settled once, in front of them all.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-
-// What may hide a `?` or a `;`: strings, quoted names, comments. Everything else is code.
-const QUOTED = /'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\//g
+import { mapSqlCode, sqlCode } from './sql-lexer.ts'
 
 // Transactions belong to whoever commits the batch; the others reach beyond the file or its settings.
 const FORBIDDEN =
@@ -15,10 +13,9 @@ const FORBIDDEN =
 /** Statements for any database have `?` for each value; Postgres says `$1`, and batches of SQLite say `?1`. */
 export function numbered(text: string, sign: '$' | '?'): string {
   let count = 0
-  return text.replaceAll('?', () => {
-    count += 1
-    return `${sign}${count}`
-  })
+  return mapSqlCode(text, sign === '$' ? 'postgres' : 'sqlite', (code) =>
+    code.replaceAll('?', () => `${sign}${++count}`),
+  )
 }
 
 /**
@@ -27,7 +24,7 @@ export function numbered(text: string, sign: '$' | '?'): string {
  * parameter that is not `?1`, `?2`, ….
  */
 export function parameterCount(sql: string): number {
-  const code = sql.replace(QUOTED, ' ').trim()
+  const code = sqlCode(sql, 'sqlite').trim()
   if (code === '') throw new InvalidArgumentError('a statement is empty')
   const forbidden = FORBIDDEN.exec(code)
   if (forbidden) {
@@ -54,7 +51,7 @@ export function parameterCount(sql: string): number {
  * queries, the first one that stands in no parentheses.
  */
 export function verbOf(sql: string): string {
-  let code = sql.replace(QUOTED, ' ').trim()
+  let code = sqlCode(sql, 'sqlite').trim()
   if (/^with\b/i.test(code)) {
     for (let nested = ''; nested !== code; ) {
       nested = code

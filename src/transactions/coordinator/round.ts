@@ -164,6 +164,11 @@ export class Round {
     )
   }
 
+  /** The step has ended its own transaction, so the outcome is mixed whatever the decision is. */
+  endedByStep(index: number): void {
+    this.state.mixed ??= `step "${this.step(index).name}" ended its own transaction, so a part of its work may have committed`
+  }
+
   /** The arbiter did not answer. The last step shows it. */
   undecided(error: unknown): void {
     this.#failed(

@@ -6,6 +6,7 @@
  * Not promised: more isolation than the engine gives at that level (docs/guides/isolation.md), nor that the work runs once.
  */
 
+import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'
 import { errorFields } from '../../errors/describe-error.ts'
 import {
   DeadlineExceededError,
@@ -27,7 +28,6 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Database, type Isolation, isolations } from '../../ports/transaction.ts'
-import { hasErrorCode, messagesOf } from '../../primitives/join/client-error.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { requireSynchronous } from '../../runtime/sqlite/synchronous-work.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'

@@ -1,6 +1,9 @@
 /**
  * Runs a participant's work in a savepoint of the user's transaction, so that a refusal leaves none of its writes.
  */
+
+import { isTransactionGone } from '../../errors/client-error.ts'
+import { endedByWork } from '../../errors/ended-transaction.ts'
 import { isRefusal } from '../../errors.ts'
 import type { Savepoint, StatementRunner } from '../../primitives/join/contract.ts'
 import { openSavepoint } from '../../primitives/join/savepoint.ts'
@@ -25,13 +28,22 @@ export function* inSavepoint(runner: StatementRunner, work: () => unknown): Step
     try {
       result = yield work()
     } catch (error) {
-      yield isRefusal(error) ? savepoint.rollBack() : savepoint.abandon?.()
+      if (isRefusal(error)) yield* close(savepoint, error)
+      else yield savepoint.abandon?.()
       throw error
     }
-    yield isRefusal(result) ? savepoint.rollBack() : savepoint.release()
+    yield* close(savepoint, result)
     return result
   } finally {
     numbers.free.push(number)
+  }
+}
+
+function* close(savepoint: Savepoint, answer: unknown): Steps {
+  try {
+    return yield isRefusal(answer) ? savepoint.rollBack() : savepoint.release()
+  } catch (error) {
+    throw isTransactionGone(error) ? endedByWork(error) : error
   }
 }
 

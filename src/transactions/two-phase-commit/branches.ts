@@ -44,6 +44,7 @@ export function branchParticipants(resources: Resources, round: Round): Particip
   async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
     const { store } = resources.preparing[index] as Resource<BranchStore<unknown>>
     const { branch, isIdle = false, mayBePrepared = true } = open[index] ?? {}
+    if (branch?.hasEnded?.()) round.endedByStep(index)
     // If this fails, `store.finish` below tries on another connection, and its failure is reported.
     if (
       isIdle &&
@@ -64,6 +65,9 @@ export function branchParticipants(resources: Resources, round: Round): Particip
     async vote() {
       for (const [index, resource] of resources.preparing.entries()) await work(resource, index)
       await Promise.all(open.map(prepare))
+      // The decision is stored with this, so a successor reports it too.
+      for (const [index, { branch }] of open.entries())
+        if (branch?.hasEnded?.()) round.endedByStep(index)
     },
     // The last resource has made the decision, or was never asked.
     finish: async (index, outcome) =>

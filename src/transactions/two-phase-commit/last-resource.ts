@@ -3,6 +3,7 @@
  * its work together with a note. That note is the decision; a recovery that finds none writes the contrary.
  */
 
+import { isEndedByWork } from '../../errors/ended-transaction.ts'
 import { ConfigurationError, InvalidArgumentError, isRefusal } from '../../errors.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -24,7 +25,7 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
 
   async function commit(context: StepContext<unknown>): Promise<void> {
     const input = await round.input()
-    await store.commit(key(), (tx) => {
+    const committing = store.commit(key(), (tx) => {
       const result = run(input, { ...context, tx })
       if (isRefusal(result)) throw result
       // The error below stands for a rejection.
@@ -37,6 +38,10 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
         resultLengthMax,
       )
       return encryption.encrypt(text, ['branch', key()])
+    })
+    await committing.catch((error: unknown) => {
+      if (isEndedByWork(error)) round.endedByStep(index)
+      throw error
     })
   }
 

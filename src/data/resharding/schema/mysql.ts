@@ -4,6 +4,7 @@
  * `@holdfast_resharding` to skip itself.
  */
 import { textOf } from '../../../primitives/join/contract.ts'
+import { sqlCode } from '../../../runtime/text/sql-lexer.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Row } from '../../sharding/dialects.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
@@ -26,14 +27,13 @@ function* texts(select: string): Steps<Texts[]> {
 }
 
 const guard = 'put its body inside IF @holdfast_resharding IS NULL THEN … END IF'
-const comments = /'(?:[^'\\]|\\.)*'|\/\*.*?\*\/|(?:--\s|#)[^\n]*/gs
 const change =
   /(?<!\b(?:key|for)\s+)\b(?:update(?:\s+(?:low_priority|ignore))*|delete\b[^;]*?\bfrom|replace(?:\s+into)?|insert(?:\s+ignore)?(?:\s+into)?(?=[^;]*\bon\s+duplicate))\s+([\w`.]+)/gi
 
 /** What the trigger does that the mover cannot repair. An INSERT into another table, such as an audit log, is allowed. */
 function harmOf({ body = '', event }: Texts, tables: Tables): string | undefined {
   if (body === '') return 'cannot be read without the privilege TRIGGER'
-  const code = body.replace(comments, ' ')
+  const code = sqlCode(body, 'mysql', 'name')
   if (event === 'DELETE' && /\bsignal\b/i.test(code))
     return `can forbid the deletion of moved rows; ${guard}`
   if (/\bcall\b/i.test(code)) return `would call a procedure for moved rows; ${guard}`

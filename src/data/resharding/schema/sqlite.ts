@@ -4,6 +4,7 @@
  */
 import type { Database } from '../../../ports/transaction.ts'
 import { runSync, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
+import { sqlCode } from '../../../runtime/text/sql-lexer.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import {
@@ -26,12 +27,13 @@ const plain = (text: unknown): string =>
     .replace(/ ?([^\w ]) ?/g, '$1')
 
 function checksIn(definition: string): string[] {
-  const text = plain(definition.replace(/--[^\n]*|\/\*.*?\*\//gs, ' '))
-  return [...text.matchAll(/\bcheck\(/g)].map(({ index }) => {
-    let [end, depth] = [index + 'check('.length, 1]
+  const text = sqlCode(definition, 'sqlite', 'string', 'name')
+  const code = sqlCode(definition, 'sqlite')
+  return [...code.matchAll(/\bcheck\s*\(/gi)].map(({ index, 0: opening }) => {
+    let [end, depth] = [index + opening.length, 1]
     for (; depth > 0 && end < text.length; end++)
-      depth += Number(text[end] === '(') - Number(text[end] === ')')
-    return text.slice(index, end)
+      depth += Number(code[end] === '(') - Number(code[end] === ')')
+    return plain(text.slice(index, end))
   })
 }
 

@@ -3,6 +3,7 @@
  * that the session lacks.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
+import { mapSqlCode } from '../../../runtime/text/sql-lexer.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
 import type { Statement } from './sessions.ts'
 
@@ -62,8 +63,11 @@ function argument(value: PostgresArgument): unknown {
 }
 
 const withLiterals = (text: string, values: readonly unknown[]): string =>
-  text.replaceAll(/--[^\n]*|'(?:[^']|'')*'|"[^"]*"|\$(\d+)/g, (found, number?: string) =>
-    number === undefined ? found : ` ${literal(values[Number(number) - 1])}`,
+  mapSqlCode(text, 'postgres', (code) =>
+    code.replaceAll(
+      /(?<![\w$])\$(\d+)/g,
+      (_, number: string) => ` ${literal(values[Number(number) - 1])}`,
+    ),
   )
 
 /** Without a type, as a parameter is. `E''` reads the same whatever `standard_conforming_strings` is. */

@@ -106,13 +106,19 @@ function branchOn<Tx>(
   { tx: connection, ask, release }: DatabaseSession<Tx>,
   id: BranchId,
 ): Branch<Tx> {
-  const { tx, revoke, requireCommittable } = revocable(connection as Tx & object, engine.dialect)
+  const { tx, revoke, requireCommittable, hasEnded, watch, unwatch } = revocable(
+    connection as Tx & object,
+    engine.dialect,
+  )
+  watch()
   let isPrepared = false
   return {
     tx,
+    hasEnded,
     async prepare() {
       const note = `${insertNote} ('${id.key}', 'committed', ${Math.round(clock.wallMs())})`
       revoke()
+      unwatch()
       requireCommittable()
       await engine.prepare(ask, id, note).catch((error: Error) => {
         throw Object(error.cause).code === abortedTransaction ? caughtByStep(error.cause) : error
@@ -121,6 +127,7 @@ function branchOn<Tx>(
     },
     async finish(outcome) {
       revoke()
+      unwatch()
       if (isPrepared) await engine.finish(ask, id, outcome)
       else if (outcome === 'rolled-back') await engine.rollback(ask, id)
       else throw new InvalidArgumentError(`branch ${id.key} is not prepared, so it cannot commit`)

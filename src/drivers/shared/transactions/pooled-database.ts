@@ -1,8 +1,11 @@
 /**
  * Transactions on a pool of connections: what Postgres and MariaDB have in common. Only a COMMIT can have an unknown
- * outcome; a connection that is lost before it rolls back.
+ * outcome, be it ours or one that the work hides; a connection that is lost before it rolls back.
  */
+
+import { isMysqlRollback } from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
+import { endedByWork } from '../../../errors/ended-transaction.ts'
 import {
   CancelledError,
   type HoldfastError,
@@ -41,6 +44,8 @@ export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 's
   ): Promise<Interrupt>
   /** Fails if the server has rolled back already, after an error that the work caught. */
   beforeCommit(ask: Ask): Promise<CommitInquiry | undefined>
+  /** Asked before a rollback, where the server's replies do not tell whether it is still the transaction that began. */
+  isSameTransaction?(ask: Ask): Promise<boolean>
   /** Does this error of a COMMIT prove a rollback? */
   isRolledBack(cause: unknown): boolean
   /** Puts back what `begin` has set. If it fails, the connection is closed. */
@@ -76,18 +81,35 @@ async function transact<Tx extends object, Result>(
     return notApplied(error)
   })
   const ask: Ask = (...statement) => unlessAborted(signal, () => session.ask(...statement))
+  let isReused = false
   /** Never fails: closing the connection does the same. */
   async function release(last?: 'ROLLBACK'): Promise<void> {
     try {
       if (last !== undefined) await ask(last)
       await engine.reset?.(ask, last !== undefined)
       session.release(true)
+      isReused = true
     } catch {
       session.release(false)
     }
   }
 
-  const { tx, revoke, requireCommittable } = revocable(session.tx, engine.dialect)
+  const { tx, revoke, requireCommittable, ...guard } = revocable(session.tx, engine.dialect)
+  let hasBegun = false
+  /** @throws {OutcomeUnknownError} the work had ended the transaction, so the rollback has not undone all of it. */
+  async function rollBack(cause: unknown): Promise<void> {
+    const isSame =
+      hasBegun && !readOnly ? await engine.isSameTransaction?.(ask).catch(() => undefined) : true
+    const { rollback, hiddenStatements } = guard.seen
+    const isGone =
+      isSame === undefined ? hiddenStatements : !isSame && !rollback && !isMysqlRollback(cause)
+    guard.unwatch()
+    await release('ROLLBACK')
+    // If the server cannot be reached, it rolls back when the statement ends.
+    if (signal?.aborted && !isReused) interrupt?.().catch(() => {})
+    if (isGone || guard.hasEnded()) throw endedByWork(cause)
+    if (isRefusal(cause)) await keepNotes()
+  }
   const refusals = watchRefusals(tx)
   const claimNotes = (): Promise<void> => unlessAborted(signal, () => refusals.claim(session.tx))
   async function keepNotes(): Promise<void> {
@@ -103,6 +125,8 @@ async function transact<Tx extends object, Result>(
   let interrupt: Interrupt | undefined
   try {
     interrupt = await begin(engine, session, { isolation, readOnly, signal }).catch(notApplied)
+    hasBegun = true
+    guard.watch()
     result = await unlessAborted(signal, async () => work(tx)).finally(revoke)
     isRefused = isRefusal(result)
     if (isRefused) await claimNotes()
@@ -110,19 +134,16 @@ async function transact<Tx extends object, Result>(
     if (!readOnly && !isRefused) inquire = await engine.beforeCommit(ask).catch(notApplied)
   } catch (error) {
     if (isRefusal(error)) await claimNotes().catch(() => {}) // aborted, as `keepNotes` then is
-    await release('ROLLBACK')
-    // If the server cannot be reached, it rolls back when the statement ends.
-    if (signal?.aborted) interrupt?.().catch(() => {})
-    if (isRefusal(error)) await keepNotes()
+    await rollBack(error)
     throw error
   } finally {
     refusals.end()
   }
   if (isRefused) {
-    await release('ROLLBACK')
-    await keepNotes()
+    await rollBack(result)
     return result
   }
+  guard.unwatch()
   try {
     await ask('COMMIT')
   } catch (cause) {

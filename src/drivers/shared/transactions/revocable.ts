@@ -3,18 +3,42 @@
  * as the rest of a `Promise.all` does after an error: its late statements would commit by themselves, or inside the next
  * transaction of that connection.
  */
+
+import { isMysqlRollback } from '../../../errors/client-error.ts'
+import { endedByWork } from '../../../errors/ended-transaction.ts'
 import { ClosedError } from '../../../errors.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
+import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
 import {
   rolledBackByWork,
+  runsHiddenStatements,
   type TransactionControl,
   transactionControl,
 } from './transaction-control.ts'
 
+/** What the work's statements on MySQL have shown. */
+interface Observations {
+  ended: boolean
+  /** An error with which the server rolls back. */
+  rollback: boolean
+  /** A procedure or dynamic SQL, which can commit. */
+  hiddenStatements: boolean
+}
+
+/** SERVER_STATUS_IN_TRANS of the MySQL protocol. */
+const inTransaction = 1
+
 export interface Revocable<Tx> {
   readonly tx: Tx
+  /** Call it when the transaction has begun. */
+  watch(): void
+  /** Call it before the commit or rollback. */
+  unwatch(): void
+  readonly seen: Readonly<Observations>
+  /** Whether a reply of the server has shown that the work ended the transaction. */
+  hasEnded(): boolean
   revoke(): void
-  /** @throws {InvalidArgumentError} the work has asked for a rollback. */
+  /** @throws {InvalidArgumentError | OutcomeUnknownError} the work has asked for a rollback, or has ended the transaction. */
   requireCommittable(): void
 }
 
@@ -27,18 +51,23 @@ const controlMethods: ReadonlyMap<PropertyKey, string> = new Map([
 
 export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect): Revocable<Tx> {
   const control = transactionControl(dialect)
+  const seen: Observations = { ended: false, rollback: false, hiddenStatements: false }
+  let commits: CommitWatch | undefined
   let isRevoked = false
+  const hasEnded = (): boolean => seen.ended || commits?.hasEnded() === true
 
   function query([statement, ...rest]: unknown[], member: unknown): unknown {
     let own: unknown
     try {
+      if (hasEnded()) throw endedByWork()
       own = rewritten(control, statement)
     } catch (error) {
       return Promise.reject(error)
     }
     // Savepoints cannot be prepared on every server, so `execute` becomes `query`.
     const method = own === statement ? member : Reflect.get(connection, 'query')
-    return Reflect.apply(method as () => unknown, connection, [own, ...rest])
+    const reply = Reflect.apply(method as () => unknown, connection, [own, ...rest])
+    return dialect === 'mysql' ? observed(seen, own, reply) : reply
   }
 
   const tx = new Proxy(connection, {
@@ -57,12 +86,35 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
   })
   return {
     tx,
+    seen,
+    hasEnded,
+    watch() {
+      if (dialect === 'postgres') commits = watchCommits(connection)
+    },
+    unwatch: () => commits?.stop(),
     revoke() {
       isRevoked = true
     },
     requireCommittable() {
+      if (hasEnded()) throw endedByWork()
       if (control.isRolledBack) throw rolledBackByWork()
     },
+  }
+}
+
+async function observed(seen: Observations, statement: unknown, reply: unknown): Promise<unknown> {
+  const mayCommit = runsHiddenStatements(String(Object(statement).sql ?? statement))
+  seen.hiddenStatements ||= mayCommit
+  try {
+    const answer = await reply
+    // The status comes after the result sets of a procedure.
+    const last: unknown = mayCommit ? [Object(answer)[0]].flat().at(-1) : undefined
+    if (last?.constructor?.name === 'ResultSetHeader')
+      seen.ended ||= (Object(last).serverStatus & inTransaction) === 0
+    return answer
+  } catch (error) {
+    seen.rollback ||= isMysqlRollback(error)
+    throw error
   }
 }
 

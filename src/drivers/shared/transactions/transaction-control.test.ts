@@ -8,12 +8,24 @@ describe('transaction control', () => {
     ['postgres', `SELECT E'\\'; COMMIT; '`],
     ['postgres', 'CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; END'],
     ['postgres', 'ROLLBACK TO SAVEPOINT mine'],
+    ['postgres', 'SELECT $é$; COMMIT; $é$'],
+    ['sqlite', 'ROLLBACK TRANSACTION TO "mine"'],
+    ['mysql', 'BEGIN NOT ATOMIC BEGIN DO 1; END; END'],
     ['mysql', 'BEGIN NOT ATOMIC DO 1; END'],
     ['mysql', 'CREATE TEMPORARY TABLE t (id INT)'],
     ['mysql', 'SET @my_autocommit = 1'],
     ['sqlite', 'CREATE TRIGGER t AFTER INSERT ON a BEGIN DELETE FROM b; END;'],
   ] as const)('leaves alone on %s: %s', (dialect, sql) => {
     expect(transactionControl(dialect).rewrite(sql)).toBe(sql)
+  })
+
+  it.each([
+    ['postgres', "/* a /* b */ it's */ SELECT 1; COMMIT -- '"],
+    ['postgres', 'CREATE TABLE shift (begin date); COMMIT'],
+    ['mysql', '/*!50000 COMMIT */'],
+    ['sqlite', 'COMMIT TRANSACTION mine'],
+  ] as const)('defers the commit on %s: %s', (dialect, sql) => {
+    expect(transactionControl(dialect).rewrite(sql)).not.toContain('COMMIT')
   })
 
   it('turns nested transactions into savepoints', () => {

@@ -4,6 +4,7 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
+import { splitSql, sqlCode } from '../../../runtime/text/sql-lexer.ts'
 
 export interface TransactionControl {
   /**
@@ -24,12 +25,12 @@ interface Statement {
   readonly verb: Verb | undefined
 }
 
-/** Strings, quoted names and comments, which may hide a semicolon or a keyword. */
-const quoted: Readonly<Record<SqlDialect, RegExp>> = {
+/** The start of a trigger, routine or block, which has statements and an `END` of its own. */
+const opensBody: Readonly<Record<SqlDialect, RegExp>> = {
   postgres:
-    /\be'(?:[^'\\]|\\[\s\S]|'')*'|'[^']*'|"[^"]*"|(?<![\w$])\$([a-z_]\w*|)\$[\s\S]*?\$\1\$|--[^\n]*|\/\*[\s\S]*?\*\//gi,
-  mysql: /'(?:[^'\\]|\\[\s\S])*'|"(?:[^"\\]|\\[\s\S])*"|`[^`]*`|(?:--\s|#)[^\n]*|\/\*[\s\S]*?\*\//g,
-  sqlite: /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\//g,
+    /^create\s+(?:or\s+replace\s+)?(?:function|procedure)\b.*\bbegin\s+atomic\b(?!\s+end$)/is,
+  mysql: /^begin\s+not\s+atomic\b(?!\s+end$)/i,
+  sqlite: /^create\s+(?:temp\s+|temporary\s+)?trigger\b/i,
 }
 
 /** One ordinary statement, which is nearly every text. */
@@ -42,7 +43,7 @@ const ends =
 const commitsImplicitly: Readonly<Record<SqlDialect, RegExp | undefined>> = {
   postgres: /^prepare\s+transaction\b(?!\s*(?:\(|as\b))/i,
   mysql:
-    /^(?:(?:alter|rename|truncate|grant|revoke|flush|lock)\b|(?:create|drop)\s+(?!\s|(?:or\s+replace\s+)?temporary\b|prepare\b)|(?:analyze|check|optimize|repair)\s+(?:local\s+|no_write_to_binlog\s+)?table\b|set\b[\s\S]*(?<![\w@])(?:@@)?autocommit\s*=\s*(?:1|on|true)\b)/i,
+    /^(?:(?:alter|rename|truncate|grant|revoke|flush|lock|install|uninstall|xa(?!\s+recover))\b|(?:create|drop)\s+(?!\s|(?:or\s+replace\s+)?temporary\b|prepare\b)|(?:analyze|check|optimize|repair)\s+(?:local\s+|no_write_to_binlog\s+)?table\b|set\b[\s\S]*(?<![\w@])(?:@@)?autocommit\s*=\s*(?:1|on|true)\b)/i,
   sqlite: undefined,
 }
 
@@ -79,13 +80,18 @@ export function transactionControl(dialect: SqlDialect): TransactionControl {
       if (statements === undefined) return sql
       const refused = statements.find(({ verb }) => verb === 'implicit-commit')
       if (refused === undefined) return statements.map(replacement).join(';')
-      const words = refused.text.replace(quoted[dialect], ' ').trim().split(/\s+/, 2).join(' ')
+      const words = sqlCode(refused.text, dialect).trim().split(/\s+/, 2).join(' ')
       throw new InvalidArgumentError(
         `the work ran "${words} …", which would commit a part of its transaction; run that statement outside the transaction`,
       )
     },
   }
 }
+
+/** Whether the text runs statements on MySQL that it does not show. Holdfast's own procedures leave a caller's transaction open. */
+export const runsHiddenStatements = (sql: string): boolean =>
+  !plain.test(sql) &&
+  /\b(?:call\b(?!\s+holdfast_)|execute\b|not\s+atomic\b)/i.test(sqlCode(sql, 'mysql'))
 
 export function rolledBackByWork(): InvalidArgumentError {
   return new InvalidArgumentError(
@@ -96,25 +102,23 @@ export function rolledBackByWork(): InvalidArgumentError {
 /** The statements of the text, if one of them controls a transaction. */
 function controlIn(dialect: SqlDialect, sql: string): readonly Statement[] | undefined {
   if (plain.test(sql)) return undefined
-  const code = sql.replace(quoted[dialect], (found) => ' '.repeat(found.length))
-  const statements: Statement[] = []
-  let at = 0
-  /** In the body of a trigger or routine, which has statements and an `END` of its own. */
   let isInBody = false
-  for (const piece of code.split(';')) {
-    const words = piece.trim()
-    const verb: Verb | undefined = isInBody ? undefined : verbIn(dialect, words)
-    if (isInBody) isInBody = !/^end$/i.test(words)
-    else isInBody = verb === undefined && /^(?:create\b[\s\S]*\b)?begin\s/i.test(words)
-    statements.push({ text: sql.slice(at, at + piece.length), verb })
-    at += piece.length + 1
-  }
+  const statements = splitSql(sql, dialect, ';').map(({ text, code }): Statement => {
+    const words = code.trim()
+    const verb = isInBody ? undefined : verbIn(dialect, words)
+    isInBody = isInBody ? !/^end$/i.test(words) : opensBody[dialect].test(words)
+    return { text, verb }
+  })
   return statements.some(({ verb }) => verb !== undefined) ? statements : undefined
 }
 
 function verbIn(dialect: SqlDialect, words: string): Verb | undefined {
-  if (begins.test(words)) return 'begin'
-  const end = ends.exec(words)?.[1]?.toLowerCase()
+  // SQLite accepts a name for the transaction, and ignores it.
+  const unnamed =
+    dialect === 'sqlite' ? words.replace(/\btransaction\s+(?!to$)\S+$/i, 'transaction') : words
+  if (begins.test(unnamed)) return 'begin'
+  const end = ends.exec(unnamed)?.[1]?.toLowerCase()
+  if (end === 'end' && dialect === 'mysql') return undefined
   if (end !== undefined) return end === 'commit' || end === 'end' ? 'commit' : 'rollback'
   return commitsImplicitly[dialect]?.test(words) ? 'implicit-commit' : undefined
 }

@@ -2,12 +2,10 @@
  * The connection that work gets in a transaction on SQLite. Outside a transaction each statement commits by itself, so
  * neither the connection nor a statement that was prepared on it may run once the transaction is lost.
  */
-import {
-  ClosedError,
-  InvalidArgumentError,
-  isHoldfastError,
-  OutcomeUnknownError,
-} from '../../../errors.ts'
+
+import { isTransactionGone } from '../../../errors/client-error.ts'
+import { endedByWork } from '../../../errors/ended-transaction.ts'
+import { ClosedError, InvalidArgumentError } from '../../../errors.ts'
 import { isInTransaction, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
 import {
   rolledBackByWork,
@@ -18,6 +16,8 @@ export interface GuardedConnection {
   readonly tx: SyncSqlite
   /** @throws {InvalidArgumentError | OutcomeUnknownError} the transaction has ended during the work. */
   requireCommittable(): void
+  /** Call it only after the work. */
+  isSameTransaction(): boolean
   /** What to throw for an error of the work. */
   failure(error: unknown): unknown
   end(isCommitted: boolean): void
@@ -37,10 +37,24 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
   let state: 'open' | 'committed' | 'rolled-back' = 'open'
   let lost: InvalidArgumentError | undefined
   const hasEnded = (): boolean => isInTransaction(connection) === false
+  // The savepoint ends with its transaction, so it also reveals a COMMIT that a BEGIN follows.
+  const mark = (): void => execute(connection, 'SAVEPOINT holdfast_work')
+  let isSame: boolean | undefined
+  mark()
+
+  function isSameTransaction(): boolean {
+    try {
+      if (isSame === undefined) execute(connection, 'RELEASE holdfast_work')
+      isSame ??= true
+    } catch (error) {
+      isSame = !isTransactionGone(error)
+    }
+    return isSame
+  }
 
   function run(call: () => unknown): unknown {
     if (lost !== undefined) throw lost
-    if (hasEnded()) throw endedElsewhere()
+    if (hasEnded()) throw endedByWork()
     try {
       return call()
     } catch (cause) {
@@ -49,7 +63,8 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
         'the work caught an error that rolled its transaction back; expected it to throw'
       lost = new InvalidArgumentError(message, { cause })
       // Statements that were prepared on the connection itself are then rolled back, too.
-      connection.prepare('BEGIN').run()
+      execute(connection, 'BEGIN')
+      mark()
       throw cause
     }
   }
@@ -80,14 +95,12 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
   return {
     tx,
     requireCommittable() {
-      if (hasEnded()) throw endedElsewhere()
+      if (!isSameTransaction()) throw endedByWork()
       if (lost !== undefined) throw lost
       if (control.isRolledBack) throw rolledBackByWork()
     },
-    failure: (error) =>
-      hasEnded() && isHoldfastError(error) && error.outcome !== 'unknown'
-        ? endedElsewhere(error)
-        : error,
+    isSameTransaction,
+    failure: (error) => (isSameTransaction() ? error : endedByWork(error)),
     end(isCommitted) {
       if (state !== 'open') return
       state = isCommitted ? 'committed' : 'rolled-back'
@@ -96,14 +109,9 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
   }
 }
 
-const ended = (): ClosedError => new ClosedError('the transaction has ended')
+const execute = (connection: SyncSqlite, sql: string): void => void connection.prepare(sql).run()
 
-function endedElsewhere(cause?: unknown): OutcomeUnknownError {
-  return new OutcomeUnknownError(
-    'a statement that did not go through tx ended the transaction, so a part of the work may be committed; run every statement on tx',
-    { cause },
-  )
-}
+const ended = (): ClosedError => new ClosedError('the transaction has ended')
 
 function intercepted<Target extends object>(
   target: Target,

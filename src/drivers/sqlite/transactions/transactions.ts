@@ -39,7 +39,7 @@ export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite>
         guard.end(true)
         return result
       }
-      if (isInTransaction(connection) === false) guard.requireCommittable()
+      if (!guard.isSameTransaction()) guard.requireCommittable()
       refusals.claimNow(connection)
     } catch (cause) {
       const error = guard.failure(cause)

@@ -2,6 +2,8 @@
  * The table in the user's database that makes `flow.transaction` exactly once. A row is inserted before the work and stays locked,
  * so a second attempt waits for the first, and then finds its result.
  */
+
+import { endedByWork } from '../../../errors/ended-transaction.ts'
 import type { SqlDialect, TransactionPart } from '../../../ports/transaction.ts'
 import { textOf } from '../../../primitives/join/contract.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
@@ -74,15 +76,19 @@ export function* lockNote(
     yield { text: `${insert} ON DUPLICATE KEY UPDATE closed = closed`, values }
   const { rows } = yield dialect === 'mysql'
     ? {
-        text: `SELECT closed, result FROM holdfast_workflow_step ${byKey} FOR UPDATE`,
+        text: `SELECT closed, result, at_ms FROM holdfast_workflow_step ${byKey} FOR UPDATE`,
         values: [scope, id],
       }
     : {
         text: `${insert} ON CONFLICT (scope, id)
-          DO UPDATE SET closed = holdfast_workflow_step.closed RETURNING closed, result`,
+          DO UPDATE SET closed = holdfast_workflow_step.closed RETURNING closed, result, at_ms`,
         values,
       }
-  return { closed: Number(rows[0]?.closed), result: String(rows[0]?.result) }
+  const note = { closed: Number(rows[0]?.closed), result: String(rows[0]?.result) }
+  // Holdfast never commits a blank note, so an older one was committed by the work of an attempt.
+  if (note.closed === 0 && note.result === '' && Number(rows[0]?.at_ms) !== nowMs)
+    throw endedByWork()
+  return note
 }
 
 export function* changeNote(

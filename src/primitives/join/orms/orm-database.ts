@@ -2,7 +2,10 @@
  * A `Database` whose transactions are those of the user's ORM. The ORM begins, commits and rolls back; this adds what
  * `Database` promises beyond that: outcomes, refusals and cancellation.
  */
+
+import { hasErrorCode, isMysqlRollback, isTransactionGone } from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
+import { endedByWork, isEndedByWork } from '../../../errors/ended-transaction.ts'
 import {
   CancelledError,
   CapabilityMissingError,
@@ -21,17 +24,17 @@ import {
   type PartAnswer,
   type PartStatement,
 } from '../../../ports/transaction.ts'
+import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
 import { type RefusalNote, watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { requireSchemaName } from '../../../runtime/text/sql-schema-names.ts'
-import { hasErrorCode } from '../client-error.ts'
 import type { AsyncRunner } from '../contract.ts'
 import { isCommittedAlone } from '../mysql2.ts'
 import { postgresProbe } from '../open-check.ts'
 import type { RunsAlone } from '../run-alone.ts'
 import { statementRunner } from '../statement-runner.ts'
 import { ormStore } from './orm-store.ts'
-import { type OrmTransactions, ormTransactions } from './orm-transactions.ts'
+import { clientOf, type OrmTransactions, ormTransactions } from './orm-transactions.ts'
 import { isNotPreparable } from './prisma.ts'
 
 /** What the ORM passes to the callback of its transactions. */
@@ -140,6 +143,7 @@ interface Progress<Result> {
   /** Set once the work has ended. The ORM may replace the error by that of a failed rollback. */
   end?: { readonly result: Result } | { readonly error: unknown }
   notes: readonly RefusalNote[]
+  commits?: CommitWatch
 }
 
 async function transact<Result>(
@@ -157,12 +161,14 @@ async function transact<Result>(
       if (progress.end !== undefined) return
       throw new UnavailableError(`the transaction did not begin: ${errorMessage(cause)}`, { cause })
     }
+    // Knex resolves as soon as the work calls `trx.commit()`.
+    if (progress.phase === 'work') throw endedByWork()
   }
-  await unlessAborted(signal, running, () =>
-    progress.phase === 'commit'
-      ? new OutcomeUnknownError('aborted during its commit, which may have happened')
-      : cancelled(signal),
-  )
+  await unlessAborted(signal, running, () => {
+    if (progress.phase === 'commit')
+      return new OutcomeUnknownError('aborted during its commit, which may have happened')
+    return progress.commits?.hasEnded() ? endedByWork(signal?.reason) : cancelled(signal)
+  })
   const { end = { error: cancelled(signal) }, notes } = progress
   if (notes.length > 0) {
     const writeNotes = async (tx: object): Promise<void> => {
@@ -186,6 +192,8 @@ async function inside<Result>(
   try {
     const runner = statementRunner(tx) as AsyncRunner
     const check = await beginChecks(runner, readOnly)
+    let checked: Promise<unknown> | undefined
+    if (orm.dialect === 'postgres') progress.commits = watchCommits(await clientOf(tx))
     progress.phase = 'work'
     const working = async (): Promise<Result> => work(tx)
     try {
@@ -195,7 +203,9 @@ async function inside<Result>(
       progress.end = { result }
       if (!isRefusal(result)) {
         await runner.unitOfWork?.flush()
-        await check()
+        checked = check()
+        await checked
+        if (progress.commits?.hasEnded()) throw endedByWork()
         if (signal?.aborted) throw cancelled(signal)
         progress.phase = 'commit'
         return
@@ -203,19 +213,25 @@ async function inside<Result>(
     } catch (error) {
       progress.end = { error }
     }
-    if (isRefusal('error' in progress.end ? progress.end.error : progress.end.result)) {
+    const failure = 'error' in progress.end ? progress.end.error : progress.end.result
+    // After an abort, the check would wait for the running statement.
+    const canAsk = !signal?.aborted && !isMysqlRollback(failure)
+    const isGone = canAsk && (await (checked ?? check()).then(() => false, isEndedByWork))
+    if (isGone || progress.commits?.hasEnded()) progress.end = { error: endedByWork(failure) }
+    else if (isRefusal(failure)) {
       await refusals.claim(tx)
       progress.notes = refusals.notes
     }
     throw new RollBack()
   } finally {
+    progress.commits?.stop()
     refusals.end()
   }
 }
 
 /**
  * After an error that the work caught, Postgres answers COMMIT with a rollback, and MySQL may have ended the transaction.
- * No ORM reports either. @returns the check to run before the commit.
+ * No ORM reports either. @returns the check to run once, before the commit or rollback.
  */
 async function beginChecks(
   { dialect, run }: AsyncRunner,
@@ -229,12 +245,7 @@ async function beginChecks(
         { cause },
       )
     }
-    if (hasErrorCode(cause, /^(1305|25P01|outcome-unknown|invalid-argument)$/)) {
-      throw new OutcomeUnknownError(
-        'the transaction ended during the work, which caught a deadlock, ran DDL or committed; a part of it may have committed',
-        { cause },
-      )
-    }
+    if (isTransactionGone(cause)) throw endedByWork(cause)
     throw new UnavailableError(`nothing was committed: ${errorMessage(cause)}`, { cause })
   }
   if (dialect === 'postgres') {

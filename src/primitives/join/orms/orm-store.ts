@@ -2,6 +2,8 @@
  * The port `database` through an ORM on SQLite. Holdfast must not open that file itself: the ORM has its own copy of the
  * SQLite library, and two copies in one process do not see each other's locks, which corrupts the file.
  */
+
+import { hasErrorCode, messagesOf } from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
@@ -16,7 +18,6 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { TopicSubscribers } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { runSync, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
-import { hasErrorCode, messagesOf } from '../client-error.ts'
 import { statementRunner } from '../statement-runner.ts'
 import { isTypeorm, typeormType } from './typeorm.ts'
 

@@ -114,6 +114,16 @@ function find(orm: object): OrmTransactions | undefined {
   return ofDrizzle(orm)
 }
 
+/** The database client under a transaction, or a promise of it. Prisma and Kysely keep theirs private. */
+export function clientOf(tx: object): unknown {
+  if (isPrisma(tx) || isPrisma8(tx) || isKysely(tx)) return undefined
+  if (isMikroOrm(tx)) return clientOf(call(tx, 'getTransactionContext'))
+  if (isKnex(tx)) return call(tx.client, 'acquireConnection')
+  // TypeORM, Drizzle, then Sequelize.
+  const { queryRunner, session, connection } = Object(tx)
+  return queryRunner?.databaseConnection ?? session?.client ?? connection
+}
+
 const lastOf = processWide('join.typeormTurns', () => new WeakMap<object, Promise<unknown>>())
 
 function ofTypeorm(dataSource: object): OrmTransactions {

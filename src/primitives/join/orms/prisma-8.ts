@@ -1,9 +1,11 @@
 /**
  * Statements in a transaction of Prisma 8, whose client shares no method with that of earlier versions.
  */
+
+import { hasErrorCode } from '../../../errors/client-error.ts'
 import type { PartStatement, PartValue, SqlDialect } from '../../../ports/transaction.ts'
 import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
-import { hasErrorCode } from '../client-error.ts'
+import { splitSql } from '../../../runtime/text/sql-lexer.ts'
 import {
   type AsyncRunner,
   dialectNamed,
@@ -62,7 +64,7 @@ export function prisma8Runner(tx: Prisma8): AsyncRunner {
 
 /** A plan that declares no columns gives its rows undecoded. Prisma cannot bind `null`, so that goes into the text. */
 function planOf(client: Prisma8, { text, values }: PartStatement): Plan {
-  const [first = '', ...rest] = text.split('?')
+  const [first = '', ...rest] = splitSql(text, prisma8Dialect(client), '?').map((part) => part.text)
   const strings = [first]
   for (const [index, part] of rest.entries()) {
     strings.push(values[index] === null ? `${strings.pop()}NULL${part}` : part)

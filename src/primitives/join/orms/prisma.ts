@@ -1,13 +1,14 @@
 /**
  * Statements in an interactive transaction of Prisma.
  */
+
+import { hasErrorCode } from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { CapabilityMissingError, DeadlineExceededError } from '../../../errors.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../../runtime/text/sql-text.ts'
-import { hasErrorCode } from '../client-error.ts'
 import {
   type AsyncRunner,
   dialectNamed,

@@ -1,7 +1,7 @@
 /**
  * The database's own error codes, inside the error that an ORM has wrapped around them.
  */
-import { describeError } from '../../errors/describe-error.ts'
+import { describeError } from './describe-error.ts'
 
 /** Drizzle and Prisma's adapters, TypeORM, Sequelize, Objection, then Prisma. */
 const wrappers = ['cause', 'driverError', 'original', 'nativeError', 'meta', 'driverAdapterError']
@@ -30,3 +30,12 @@ export function messagesOf(error: unknown): string {
   const { message, cause } = describeError(error)
   return `${message} ${cause?.message}`
 }
+
+/** After these errors InnoDB may have rolled back the whole transaction: a deadlock, a changed row, a lock timeout, too many locks. */
+export const isMysqlRollback = (error: unknown): boolean =>
+  hasErrorCode(error, /^(1213|1020|1205|1206|P2034)$/)
+
+/** For the error of a savepoint statement or a probe: whether the database or the ORM says that the transaction has ended. */
+export const isTransactionGone = (error: unknown): boolean =>
+  hasErrorCode(error, /^(1305|25P01|3B001|outcome-unknown|invalid-argument)$/) ||
+  /no such savepoint|Transaction query already complete/.test(messagesOf(error))
