@@ -17,11 +17,8 @@ import {
   auditLog,
   cache,
   dht,
-  gossip,
   keyspace,
   lru,
-  lwwMap,
-  orSet,
   searchIndex,
   sessions,
 } from '../../src/data/index.ts'
@@ -101,19 +98,15 @@ describe.each(Object.entries(stores))('%s', (_, roundTrip) => {
 })
 
 it(
-  'gossip and distinct() warn of what JSON empties',
+  'distinct() warns of what JSON empties',
   withNode(async ({ another }) => {
     const { events, observer } = listening()
     await using node = another({ observe: [observer] })
-    gossip(node, 'map', { state: lwwMap() }).state.set('k', new Map([[1, 2]]))
-    gossip(node, 'set', { state: orSet() }).state.add({ cents: Number.NaN })
     aggregation(node, 'w', windows(node, { value: (n) => new Set([n]), summary: distinct() }))
     await topic(node, 't').send(1)
     await node.start()
     await sleep(node.runtime.timers, 2_000)
     expect(events.filter(({ name }) => name === 'valueNotJson').map(({ what }) => what)).toEqual([
-      'a Map',
-      'NaN',
       'a Set',
     ])
   }),

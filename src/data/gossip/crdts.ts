@@ -6,6 +6,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import { jsonLossOf } from '../../ports/values/json-loss.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { LwwMapReplica, OrSetReplica, PnCounterReplica } from '../../protocols/crdt/crdts.ts'
 import { keyLengthMax, valueLengthMax } from '../../protocols/crdt/entry.ts'
@@ -42,8 +43,7 @@ export interface LwwMap<Value, Input = Value> {
   keys(): readonly string[]
 }
 
-/** Gets what is to be stored, and its JSON. */
-type BeforeWrite = (value?: unknown, text?: string) => void
+type BeforeWrite = () => void
 
 export interface ReplicatedCrdt<State> extends Crdt<State> {
   /** @param beforeWrite refuses a write by throwing. */
@@ -53,12 +53,12 @@ export interface ReplicatedCrdt<State> extends Crdt<State> {
 function crdtOf<Kind extends Replica, State>(
   crdt: string,
   Type: new (settings: ReplicaSettings) => Kind,
-  wrap: (replica: Kind, writable: (...written: Parameters<BeforeWrite>) => Kind) => State,
+  wrap: (replica: Kind, writable: () => Kind) => State,
 ): ReplicatedCrdt<State> {
   function replicate(settings: ReplicaSettings, beforeWrite: BeforeWrite) {
     const replica = new Type(settings)
-    const state = wrap(replica, (value, text) => {
-      beforeWrite(value, text)
+    const state = wrap(replica, () => {
+      beforeWrite()
       return replica
     })
     return { state, replica }
@@ -74,6 +74,13 @@ function crdtOf<Kind extends Replica, State>(
 
 function textOf(subject: string, value: unknown, lengthMax: number): string {
   const text = canonicalJson(subject, value, lengthMax)
+  const loss = jsonLossOf(value, text)
+  if (loss !== undefined) {
+    const found = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
+    throw new InvalidArgumentError(
+      `${subject} ${found}, which JSON turns into ${loss.becomes}; expected a JSON value, such as an array or a string`,
+    )
+  }
   if (text !== 'null' || value === null) return text
   throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
 }
@@ -89,10 +96,7 @@ const sets = crdtOf(
   'orSet',
   OrSetReplica,
   (replica, writable): OrSet<unknown> => ({
-    add(item) {
-      const text = itemOf(item)
-      writable(item, text).add(text)
-    },
+    add: (item) => writable().add(itemOf(item)),
     delete: (item) => writable().delete(itemOf(item)),
     has: (item) => replica.has(itemOf(item)),
     values: () => replica.values().map((text) => JSON.parse(text)),
@@ -117,7 +121,7 @@ const maps = crdtOf(
   (replica, writable): LwwMap<unknown> => ({
     set(key, value) {
       const text = textOf('value of the map', value, valueLengthMax)
-      writable(value, text).set(keyOf(key), text)
+      writable().set(keyOf(key), text)
     },
     get(key) {
       const text = replica.get(keyOf(key))

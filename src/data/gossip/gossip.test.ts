@@ -104,3 +104,14 @@ it('items are compared by value, and what JSON would turn into null is refused',
   expect(set.values()).toEqual(['1', { a: 1, b: 2 }])
   expect(() => set.add(Number.NaN)).toThrow('item of the set is NaN; expected a JSON value')
 })
+
+it.each([new Set([1]), new Map([[1, 2]]), /a/, Number.NaN, new Date(Number.NaN), 1n])(
+  'sets and maps refuse %o, which JSON cannot hold',
+  (part) => {
+    const [set, map] = [orSet().create('a'), lwwMap().create('a')]
+    set.add({ part: {} })
+    for (const call of [set.add, set.has, set.delete, (value: unknown) => map.set('key', value)])
+      expect(() => call({ part })).toThrow(expect.objectContaining({ code: 'invalid-argument' }))
+    expect([set.values(), map.keys()]).toEqual([[{ part: {} }], []])
+  },
+)

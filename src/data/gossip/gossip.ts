@@ -17,7 +17,6 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { checkJson } from '../../ports/values/stored-values.ts'
 import { observedPart } from '../../primitives/registration/observed-part.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import type { Crdt, ReplicatedCrdt } from './crdts.ts'
@@ -88,11 +87,9 @@ export function gossip<State>(
     const { random, clock } = node.runtime
     const id = random.id('gossip-replica').slice(0, 16)
     const wallMs = () => Math.max(0, Math.floor(clock.wallMs()))
-    const { state, replica } = crdt.replicate({ id, wallMs, retainMs }, (value, text) => {
-      part.signal.throwIfAborted()
-      if (text !== undefined) checkJson(node, valueSubject, value, text)
-    })
-    const valueSubject = `a value of the ${subject}`
+    const { state, replica } = crdt.replicate({ id, wallMs, retainMs }, (): void =>
+      part.signal.throwIfAborted(),
+    )
     let drainMs = 0
     const part = observedPart(node, {
       subject,
